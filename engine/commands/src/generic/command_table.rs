@@ -43,6 +43,14 @@ const fn generic(name: &'static str, arity: i32, handler: DataHandler) -> Comman
     Command::on_data(name, arity, handler).group(Group::Generic).acl(&[Category::Keyspace])
 }
 
+const fn expiring(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    generic(name, arity, handler)
+        .footprint(Footprint::Within(Part::Expiry))
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(UPDATE)
+        .history(&[("7.0.0", "NX, XX, GT and LT.")])
+}
+
 pub const COMMANDS: &[Command] = &[
     generic("copy", -3, copy)
         .flags(&[Flag::DenyOom, Flag::Write])
@@ -84,20 +92,14 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns how many of the keys exist.")
         .history(&[("3.0.3", "Several keys.")])
         .arguments(&[KEY.multiple()]),
-    generic("expire", -3, expire)
-        .footprint(Footprint::Within(Part::Expiry))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .summary("Sets the time to live of a key in seconds.")
-        .history(&[("7.0.0", "NX, XX, GT and LT.")])
-        .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
-    generic("expireat", -3, expireat)
-        .footprint(Footprint::Within(Part::Expiry))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
+    expiring("expire", -3, expire).summary("Sets the time to live of a key in seconds.").arguments(&[
+        KEY,
+        Argument::integer("seconds"),
+        EXPIRY_CONDITION.since("7.0.0").optional(),
+    ]),
+    expiring("expireat", -3, expireat)
         .since("1.2.0")
         .summary("Sets the expiry time of a key as a Unix time in seconds.")
-        .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[
             KEY,
             Argument::unix_time("unix-time-seconds"),
@@ -146,21 +148,13 @@ pub const COMMANDS: &[Command] = &[
         .since("2.2.0")
         .summary("Removes the expiry time of a key.")
         .arguments(&[KEY]),
-    generic("pexpire", -3, pexpire)
-        .footprint(Footprint::Within(Part::Expiry))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
+    expiring("pexpire", -3, pexpire)
         .since("2.6.0")
         .summary("Sets the time to live of a key in milliseconds.")
-        .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.since("7.0.0").optional()]),
-    generic("pexpireat", -3, pexpireat)
-        .footprint(Footprint::Within(Part::Expiry))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
+    expiring("pexpireat", -3, pexpireat)
         .since("2.6.0")
         .summary("Sets the expiry time of a key as a Unix time in milliseconds.")
-        .history(&[("7.0.0", "NX, XX, GT and LT.")])
         .arguments(&[
             KEY,
             Argument::unix_time("unix-time-milliseconds"),

@@ -3,8 +3,10 @@
 use squall_dataset::table::{
     Argument, BeginSearch, Category, Command, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec, Part,
 };
+use squall_store::End;
 
 use super::pop_commands::*;
+use crate::sorted_sets::pop::ScoreEnd;
 
 const BLOCKING: &[Flag] = &[Flag::Blocking, Flag::Write];
 const BLOCKING_FAST: &[Flag] = &[Flag::Blocking, Flag::Fast, Flag::Write];
@@ -77,13 +79,13 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of("where", SIDES),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    list("blpop", -3, blpop, BLOCKING)
+    list("blpop", -3, |context| pop_first(context, End::Head), BLOCKING)
         .keys(ALL_BUT_LAST)
         .since("2.0.0")
         .complexity("O(N) with N the keys given")
         .summary("Removes and returns the first element of the first list that is not empty. Blocks until there is one.")
         .arguments(KEYS),
-    list("brpop", -3, brpop, BLOCKING)
+    list("brpop", -3, |context| pop_first(context, End::Tail), BLOCKING)
         .keys(ALL_BUT_LAST)
         .since("2.0.0")
         .complexity("O(N) with N the keys given")
@@ -112,7 +114,8 @@ pub const COMMANDS: &[Command] = &[
             TIMEOUT,
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    sorted_set("bzmpop", -5, bzmpop, BLOCKING).footprint(Footprint::Within(Part::Chosen))
+    sorted_set("bzmpop", -5, bzmpop, BLOCKING)
+        .footprint(Footprint::Within(Part::Chosen))
         .keys(NUMKEYS)
         .since("7.0.0")
         .complexity("O(K) + O(M*log(N)) with K the keys and M the members that are removed")
@@ -127,13 +130,15 @@ pub const COMMANDS: &[Command] = &[
             ),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    sorted_set("bzpopmax", -3, bzpopmax, BLOCKING_FAST).footprint(Footprint::Within(Part::Chosen))
+    sorted_set("bzpopmax", -3, |context| pop_first_member(context, ScoreEnd::Max), BLOCKING_FAST)
+        .footprint(Footprint::Within(Part::Chosen))
         .keys(ALL_BUT_LAST)
         .since("5.0.0")
         .complexity("O(log(N))")
         .summary("Removes and returns the highest member of the first sorted set that is not empty. Blocks until there is one.")
         .arguments(KEYS),
-    sorted_set("bzpopmin", -3, bzpopmin, BLOCKING_FAST).footprint(Footprint::Within(Part::Chosen))
+    sorted_set("bzpopmin", -3, |context| pop_first_member(context, ScoreEnd::Min), BLOCKING_FAST)
+        .footprint(Footprint::Within(Part::Chosen))
         .keys(ALL_BUT_LAST)
         .since("5.0.0")
         .complexity("O(log(N))")

@@ -16,15 +16,7 @@ use crate::lists::{parse_end, pop_command, pop_element};
 use crate::sorted_sets::move_members;
 use crate::sorted_sets::pop::{ScoreEnd, pop_members, pop_members_from_first};
 
-pub(super) fn blpop(context: &mut DataContext<'_>) -> CommandResult {
-    pop_first(context, End::Head)
-}
-
-pub(super) fn brpop(context: &mut DataContext<'_>) -> CommandResult {
-    pop_first(context, End::Tail)
-}
-
-fn pop_first(context: &mut DataContext<'_>, end: End) -> CommandResult {
+pub(super) fn pop_first(context: &mut DataContext<'_>, end: End) -> CommandResult {
     let (keys, deadline) = keys_and_deadline(context)?;
     for key in keys {
         let before = |reply: &mut Reply<'_>| {
@@ -94,15 +86,7 @@ fn move_or_block(
     Ok(())
 }
 
-pub(super) fn bzpopmin(context: &mut DataContext<'_>) -> CommandResult {
-    pop_first_member(context, ScoreEnd::Min)
-}
-
-pub(super) fn bzpopmax(context: &mut DataContext<'_>) -> CommandResult {
-    pop_first_member(context, ScoreEnd::Max)
-}
-
-fn pop_first_member(context: &mut DataContext<'_>, end: ScoreEnd) -> CommandResult {
+pub(super) fn pop_first_member(context: &mut DataContext<'_>, end: ScoreEnd) -> CommandResult {
     let (keys, deadline) = keys_and_deadline(context)?;
     for key in keys {
         let popped = pop_members(context.data, context.db, key, end, 1)?.unwrap_or_default();

@@ -25,6 +25,34 @@ const fn hash(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::Hash).acl(&[Category::Hash])
 }
 
+const fn changing_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    hash(name, arity, handler)
+        .footprint(Footprint::Within(Part::Named))
+        .flags(&[Flag::Fast, Flag::Write])
+        .keys(UPDATE)
+        .since("7.4.0")
+        .complexity("O(N) with N the fields given")
+}
+
+const fn reading_expiry(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    hash(name, arity, handler)
+        .flags(&[Flag::Fast, Flag::ReadOnly])
+        .keys(READ)
+        .since("7.4.0")
+        .complexity("O(N) with N the fields given")
+        .arguments(KEY_AND_FIELDS)
+}
+
+const fn reading_all(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    hash(name, arity, handler)
+        .flags(&[Flag::ReadOnly])
+        .keys(READ)
+        .tips(&["nondeterministic_output_order"])
+        .since("2.0.0")
+        .complexity("O(N) with N the fields of the hash")
+        .arguments(&[KEY])
+}
+
 pub const COMMANDS: &[Command] = &[
     hash("hdel", -3, hdel)
         .footprint(Footprint::Within(Part::Named))
@@ -40,43 +68,22 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .summary("Returns whether a field exists.")
         .arguments(&[KEY, Argument::string("field")]),
-    hash("hexpire", -6, hexpire)
-        .footprint(Footprint::Within(Part::Named))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
+    changing_expiry("hexpire", -6, hexpire)
         .summary("Sets the time to live of fields in seconds.")
         .arguments(&[KEY, Argument::integer("seconds"), EXPIRY_CONDITION.optional(), FIELDS]),
-    hash("hexpireat", -6, hexpireat)
-        .footprint(Footprint::Within(Part::Named))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
+    changing_expiry("hexpireat", -6, hexpireat)
         .summary("Sets the expiry time of fields as a Unix time in seconds.")
         .arguments(&[KEY, Argument::unix_time("unix-time-seconds"), EXPIRY_CONDITION.optional(), FIELDS]),
-    hash("hexpiretime", -5, expiretime::<Hash>)
-        .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(READ)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
-        .summary("Returns the expiry time of fields as a Unix time in seconds.")
-        .arguments(KEY_AND_FIELDS),
+    reading_expiry("hexpiretime", -5, expiretime::<Hash>)
+        .summary("Returns the expiry time of fields as a Unix time in seconds."),
     hash("hget", 3, hget)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(READ)
         .since("2.0.0")
         .summary("Returns the value of a field.")
         .arguments(&[KEY, Argument::string("field")]),
-    hash("hgetall", 2, hgetall)
-        .flags(&[Flag::ReadOnly])
-        .keys(READ)
-        .tips(&["nondeterministic_output_order"])
-        .since("2.0.0")
-        .complexity("O(N) with N the fields of the hash")
-        .summary("Returns all fields and their values.")
-        .arguments(&[KEY]),
+    reading_all("hgetall", 2, |context| read_whole(context, Shown::Both))
+        .summary("Returns all fields and their values."),
     hash("hgetdel", -5, hgetdel)
         .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
@@ -107,14 +114,7 @@ pub const COMMANDS: &[Command] = &[
         .since("2.6.0")
         .summary("Increments the floating-point number in a field; a missing field counts as zero.")
         .arguments(&[KEY, Argument::string("field"), Argument::double("increment")]),
-    hash("hkeys", 2, hkeys)
-        .flags(&[Flag::ReadOnly])
-        .keys(READ)
-        .tips(&["nondeterministic_output_order"])
-        .since("2.0.0")
-        .complexity("O(N) with N the fields of the hash")
-        .summary("Returns all fields.")
-        .arguments(&[KEY]),
+    reading_all("hkeys", 2, |context| read_whole(context, Shown::Fields)).summary("Returns all fields."),
     hash("hlen", 2, hlen)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
@@ -137,28 +137,13 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the fields given")
         .summary("Sets fields to values.")
         .arguments(KEY_AND_PAIRS),
-    hash("hpersist", -5, persist::<Hash>)
-        .footprint(Footprint::Within(Part::Named))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
+    changing_expiry("hpersist", -5, persist::<Hash>)
         .summary("Removes the expiry times of fields.")
         .arguments(KEY_AND_FIELDS),
-    hash("hpexpire", -6, hpexpire)
-        .footprint(Footprint::Within(Part::Named))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
+    changing_expiry("hpexpire", -6, hpexpire)
         .summary("Sets the time to live of fields in milliseconds.")
         .arguments(&[KEY, Argument::integer("milliseconds"), EXPIRY_CONDITION.optional(), FIELDS]),
-    hash("hpexpireat", -6, hpexpireat)
-        .footprint(Footprint::Within(Part::Named))
-        .flags(&[Flag::Fast, Flag::Write])
-        .keys(UPDATE)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
+    changing_expiry("hpexpireat", -6, hpexpireat)
         .summary("Sets the expiry time of fields as a Unix time in milliseconds.")
         .arguments(&[
             KEY,
@@ -166,21 +151,11 @@ pub const COMMANDS: &[Command] = &[
             EXPIRY_CONDITION.optional(),
             FIELDS,
         ]),
-    hash("hpexpiretime", -5, pexpiretime::<Hash>)
-        .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(READ)
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
-        .summary("Returns the expiry time of fields as a Unix time in milliseconds.")
-        .arguments(KEY_AND_FIELDS),
-    hash("hpttl", -5, pttl::<Hash>)
-        .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(READ)
+    reading_expiry("hpexpiretime", -5, pexpiretime::<Hash>)
+        .summary("Returns the expiry time of fields as a Unix time in milliseconds."),
+    reading_expiry("hpttl", -5, pttl::<Hash>)
         .tips(&["nondeterministic_output"])
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
-        .summary("Returns the time to live of fields in milliseconds.")
-        .arguments(KEY_AND_FIELDS),
+        .summary("Returns the time to live of fields in milliseconds."),
     hash("hrandfield", -2, hrandfield)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
@@ -253,20 +228,8 @@ pub const COMMANDS: &[Command] = &[
         .since("3.2.0")
         .summary("Returns the length of the value of a field.")
         .arguments(&[KEY, Argument::string("field")]),
-    hash("httl", -5, ttl::<Hash>)
-        .flags(&[Flag::Fast, Flag::ReadOnly])
-        .keys(READ)
+    reading_expiry("httl", -5, ttl::<Hash>)
         .tips(&["nondeterministic_output"])
-        .since("7.4.0")
-        .complexity("O(N) with N the fields given")
-        .summary("Returns the time to live of fields in seconds.")
-        .arguments(KEY_AND_FIELDS),
-    hash("hvals", 2, hvals)
-        .flags(&[Flag::ReadOnly])
-        .keys(READ)
-        .tips(&["nondeterministic_output_order"])
-        .since("2.0.0")
-        .complexity("O(N) with N the fields of the hash")
-        .summary("Returns all values.")
-        .arguments(&[KEY]),
+        .summary("Returns the time to live of fields in seconds."),
+    reading_all("hvals", 2, |context| read_whole(context, Shown::Values)).summary("Returns all values."),
 ];

@@ -10,7 +10,7 @@ pub(super) fn hincrby(context: &mut DataContext<'_>) -> CommandResult {
     const NO_INTEGER: &str = "ERR hash value is not an integer";
     const OVERFLOW: &str = "ERR increment or decrement would overflow";
     let (db, key, field, increment) = (context.db, context.arg(1), context.arg(2), context.integer(3)?);
-    let sum = context.data.edit_or_create_hash(db, key, |hash: &mut Hash, limits: &EncodingLimits| {
+    let sum = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits: &EncodingLimits| {
         let old = match hash.get(field) {
             None => 0,
             Some(Item::Int(number)) => number,
@@ -33,7 +33,7 @@ pub(super) fn hincrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
     if !increment.is_finite() {
         return Err(CommandError::line("ERR value is NaN or Infinity"));
     }
-    let (text, expires) = context.data.edit_or_create_hash(db, key, |hash: &mut Hash, limits| {
+    let (text, expires) = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
         let old = match hash.get(field) {
             None => Float80::ZERO,
             Some(value) => {

@@ -13,26 +13,14 @@ pub(super) fn hlen(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn hgetall(context: &mut DataContext<'_>) -> CommandResult {
-    read_whole(context, Shown::Both)
-}
-
-pub(super) fn hkeys(context: &mut DataContext<'_>) -> CommandResult {
-    read_whole(context, Shown::Fields)
-}
-
-pub(super) fn hvals(context: &mut DataContext<'_>) -> CommandResult {
-    read_whole(context, Shown::Values)
-}
-
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Shown {
+pub(super) enum Shown {
     Fields,
     Values,
     Both,
 }
 
-fn read_whole(context: &mut DataContext<'_>, shown: Shown) -> CommandResult {
+pub(super) fn read_whole(context: &mut DataContext<'_>, shown: Shown) -> CommandResult {
     let (db, key, slow_from) = (context.db, context.arg(1), context.slow_from());
     match context.data.read_hash(db, key)? {
         None if shown == Shown::Both => context.reply.map(0),

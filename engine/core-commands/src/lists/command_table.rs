@@ -2,6 +2,7 @@
 
 use squall_dataset::table::common::*;
 use squall_dataset::table::{Argument, Category, Command, DataHandler, Flag, Group, KeyFlag, KeySpec};
+use squall_store::End;
 
 use super::list_move::*;
 use super::move_many::*;
@@ -26,6 +27,14 @@ pub(crate) const HOW_MANY: Argument = Argument::block(
 
 const fn list(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::List).acl(&[Category::List])
+}
+
+const fn pushing(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    list(name, arity, handler)
+        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
+        .keys(const { &[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])] })
+        .complexity("O(N) with N the elements given")
+        .arguments(const { &[KEY, Argument::string("element").multiple()] })
 }
 
 pub const COMMANDS: &[Command] = &[
@@ -94,7 +103,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::one_of("where", &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")]),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    list("lpop", -2, lpop)
+    list("lpop", -2, |context| pop(context, End::Head, "lpop"))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .complexity("O(N) with N the elements returned")
@@ -113,19 +122,8 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("num-matches").token("COUNT").optional(),
             Argument::integer("len").token("MAXLEN").optional(),
         ]),
-    list("lpush", -3, lpush)
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .complexity("O(N) with N the elements given")
-        .summary("Prepends elements to a list, or creates it.")
-        .arguments(&[KEY, Argument::string("element").multiple()]),
-    list("lpushx", -3, lpushx)
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .since("2.2.0")
-        .complexity("O(N) with N the elements given")
-        .summary("Prepends elements to a list that exists.")
-        .arguments(&[KEY, Argument::string("element").multiple()]),
+    pushing("lpush", -3, lpush).summary("Prepends elements to a list, or creates it."),
+    pushing("lpushx", -3, lpushx).since("2.2.0").summary("Prepends elements to a list that exists."),
     list("lrange", 4, lrange)
         .flags(&[Flag::ReadOnly])
         .keys(READ)
@@ -150,7 +148,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the elements removed")
         .summary("Removes the elements outside a range of indexes.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
-    list("rpop", -2, rpop)
+    list("rpop", -2, |context| pop(context, End::Tail, "rpop"))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .complexity("O(N) with N the elements returned")
@@ -166,17 +164,6 @@ pub const COMMANDS: &[Command] = &[
         .since("1.2.0")
         .summary("Moves the last element of one list to the front of another.")
         .arguments(&[Argument::key("source", 0), Argument::key("destination", 1)]),
-    list("rpush", -3, rpush)
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .complexity("O(N) with N the elements given")
-        .summary("Appends elements to a list, or creates it.")
-        .arguments(&[KEY, Argument::string("element").multiple()]),
-    list("rpushx", -3, rpushx)
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .since("2.2.0")
-        .complexity("O(N) with N the elements given")
-        .summary("Appends elements to a list that exists.")
-        .arguments(&[KEY, Argument::string("element").multiple()]),
+    pushing("rpush", -3, rpush).summary("Appends elements to a list, or creates it."),
+    pushing("rpushx", -3, rpushx).since("2.2.0").summary("Appends elements to a list that exists."),
 ];

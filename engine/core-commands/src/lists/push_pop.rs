@@ -43,15 +43,7 @@ fn push(context: &mut DataContext<'_>, end: End, only_existing: bool) -> Command
     Ok(())
 }
 
-pub(super) fn lpop(context: &mut DataContext<'_>) -> CommandResult {
-    pop(context, End::Head, "lpop")
-}
-
-pub(super) fn rpop(context: &mut DataContext<'_>) -> CommandResult {
-    pop(context, End::Tail, "rpop")
-}
-
-fn pop(context: &mut DataContext<'_>, end: End, command: &str) -> CommandResult {
+pub(super) fn pop(context: &mut DataContext<'_>, end: End, command: &str) -> CommandResult {
     let key = context.arg(1);
     match context.args.len() {
         2 => {

@@ -66,7 +66,7 @@ pub(super) fn saddex(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let is_past = expire_at.is_some_and(|at| context.is_already_expired(at.0 as i64));
     let (mut added, mut retimed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
-    context.data.edit_or_create_set(db, key, |set, limits| {
+    context.data.edit_or_create_live(db, key, |set: &mut Set, limits| {
         if exist.is_some_and(|exist| members.iter().any(|member| set.contains(member) != exist)) {
             return;
         }

@@ -47,27 +47,35 @@ const fn set_command(name: &'static str, arity: i32, handler: DataHandler) -> Co
     Command::on_data(name, arity, handler).group(Group::Set).acl(&[Category::Set])
 }
 
+const fn storing(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    const KEYS: &[KeySpec] = &[
+        KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
+        KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
+    ];
+    set_command(name, arity, handler)
+        .flags(&[Flag::DenyOom, Flag::Write])
+        .keys(KEYS)
+        .arguments(const { &[Argument::key("destination", 0), Argument::key("key", 1).multiple()] })
+}
+
 pub const COMMANDS: &[Command] = &[
     set_command("sadd", -3, sadd)
         .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Insert])])
-        .since("1.0.0")
         .complexity("O(N) with N the members given")
         .summary("Adds members to a set, or creates it.")
         .arguments(&[KEY, Argument::string("member").multiple()]),
     set_command("scard", 2, scard)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns the number of members.")
         .arguments(&[KEY]),
-    set_command("sdiff", -2, sdiff)
+    set_command("sdiff", -2, |context| reply_result(context, Operation::Difference))
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
         .tips(&["nondeterministic_output_order"])
-        .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Returns the difference of sets.")
         .arguments(&[KEY.multiple()]),
@@ -78,21 +86,13 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N*M) with N the members of the first set and M the sets")
         .summary("Returns the number of members in the difference of sets.")
         .arguments(KEYS_AND_LIMIT),
-    set_command("sdiffstore", -3, sdiffstore)
-        .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
-            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
-        ])
-        .since("1.0.0")
+    storing("sdiffstore", -3, |context| store_result(context, Operation::Difference, "sdiffstore"))
         .complexity("O(N) with N the members of all sets")
-        .summary("Stores the difference of sets.")
-        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
-    set_command("sinter", -2, sinter)
+        .summary("Stores the difference of sets."),
+    set_command("sinter", -2, |context| reply_result(context, Operation::Intersection))
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
         .tips(&["nondeterministic_output_order"])
-        .since("1.0.0")
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
         .summary("Returns the intersection of sets.")
         .arguments(&[KEY.multiple()]),
@@ -103,20 +103,12 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
         .summary("Returns the number of members in the intersection of sets.")
         .arguments(KEYS_AND_LIMIT),
-    set_command("sinterstore", -3, sinterstore)
-        .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
-            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
-        ])
-        .since("1.0.0")
+    storing("sinterstore", -3, |context| store_result(context, Operation::Intersection, "sinterstore"))
         .complexity("O(N*M) with N the members of the smallest set and M the sets")
-        .summary("Stores the intersection of sets.")
-        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
+        .summary("Stores the intersection of sets."),
     set_command("sismember", 3, sismember)
         .flags(&[Flag::Fast, Flag::ReadOnly])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
-        .since("1.0.0")
         .complexity("O(1)")
         .summary("Returns whether a set has a member.")
         .arguments(&[KEY, Argument::string("member")]),
@@ -124,7 +116,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::ReadOnly])
         .keys(READ)
         .tips(&["nondeterministic_output_order"])
-        .since("1.0.0")
         .complexity("O(N) with N the members of the set")
         .summary("Returns all members.")
         .arguments(&[KEY]),
@@ -142,7 +133,6 @@ pub const COMMANDS: &[Command] = &[
             KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
             KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
         ])
-        .since("1.0.0")
         .complexity("O(1)")
         .summary("Moves a member from one set to another.")
         .arguments(&[
@@ -155,7 +145,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete])])
         .tips(&["nondeterministic_output"])
-        .since("1.0.0")
         .complexity("O(N) with N the members returned")
         .summary("Removes and returns random members.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
@@ -163,7 +152,6 @@ pub const COMMANDS: &[Command] = &[
         .flags(&[Flag::ReadOnly])
         .keys(READ)
         .tips(&["nondeterministic_output"])
-        .since("1.0.0")
         .complexity("O(N) with N the members returned")
         .summary("Returns random members.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
@@ -171,7 +159,6 @@ pub const COMMANDS: &[Command] = &[
         .footprint(Footprint::Within(Part::Named))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(DELETE)
-        .since("1.0.0")
         .complexity("O(N) with N the members given")
         .summary("Removes members.")
         .arguments(&[KEY, Argument::string("member").multiple()]),
@@ -188,11 +175,10 @@ pub const COMMANDS: &[Command] = &[
             Argument::pattern("pattern").token("MATCH").optional(),
             Argument::integer("count").token("COUNT").optional(),
         ]),
-    set_command("sunion", -2, sunion)
+    set_command("sunion", -2, |context| reply_result(context, Operation::Union))
         .flags(&[Flag::ReadOnly])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Ro, KeyFlag::Access])])
         .tips(&["nondeterministic_output_order"])
-        .since("1.0.0")
         .complexity("O(N) with N the members of all sets")
         .summary("Returns the union of sets.")
         .arguments(&[KEY.multiple()]),
@@ -208,16 +194,9 @@ pub const COMMANDS: &[Command] = &[
             Argument::keyword("APPROX").optional(),
             Argument::integer("limit").token("LIMIT").optional(),
         ]),
-    set_command("sunionstore", -3, sunionstore)
-        .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update]),
-            KeySpec::rest(2, &[KeyFlag::Ro, KeyFlag::Access]),
-        ])
-        .since("1.0.0")
+    storing("sunionstore", -3, |context| store_result(context, Operation::Union, "sunionstore"))
         .complexity("O(N) with N the members of all sets")
-        .summary("Stores the union of sets.")
-        .arguments(&[Argument::key("destination", 0), Argument::key("key", 1).multiple()]),
+        .summary("Stores the union of sets."),
     changing_expiry("sexpire", -6, sexpire)
         .footprint(Footprint::Retention)
         .summary("Sets the time to live of members in seconds.")

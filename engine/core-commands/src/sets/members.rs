@@ -12,7 +12,7 @@ use crate::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
 
 pub(super) fn sadd(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, members) = (context.db, context.arg(1), context.args.skip(2));
-    let added = context.data.edit_or_create_set(db, key, |set: &mut Set, limits| {
+    let added = context.data.edit_or_create_live(db, key, |set: &mut Set, limits| {
         match set.is_empty() {
             true => *set = Set::with_capacity(members.len(), members.at(0), limits),
             false => set.reserve(members.len(), limits),
@@ -28,7 +28,7 @@ pub(super) fn srem(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, members) = (context.db, context.arg(1), context.args.skip(2));
     let removed = context
         .data
-        .edit_set(db, key, |set: &mut Set, _| members.iter().filter(|member| set.remove(member)).count())?
+        .edit_live(db, key, |set: &mut Set, _| members.iter().filter(|member| set.remove(member)).count())?
         .unwrap_or(0);
     context.data.record_write(db, key, removed as u64, EventClass::Set, "srem");
     context.reply.integer(removed as i64);
@@ -38,22 +38,22 @@ pub(super) fn srem(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn smove(context: &mut DataContext<'_>) -> CommandResult {
     let (db, source, destination, member) = (context.db, context.arg(1), context.arg(2), context.arg(3));
     let data = &mut *context.data;
-    let moved = match data.edit_set(db, source, |set: &mut Set, _| set.contains(member))? {
+    let moved = match data.edit_live(db, source, |set: &mut Set, _| set.contains(member))? {
         None => false,
         // Check the type of the destination before removing the member.
         Some(is_member) => {
-            data.edit_set(db, destination, |_: &mut Set, _| ())?;
+            data.edit_live(db, destination, |_: &mut Set, _| ())?;
             is_member
         }
     };
     if moved && source != destination {
-        let expiry = data.edit_set(db, source, |set: &mut Set, _| {
+        let expiry = data.edit_live(db, source, |set: &mut Set, _| {
             let expiry = set.expiry(member);
             set.remove(member);
             expiry
         })?;
         data.record_write(db, source, 1, EventClass::Set, "srem");
-        let added = data.edit_or_create_set(db, destination, |set: &mut Set, limits| {
+        let added = data.edit_or_create_live(db, destination, |set: &mut Set, limits| {
             let is_added = set.add(member, limits);
             if is_added {
                 set.set_expiry(member, expiry.flatten(), limits);

@@ -22,7 +22,7 @@ pub(super) fn spop(context: &mut DataContext<'_>) -> CommandResult {
 
 fn spop_one(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
     let (db, mut rng) = (context.db, context.data.rng.clone());
-    let popped = context.data.edit_set(db, key, |set: &mut Set, _| {
+    let popped = context.data.edit_live(db, key, |set: &mut Set, _| {
         let member = set.random(&mut rng).expect("no set is empty").to_vec();
         set.remove(&member);
         member
@@ -42,7 +42,7 @@ fn spop_one(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
 fn spop_several(context: &mut DataContext<'_>, key: &[u8]) -> CommandResult {
     let count = parse_count(context.arg(2))?;
     let (db, mut rng) = (context.db, context.data.rng.clone());
-    let popped = context.data.edit_set(db, key, |set: &mut Set, limits| {
+    let popped = context.data.edit_live(db, key, |set: &mut Set, limits| {
         if count >= set.len() {
             return (std::mem::take(set), true);
         }

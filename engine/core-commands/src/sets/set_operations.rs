@@ -9,37 +9,13 @@ use squall_store::{Collection, EncodingLimits, Set, parse_i64};
 use super::members::reply_set;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Operation {
+pub(super) enum Operation {
     Union,
     Intersection,
     Difference,
 }
 
-pub(super) fn sunion(context: &mut DataContext<'_>) -> CommandResult {
-    reply_result(context, Operation::Union)
-}
-
-pub(super) fn sinter(context: &mut DataContext<'_>) -> CommandResult {
-    reply_result(context, Operation::Intersection)
-}
-
-pub(super) fn sdiff(context: &mut DataContext<'_>) -> CommandResult {
-    reply_result(context, Operation::Difference)
-}
-
-pub(super) fn sunionstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_result(context, Operation::Union, "sunionstore")
-}
-
-pub(super) fn sinterstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_result(context, Operation::Intersection, "sinterstore")
-}
-
-pub(super) fn sdiffstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_result(context, Operation::Difference, "sdiffstore")
-}
-
-fn reply_result(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
+pub(super) fn reply_result(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
     let sets = frozen_sets(context, 1..context.args.len())?;
     let lengths = sets.iter().map(Set::len);
     let visited = match operation {
@@ -57,7 +33,11 @@ fn reply_result(context: &mut DataContext<'_>, operation: Operation) -> CommandR
     Ok(())
 }
 
-fn store_result(context: &mut DataContext<'_>, operation: Operation, event: &'static str) -> CommandResult {
+pub(super) fn store_result(
+    context: &mut DataContext<'_>,
+    operation: Operation,
+    event: &'static str,
+) -> CommandResult {
     let sets = frozen_sets(context, 2..context.args.len())?;
     let result = compute(&sets, operation, context.data.keyspace.limits());
     let (db, key, len) = (context.db, context.arg(1), result.len());

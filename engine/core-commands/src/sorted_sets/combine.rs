@@ -15,7 +15,7 @@ use crate::sorted_sets::move_members::propagate_zadd;
 const SCORE_IN_SET: f64 = 1.0;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Operation {
+pub(super) enum Operation {
     Union,
     Intersection,
     Difference,
@@ -55,30 +55,6 @@ enum Purpose {
     Count,
 }
 
-pub(super) fn zunion(context: &mut DataContext<'_>) -> CommandResult {
-    reply_combined(context, Operation::Union)
-}
-
-pub(super) fn zinter(context: &mut DataContext<'_>) -> CommandResult {
-    reply_combined(context, Operation::Intersection)
-}
-
-pub(super) fn zdiff(context: &mut DataContext<'_>) -> CommandResult {
-    reply_combined(context, Operation::Difference)
-}
-
-pub(super) fn zunionstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_combined(context, Operation::Union, "zunionstore")
-}
-
-pub(super) fn zinterstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_combined(context, Operation::Intersection, "zinterstore")
-}
-
-pub(super) fn zdiffstore(context: &mut DataContext<'_>) -> CommandResult {
-    store_combined(context, Operation::Difference, "zdiffstore")
-}
-
 pub(super) fn zintercard(context: &mut DataContext<'_>) -> CommandResult {
     let (mut sources, options) = read_sources(context, 1, Operation::Intersection, Purpose::Count)?;
     sources.sort_by_key(Source::len);
@@ -98,14 +74,18 @@ pub(super) fn zintercard(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn reply_combined(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
+pub(super) fn reply_combined(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
     let (sources, options) = read_sources(context, 1, operation, Purpose::Reply)?;
     let result = operation.combine(sources, options.aggregate, context.data.keyspace.limits());
     reply_members(&mut context.reply, result.iter(), options.with_scores);
     Ok(())
 }
 
-fn store_combined(context: &mut DataContext<'_>, operation: Operation, event: &'static str) -> CommandResult {
+pub(super) fn store_combined(
+    context: &mut DataContext<'_>,
+    operation: Operation,
+    event: &'static str,
+) -> CommandResult {
     let (sources, options) = read_sources(context, 2, operation, Purpose::Store)?;
     let limits = context.data.keyspace.limits();
     let result = with_encoding(operation.combine(sources, options.aggregate, limits), limits);

@@ -6,6 +6,7 @@ use squall_dataset::table::{
 };
 
 use super::add::*;
+use super::bounds::RangeBy;
 use super::combine::*;
 use super::lookup::*;
 use super::move_members::{zmove, zmovemember};
@@ -92,19 +93,19 @@ pub const COMMANDS: &[Command] = &[
         .since("1.2.0")
         .summary("Returns the number of members.")
         .arguments(&[KEY]),
-    looking_up("zcount", 4, zcount)
+    looking_up("zcount", 4, |context| count(context, RangeBy::Score))
         .since("2.0.0")
         .complexity("O(log(N))")
         .summary("Returns the number of members in a range of scores.")
         .arguments(SCORES),
-    sorted_set("zdiff", -3, zdiff)
+    sorted_set("zdiff", -3, |context| reply_combined(context, Operation::Difference))
         .flags(&[Flag::ReadOnly])
         .keys(READ_SEVERAL)
         .since("6.2.0")
         .complexity("O(L + (N-K)log(N)) with L the members of all sets, N of the first, K of the result")
         .summary("Returns the difference of sorted sets.")
         .arguments(&[NUMKEYS, KEY.multiple(), WITH_SCORES]),
-    sorted_set("zdiffstore", -4, zdiffstore)
+    sorted_set("zdiffstore", -4, |context| store_combined(context, Operation::Difference, "zdiffstore"))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(STORE_SEVERAL)
         .since("6.2.0")
@@ -119,7 +120,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(log(N))")
         .summary("Increments the score of a member.")
         .arguments(&[KEY, Argument::integer("increment"), MEMBER]),
-    sorted_set("zinter", -3, zinter)
+    sorted_set("zinter", -3, |context| reply_combined(context, Operation::Intersection))
         .flags(&[Flag::ReadOnly])
         .keys(READ_SEVERAL)
         .since("6.2.0")
@@ -133,7 +134,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N*K) with N the smallest of K sets")
         .summary("Returns the number of members in the intersection of sorted sets.")
         .arguments(&[NUMKEYS, KEY.multiple(), Argument::integer("limit").token("LIMIT").optional()]),
-    sorted_set("zinterstore", -4, zinterstore)
+    sorted_set("zinterstore", -4, |context| store_combined(context, Operation::Intersection, "zinterstore"))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(STORE_SEVERAL)
         .since("2.0.0")
@@ -146,7 +147,7 @@ pub const COMMANDS: &[Command] = &[
             WEIGHTS,
             AGGREGATE,
         ]),
-    looking_up("zlexcount", 4, zlexcount)
+    looking_up("zlexcount", 4, |context| count(context, RangeBy::Lex))
         .since("2.8.9")
         .complexity("O(log(N))")
         .summary("Returns the number of members in a lexicographical range.")
@@ -210,7 +211,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the members that are asked for")
         .summary("Returns the scores of members.")
         .arguments(&[KEY, MEMBER.multiple()]),
-    sorted_set("zpopmax", -2, zpopmax)
+    sorted_set("zpopmax", -2, |context| pop(context, ScoreEnd::Max))
         .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(POP)
@@ -218,7 +219,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(log(N)*M) with M the members that are removed")
         .summary("Removes and returns the members with the highest scores.")
         .arguments(&[KEY, Argument::integer("count").optional()]),
-    sorted_set("zpopmin", -2, zpopmin)
+    sorted_set("zpopmin", -2, |context| pop(context, ScoreEnd::Min))
         .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Fast, Flag::Write])
         .keys(POP)
@@ -298,7 +299,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes members. An empty sorted set is deleted.")
         .history(&[("2.4.0", "Several members.")])
         .arguments(&[KEY, MEMBER.multiple()]),
-    sorted_set("zremrangebylex", 4, zremrangebylex)
+    sorted_set("zremrangebylex", 4, |context| remove_range(context, RangeBy::Lex, "zremrangebylex"))
         .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
@@ -306,7 +307,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a lexicographical range.")
         .arguments(TEXTS),
-    sorted_set("zremrangebyrank", 4, zremrangebyrank)
+    sorted_set("zremrangebyrank", 4, |context| remove_range(context, RangeBy::Rank, "zremrangebyrank"))
         .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
@@ -314,7 +315,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a range of ranks.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
-    sorted_set("zremrangebyscore", 4, zremrangebyscore)
+    sorted_set("zremrangebyscore", 4, |context| remove_range(context, RangeBy::Score, "zremrangebyscore"))
         .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::Write])
         .keys(DELETE)
@@ -363,14 +364,14 @@ pub const COMMANDS: &[Command] = &[
         .since("1.2.0")
         .summary("Returns the score of a member.")
         .arguments(&[KEY, MEMBER]),
-    sorted_set("zunion", -3, zunion)
+    sorted_set("zunion", -3, |context| reply_combined(context, Operation::Union))
         .flags(&[Flag::ReadOnly])
         .keys(READ_SEVERAL)
         .since("6.2.0")
         .complexity("O(N) + O(M*log(M)) with N the members of all sets and M of the result")
         .summary("Returns the union of sorted sets.")
         .arguments(&[NUMKEYS, KEY.multiple(), WEIGHTS, AGGREGATE, WITH_SCORES]),
-    sorted_set("zunionstore", -4, zunionstore)
+    sorted_set("zunionstore", -4, |context| store_combined(context, Operation::Union, "zunionstore"))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(STORE_SEVERAL)
         .since("2.0.0")

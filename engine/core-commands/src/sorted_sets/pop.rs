@@ -82,14 +82,6 @@ pub(crate) fn pop_members(
     Ok(popped)
 }
 
-pub(super) fn zpopmin(context: &mut DataContext<'_>) -> CommandResult {
-    pop(context, ScoreEnd::Min)
-}
-
-pub(super) fn zpopmax(context: &mut DataContext<'_>) -> CommandResult {
-    pop(context, ScoreEnd::Max)
-}
-
 /// `ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]`
 pub(super) fn zmpop(context: &mut DataContext<'_>) -> CommandResult {
     let (keys, end, count) = parse_mpop(context.args, 1, ScoreEnd::parse)?;
@@ -131,7 +123,7 @@ fn reply_popped_from(context: &mut DataContext<'_>, key: &[u8], popped: &Popped)
     }
 }
 
-fn pop(context: &mut DataContext<'_>, end: ScoreEnd) -> CommandResult {
+pub(super) fn pop(context: &mut DataContext<'_>, end: ScoreEnd) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let count = match context.args.len() {
         2 => None,

@@ -72,15 +72,7 @@ pub(super) fn zrangestore(context: &mut DataContext<'_>) -> CommandResult {
     store(context, target, result, "zrangestore")
 }
 
-pub(super) fn zcount(context: &mut DataContext<'_>) -> CommandResult {
-    count(context, RangeBy::Score)
-}
-
-pub(super) fn zlexcount(context: &mut DataContext<'_>) -> CommandResult {
-    count(context, RangeBy::Lex)
-}
-
-fn count(context: &mut DataContext<'_>, by: RangeBy) -> CommandResult {
+pub(super) fn count(context: &mut DataContext<'_>, by: RangeBy) -> CommandResult {
     let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
     let zset = context.data.read::<ZSet>(context.db, context.args.at(1))?;
     context.reply.integer(zset.map_or(0, |zset| bounds.ranks(&zset, false).len()) as i64);

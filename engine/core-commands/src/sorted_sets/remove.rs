@@ -17,19 +17,7 @@ pub(super) fn zrem(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn zremrangebyrank(context: &mut DataContext<'_>) -> CommandResult {
-    remove_range(context, RangeBy::Rank, "zremrangebyrank")
-}
-
-pub(super) fn zremrangebyscore(context: &mut DataContext<'_>) -> CommandResult {
-    remove_range(context, RangeBy::Score, "zremrangebyscore")
-}
-
-pub(super) fn zremrangebylex(context: &mut DataContext<'_>) -> CommandResult {
-    remove_range(context, RangeBy::Lex, "zremrangebylex")
-}
-
-fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'static str) -> CommandResult {
+pub(super) fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'static str) -> CommandResult {
     let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
     let (db, key) = (context.db, context.arg(1));
     let (is_observed, mut members) = (context.data.observer.keeps_changes, Vec::new());

@@ -20,6 +20,10 @@ const fn string(name: &'static str, arity: i32, handler: DataHandler) -> Command
     Command::on_data(name, arity, handler).group(Group::String).acl(&[Category::String])
 }
 
+const fn updating(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    string(name, arity, handler).flags(&[Flag::DenyOom, Flag::Fast, Flag::Write]).keys(READ_UPDATE)
+}
+
 pub const COMMANDS: &[Command] = &[
     string("append", 3, append)
         .footprint(Footprint::Within(Part::Suffix))
@@ -29,16 +33,12 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the bytes appended, amortised")
         .summary("Appends bytes to a string, or creates it.")
         .arguments(&[KEY, Argument::string("value")]),
-    string("decr", 2, decr)
+    updating("decr", 2, |context| add(context, -1))
         .footprint(Footprint::Within(Part::Counter(None, -1)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .summary("Decrements an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
-    string("decrby", 3, decrby)
+    updating("decrby", 3, decrby)
         .footprint(Footprint::Within(Part::Counter(None, -1)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .summary("Decrements an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("decrement")]),
     string("delex", -2, delex)
@@ -101,35 +101,25 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the bytes returned")
         .summary("Returns a part of a string.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("end")]),
-    string("getset", 3, getset)
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
+    updating("getset", 3, getset)
         .summary("Sets a string and returns its old value.")
         .deprecated("6.2.0", "`SET` with `GET`")
         .arguments(&[KEY, Argument::string("value")]),
-    string("incr", 2, incr)
+    updating("incr", 2, |context| add(context, 1))
         .footprint(Footprint::Within(Part::Counter(None, 1)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .summary("Increments an integer by one; a missing key counts as zero.")
         .arguments(&[KEY]),
-    string("incrby", 3, incrby)
+    updating("incrby", 3, incrby)
         .footprint(Footprint::Within(Part::Counter(None, 1)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .summary("Increments an integer by a number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::integer("increment")]),
-    string("incrbyfloat", 3, incrbyfloat)
+    updating("incrbyfloat", 3, incrbyfloat)
         .footprint(Footprint::Within(Part::Float(None)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .since("2.6.0")
         .summary("Increments a floating-point number; a missing key counts as zero.")
         .arguments(&[KEY, Argument::double("increment")]),
-    string("increx", -2, increx)
+    updating("increx", -2, increx)
         .footprint(Footprint::Within(Part::Number(None)))
-        .flags(&[Flag::DenyOom, Flag::Fast, Flag::Write])
-        .keys(READ_UPDATE)
         .since("8.8.0")
         .summary("Adds to a number within bounds, and sets its expiry time.")
         .arguments(&[

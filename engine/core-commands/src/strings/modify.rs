@@ -67,14 +67,6 @@ pub(super) fn setrange(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn incr(context: &mut DataContext<'_>) -> CommandResult {
-    add(context, 1)
-}
-
-pub(super) fn decr(context: &mut DataContext<'_>) -> CommandResult {
-    add(context, -1)
-}
-
 pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
     let increment = context.integer(2)?;
     add(context, increment)
@@ -111,7 +103,7 @@ pub(super) fn incrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn add(context: &mut DataContext<'_>, increment: i64) -> CommandResult {
+pub(super) fn add(context: &mut DataContext<'_>, increment: i64) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let sum = context.data.lookup_write(db, key).map(|mut entry| {
         let sum = integer_of(string_of(&entry)?)?.checked_add(increment).ok_or_else(overflow)?;

@@ -4,7 +4,7 @@ use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
 use squall_store::listpack::Item;
-use squall_store::{EncodingLimits, Hash, HashView};
+use squall_store::{Hash, HashView};
 
 use super::{Elements, Names};
 use crate::{CommandError, Dataset};
@@ -37,29 +37,6 @@ impl Dataset {
         let now = self.expire_elements_for_read(db, key);
         let Some(entry) = self.lookup_read(db, key) else { return Ok(None) };
         entry.hash().map(|hash| Some(LiveHash { hash, now })).ok_or(CommandError::WrongType)
-    }
-
-    /// Changes a hash.
-    pub fn edit_hash<R>(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        change: impl FnOnce(&mut Hash, &EncodingLimits) -> R,
-    ) -> Result<Option<R>, CommandError> {
-        self.expire_elements_if_needed(db, key);
-        self.edit(db, key, change)
-    }
-
-    /// Changes a hash. If there is none, `change` gets an empty one, which is stored if `change` adds a
-    /// field.
-    pub fn edit_or_create_hash<R>(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        change: impl FnOnce(&mut Hash, &EncodingLimits) -> R,
-    ) -> Result<R, CommandError> {
-        self.expire_elements_if_needed(db, key);
-        self.edit_or_create(db, key, change)
     }
 }
 

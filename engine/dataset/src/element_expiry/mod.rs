@@ -10,7 +10,7 @@ pub mod sets;
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
-use squall_store::{DataType, ExpiringCollection};
+use squall_store::{DataType, EncodingLimits, ExpiringCollection};
 
 use crate::removal::Removal;
 use crate::{CommandError, Dataset};
@@ -48,6 +48,30 @@ pub struct Names {
 }
 
 impl Dataset {
+    /// As [`Dataset::edit`], once the expired elements are gone.
+    #[inline]
+    pub fn edit_live<T: Elements, R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        change: impl FnOnce(&mut T, &EncodingLimits) -> R,
+    ) -> Result<Option<R>, CommandError> {
+        self.expire_elements_if_needed(db, key);
+        self.edit(db, key, change)
+    }
+
+    /// The same for [`Dataset::edit_or_create`].
+    #[inline]
+    pub fn edit_or_create_live<T: Elements, R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        change: impl FnOnce(&mut T, &EncodingLimits) -> R,
+    ) -> Result<R, CommandError> {
+        self.expire_elements_if_needed(db, key);
+        self.edit_or_create(db, key, change)
+    }
+
     /// Removes about `budget` expired elements from collections that no command accesses. Returns true if none are
     /// left.
     pub(crate) fn active_expire_fields_step(&mut self, db: usize, budget: usize) -> bool {

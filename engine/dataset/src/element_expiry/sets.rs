@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
-use squall_store::{EncodingLimits, ExpiringCollection, Set};
+use squall_store::{ExpiringCollection, Set};
 
 use crate::element_expiry::{Elements, Names};
 use crate::{CommandError, Dataset};
@@ -48,28 +48,6 @@ impl Dataset {
     pub fn read_set(&mut self, db: usize, key: &[u8]) -> Result<Option<LiveSet<'_>>, CommandError> {
         let now = self.expire_elements_for_read(db, key);
         Ok(self.read::<Set>(db, key)?.map(|set| LiveSet { set, now }).filter(|set| set.len() > 0))
-    }
-
-    #[inline]
-    pub fn edit_set<R>(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        change: impl FnOnce(&mut Set, &EncodingLimits) -> R,
-    ) -> Result<Option<R>, CommandError> {
-        self.expire_elements_if_needed(db, key);
-        self.edit(db, key, change)
-    }
-
-    #[inline]
-    pub fn edit_or_create_set<R>(
-        &mut self,
-        db: usize,
-        key: &[u8],
-        change: impl FnOnce(&mut Set, &EncodingLimits) -> R,
-    ) -> Result<R, CommandError> {
-        self.expire_elements_if_needed(db, key);
-        self.edit_or_create(db, key, change)
     }
 }
 

@@ -1,5 +1,7 @@
 //! Flags of a command, which COMMAND shows and the dispatcher checks, and categories for ACL rules.
 
+use super::flag_set::flag_set;
+
 /// Properties of a command. COMMAND uses the same names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
@@ -63,80 +65,32 @@ pub enum Flag {
     WithoutDataset,
 }
 
-impl Flag {
-    /// The flags that COMMAND shows.
-    pub const SHOWN: [Flag; 21] = [
-        Flag::Write,
-        Flag::ReadOnly,
-        Flag::DenyOom,
-        Flag::Admin,
-        Flag::PubSub,
-        Flag::NoScript,
-        Flag::Blocking,
-        Flag::Loading,
-        Flag::Stale,
-        Flag::SkipMonitor,
-        Flag::SkipSlowlog,
-        Flag::Asking,
-        Flag::Fast,
-        Flag::NoAuth,
-        Flag::MayReplicate,
-        Flag::NoAsyncLoading,
-        Flag::NoMulti,
-        Flag::NoMandatoryKeys,
-        Flag::MovableKeys,
-        Flag::AllowBusy,
-        Flag::ScriptRunner,
-    ];
-
-    /// Empty for a flag that is not shown.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Flag::Write => "write",
-            Flag::ReadOnly => "readonly",
-            Flag::DenyOom => "denyoom",
-            Flag::Admin => "admin",
-            Flag::PubSub => "pubsub",
-            Flag::NoScript => "noscript",
-            Flag::Blocking => "blocking",
-            Flag::Loading => "loading",
-            Flag::Stale => "stale",
-            Flag::SkipMonitor => "skip_monitor",
-            Flag::SkipSlowlog => "skip_slowlog",
-            Flag::Asking => "asking",
-            Flag::Fast => "fast",
-            Flag::NoAuth => "no_auth",
-            Flag::MayReplicate => "may_replicate",
-            Flag::NoAsyncLoading => "no_async_loading",
-            Flag::NoMulti => "no_multi",
-            Flag::NoMandatoryKeys => "no_mandatory_keys",
-            Flag::AllowBusy => "allow_busy",
-            Flag::ScriptRunner => "script_runner",
-            Flag::MovableKeys => "movablekeys",
-            _ => "",
-        }
-    }
-}
-
-/// A set of [`Flag`]s.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Flags(u64);
+// The flags that COMMAND shows. The others have no name.
+flag_set!(Flags(u64) of Flag::SHOWN {
+    Write => "write",
+    ReadOnly => "readonly",
+    DenyOom => "denyoom",
+    Admin => "admin",
+    PubSub => "pubsub",
+    NoScript => "noscript",
+    Blocking => "blocking",
+    Loading => "loading",
+    Stale => "stale",
+    SkipMonitor => "skip_monitor",
+    SkipSlowlog => "skip_slowlog",
+    Asking => "asking",
+    Fast => "fast",
+    NoAuth => "no_auth",
+    MayReplicate => "may_replicate",
+    NoAsyncLoading => "no_async_loading",
+    NoMulti => "no_multi",
+    NoMandatoryKeys => "no_mandatory_keys",
+    MovableKeys => "movablekeys",
+    AllowBusy => "allow_busy",
+    ScriptRunner => "script_runner",
+} else "");
 
 impl Flags {
-    pub const fn of(flags: &[Flag]) -> Flags {
-        let mut bits = 0;
-        let mut index = 0;
-        while index < flags.len() {
-            bits |= 1 << flags[index] as u8;
-            index += 1;
-        }
-        Flags(bits)
-    }
-
-    pub const fn has(self, flag: Flag) -> bool {
-        self.0 & (1 << flag as u8) != 0
-    }
-
     /// Whether the command runs a script that may write to any key.
     pub const fn is_writing_script(self) -> bool {
         self.has(Flag::NoMandatoryKeys) && !self.has(Flag::ReadOnly)
@@ -187,99 +141,46 @@ pub enum Category {
     TimeSeries,
 }
 
+flag_set!(Categories(u32) of Category::ALL {
+    Keyspace => "keyspace",
+    Read => "read",
+    Write => "write",
+    Set => "set",
+    SortedSet => "sortedset",
+    List => "list",
+    Hash => "hash",
+    String => "string",
+    Array => "array",
+    Bitmap => "bitmap",
+    HyperLogLog => "hyperloglog",
+    Geo => "geo",
+    Stream => "stream",
+    PubSub => "pubsub",
+    Admin => "admin",
+    Fast => "fast",
+    Slow => "slow",
+    Blocking => "blocking",
+    Dangerous => "dangerous",
+    Connection => "connection",
+    Transaction => "transaction",
+    Scripting => "scripting",
+    Json => "json",
+    Search => "search",
+    Bloom => "bloom",
+    Cuckoo => "cuckoo",
+    CountMin => "cms",
+    TopK => "topk",
+    TDigest => "tdigest",
+    TimeSeries => "timeseries",
+});
+
 impl Category {
-    pub const ALL: [Category; 30] = [
-        Category::Keyspace,
-        Category::Read,
-        Category::Write,
-        Category::Set,
-        Category::SortedSet,
-        Category::List,
-        Category::Hash,
-        Category::String,
-        Category::Array,
-        Category::Bitmap,
-        Category::HyperLogLog,
-        Category::Geo,
-        Category::Stream,
-        Category::PubSub,
-        Category::Admin,
-        Category::Fast,
-        Category::Slow,
-        Category::Blocking,
-        Category::Dangerous,
-        Category::Connection,
-        Category::Transaction,
-        Category::Scripting,
-        Category::Json,
-        Category::Search,
-        Category::Bloom,
-        Category::Cuckoo,
-        Category::CountMin,
-        Category::TopK,
-        Category::TDigest,
-        Category::TimeSeries,
-    ];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Category::Keyspace => "keyspace",
-            Category::Read => "read",
-            Category::Write => "write",
-            Category::Set => "set",
-            Category::SortedSet => "sortedset",
-            Category::List => "list",
-            Category::Hash => "hash",
-            Category::String => "string",
-            Category::Bitmap => "bitmap",
-            Category::HyperLogLog => "hyperloglog",
-            Category::Geo => "geo",
-            Category::Stream => "stream",
-            Category::PubSub => "pubsub",
-            Category::Admin => "admin",
-            Category::Fast => "fast",
-            Category::Slow => "slow",
-            Category::Blocking => "blocking",
-            Category::Dangerous => "dangerous",
-            Category::Connection => "connection",
-            Category::Transaction => "transaction",
-            Category::Scripting => "scripting",
-            Category::Json => "json",
-            Category::Search => "search",
-            Category::Bloom => "bloom",
-            Category::Cuckoo => "cuckoo",
-            Category::CountMin => "cms",
-            Category::TopK => "topk",
-            Category::TDigest => "tdigest",
-            Category::TimeSeries => "timeseries",
-            Category::Array => "array",
-        }
-    }
-
     pub fn by_name(name: &[u8]) -> Option<Category> {
         Category::ALL.into_iter().find(|category| category.name().as_bytes().eq_ignore_ascii_case(name))
     }
 }
 
-/// A set of [`Category`]s.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Categories(u32);
-
 impl Categories {
-    pub const fn of(categories: &[Category]) -> Categories {
-        let mut bits = 0;
-        let mut index = 0;
-        while index < categories.len() {
-            bits |= 1 << categories[index] as u8;
-            index += 1;
-        }
-        Categories(bits)
-    }
-
-    pub const fn has(self, category: Category) -> bool {
-        self.0 & (1 << category as u8) != 0
-    }
-
     /// Adds the categories that follow from a command's flags.
     pub(crate) const fn with_implied_by(self, flags: Flags) -> Categories {
         let mut bits = self.0;

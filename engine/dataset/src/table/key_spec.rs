@@ -3,6 +3,8 @@
 
 use squall_resp::Args;
 
+use super::flag_set::flag_set;
+
 /// How a command accesses a key. COMMAND uses the same names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
@@ -25,57 +27,21 @@ pub enum KeyFlag {
     VariableFlags,
 }
 
-impl KeyFlag {
-    pub const ALL: [KeyFlag; 11] = [
-        KeyFlag::Ro,
-        KeyFlag::Rw,
-        KeyFlag::Ow,
-        KeyFlag::Rm,
-        KeyFlag::Access,
-        KeyFlag::Update,
-        KeyFlag::Insert,
-        KeyFlag::Delete,
-        KeyFlag::NotKey,
-        KeyFlag::Incomplete,
-        KeyFlag::VariableFlags,
-    ];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            KeyFlag::Ro => "RO",
-            KeyFlag::Rw => "RW",
-            KeyFlag::Ow => "OW",
-            KeyFlag::Rm => "RM",
-            KeyFlag::Access => "access",
-            KeyFlag::Update => "update",
-            KeyFlag::Insert => "insert",
-            KeyFlag::Delete => "delete",
-            KeyFlag::NotKey => "not_key",
-            KeyFlag::Incomplete => "incomplete",
-            KeyFlag::VariableFlags => "variable_flags",
-        }
-    }
-}
-
-/// A set of [`KeyFlag`]s.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct KeyFlags(u16);
+flag_set!(KeyFlags(u16) of KeyFlag::ALL {
+    Ro => "RO",
+    Rw => "RW",
+    Ow => "OW",
+    Rm => "RM",
+    Access => "access",
+    Update => "update",
+    Insert => "insert",
+    Delete => "delete",
+    NotKey => "not_key",
+    Incomplete => "incomplete",
+    VariableFlags => "variable_flags",
+});
 
 impl KeyFlags {
-    pub const fn of(flags: &[KeyFlag]) -> KeyFlags {
-        let mut bits = 0;
-        let mut index = 0;
-        while index < flags.len() {
-            bits |= 1 << flags[index] as u8;
-            index += 1;
-        }
-        KeyFlags(bits)
-    }
-
-    pub const fn has(self, flag: KeyFlag) -> bool {
-        self.0 & (1 << flag as u8) != 0
-    }
-
     pub fn iter(self) -> impl Iterator<Item = KeyFlag> {
         KeyFlag::ALL.into_iter().filter(move |&flag| self.has(flag))
     }

@@ -2,6 +2,7 @@
 
 mod argument;
 pub mod common;
+mod flag_set;
 mod flags;
 mod footprint;
 mod key_spec;

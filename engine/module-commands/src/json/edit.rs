@@ -6,8 +6,8 @@ use std::ops::{Deref, Range};
 use squall_config::EventClass;
 use squall_dataset::edits::{DocumentEdit, Edit, Edits};
 use squall_dataset::{CommandError, DataContext};
+use squall_store::document::path::Locations;
 use squall_store::document::{DEPTH_MAX, Document, JsonValue, Number};
-use squall_store::document::{path::Locations};
 
 use super::{NO_KEY, PathArgument, wrong_type};
 
