@@ -74,6 +74,7 @@ impl Reconciler {
         if !self.read_log(own) || !self.drop_their_log(changes)? {
             return Ok(false);
         }
+        // Beyond the keys that clients have written since the last slice, so that the pass gains on them.
         let mut budget = SLICE_KEYS + (self.pending.len() - pending_before);
         let mut scratch = Shared {
             state: State::new(0, 0),
@@ -85,6 +86,7 @@ impl Reconciler {
                 Some((keys, scanned)) => {
                     (keys.into_iter().map(|key| (key, Version::STABLE)).collect(), scanned)
                 }
+                // The losing values have to reach the disk before the fork gives them up.
                 None if self.pending.is_empty() && changes.has_losses() => break,
                 None if self.pending.is_empty() => {
                     return changes.fork(own, self.writer).map(|()| true);
@@ -121,6 +123,7 @@ impl Reconciler {
                 self.appended.extend(change.is_append().then(|| (key.db, key.name.to_vec())));
                 match change {
                     Change::WithinSite(_) => {}
+                    // It names no keys. Only a new pass finds those that are missing now.
                     Change::Flush => self.scan = (0, Cursor::START),
                     _ => {
                         let version =
@@ -154,6 +157,7 @@ impl Reconciler {
         let mut scanned = 0;
         *cursor = data.keyspace.db(db).scan(*cursor, KEYS_PER_SCAN, |entry| {
             scanned += 1;
+            // The first half of the pass has had the keys that both sites have.
             if *at < databases || !own.keyspace.db(db).contains(entry.key()) {
                 keys.push((db, entry.key().to_vec()));
             }
@@ -170,6 +174,7 @@ impl Reconciler {
         (data, own, scratch): (&Dataset, &Shared, &mut Shared),
         changes: &mut Changes<'_>,
     ) -> Result<(), String> {
+        // `has_…` is said of this site, and `have_…` of the other. Only changes that the opposite site lacks count.
         let is_new_there = |version| !self.their_batches.has(version);
         let own_change =
             own.state.changed.newest(key, is_new_there).max(Some(logged).filter(|it| is_new_there(*it)));
@@ -181,18 +186,23 @@ impl Reconciler {
         };
         let have_evicted = changes.received.shared.beside.evictions.has_evicted();
         let (their_state, theirs) = changes.received.state_and_keys();
-        // A key may also be missing because this site has lost or evicted it.
+        // A site that lacks batches which all had reported has lost data, and no changed keys tell which.
         let is_current = own.state.ledger.seen.covers(&their_state.ledger.agreed);
+        // Otherwise a key may be missing because this site has lost or evicted it. A cache may lose any key.
         let has_all = is_current && (have_evicted || !own.beside.evictions.has_evicted());
         let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
+        // Nothing tells which site has added or removed an element, so all stay. Lists have no names to unite by.
         let unites = their_change.is_some()
             && entry.map(kind_of) == their_kind
             && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
         let exists = definition.is_some() || entry.is_some();
         let is_carried = match exists {
+            // An older value still adds its elements, and outlasts a delete.
             true => own_change.is_some() && (is_newer || unites || their_kind.is_none()),
+            // The delete is the later change, or the only way in which the key can have gone.
             false => their_kind.is_some() && (is_newer || their_change.is_none() && has_all),
         };
+        // The rest decides only whether a loss is reported, and in doubt it is.
         let has_changed =
             own_change.is_some() || !exists && own.state.changed.may_have_deleted(key, is_new_there);
         let have_deleted =
@@ -204,11 +214,13 @@ impl Reconciler {
             !is_current || self.their_keys.as_ref().is_some_and(|keys| keys.has_appended(key, is_new_here))
         };
         let is_same = match (entry, their_kind) {
+            // Equal appends give equal strings, where a merge would have kept both.
             (Some(_), _) if has_appended && have_appended() => false,
             (Some(entry), Some(Kind::String)) => is_same_text(entry, key, &theirs),
             _ => !exists && their_kind.is_none(),
         };
         if has_changed && have_changed && !is_same {
+            // In a union, the later site wins the elements that both have.
             let wins = is_carried && (is_newer || !unites);
             changes.lose(key, if wins { Loser::OtherSite } else { Loser::ThisSite }, data);
         }
@@ -228,6 +240,7 @@ impl Reconciler {
                 }
             }
         });
+        // A union deletes nothing. The older site adds only the elements that are missing, and no expiry time.
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,
             Change::Delete { .. } | Change::Begin => false,
@@ -238,6 +251,7 @@ impl Reconciler {
         let (seen, unix_ms) =
             (&their_state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
         let version = Version { unix_ms, writer: self.writer, number: seen.of(self.writer) + 1 };
+        // A writer's first batch names its site and all that it has seen. This one learns nothing afterwards.
         let batch = match version.number {
             1 => Batch::new(version, &own.home, seen, effects),
             _ => Batch::new(version, "", &VersionVector::default(), effects),
