@@ -66,6 +66,7 @@ pub use node_control::{FailoverRequest, LogLevel, NodeControl, ProcessInfo, Shut
 pub use registry::CONFIG_READER;
 pub use request::database_selected_by;
 pub use squall_config::{self as config, Config, ConfigError};
+pub use squall_dataset::propagation::Subject;
 pub use squall_dataset::{
     Change, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
     access_clock,

@@ -11,7 +11,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use squall_resp::{Args, encode_command, encode_command_with, long_input};
+use squall_resp::{Args, OwnedArgs, encode_command, encode_command_with, long_input};
+use squall_store::Slot;
 
 /// Capacity of the buffer for one request that is kept for the next.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -21,8 +22,10 @@ const KEPT_BYTES_MAX: usize = 64 << 10;
 pub struct Propagation {
     /// Whether there are replicas or a backlog. If nothing consumes the stream, nothing is encoded.
     pub feeds_replicas: bool,
-    /// Whether the node filters the stream for slots that are being migrated.
-    pub feeds_slot_migration: bool,
+    /// Set while slots are being migrated.
+    find_subject: Option<SubjectFinder>,
+    /// The commands of the stream that have a subject, each with its database and its bytes.
+    subjects: Vec<(Subject, usize, Range<usize>)>,
     /// Whether the append-only file is enabled.
     pub feeds_aof: bool,
     /// True while commands of the primary run. The node forwards their bytes itself.
@@ -55,6 +58,16 @@ pub struct Propagation {
     paused_request: Option<PausedRequest>,
 }
 
+/// What a propagated command changes.
+#[derive(Clone, Copy)]
+pub enum Subject {
+    /// Keys whose names hash to this slot.
+    Keys(Slot),
+    Databases,
+}
+
+pub type SubjectFinder = fn(Args<'_>) -> Option<Subject>;
+
 /// The effects of an unfinished request, kept apart from those of other requests.
 struct PausedRequest {
     effects: Vec<PropagatedCommand>,
@@ -74,6 +87,7 @@ struct PropagatedCommand {
     for_aof: bool,
     /// Whether it may be applied without the others.
     is_apart: bool,
+    subject: Option<Subject>,
 }
 
 /// How a command that changed something is propagated.
@@ -102,13 +116,41 @@ impl Propagation {
     pub fn add(&mut self, db: usize, command: &[&[u8]]) {
         if self.has_consumers() {
             self.encode(command.iter().copied());
-            self.effects.push(PropagatedCommand {
-                db,
-                end: self.encoded.len(),
-                for_aof: true,
-                is_apart: false,
-            });
+            self.end_effect(db, true, self.subject_of(command));
         }
+    }
+
+    /// After a command is encoded.
+    #[inline(always)]
+    fn end_effect(&mut self, db: usize, for_aof: bool, subject: Option<Subject>) {
+        self.effects.push(PropagatedCommand {
+            db,
+            end: self.encoded.len(),
+            for_aof,
+            is_apart: false,
+            subject,
+        });
+    }
+
+    #[inline(always)]
+    fn subject_of(&self, command: &[&[u8]]) -> Option<Subject> {
+        self.find_subject?(OwnedArgs::from_slices(command).as_args())
+    }
+
+    /// A slot migration learns the subject of each further command. `None` ends that.
+    pub fn feed_slot_migration(&mut self, find_subject: Option<SubjectFinder>) {
+        self.find_subject = find_subject;
+        self.subjects.retain(|_| find_subject.is_some());
+    }
+
+    #[inline]
+    pub fn feeds_slot_migration(&self) -> bool {
+        self.find_subject.is_some()
+    }
+
+    /// Call it together with [`Propagation::take`].
+    pub fn take_subjects(&mut self) -> Vec<(Subject, usize, Range<usize>)> {
+        std::mem::take(&mut self.subjects)
     }
 
     /// The next requests lie in this input, if it is long.
@@ -145,12 +187,7 @@ impl Propagation {
         self.mode = PropagationMode::Custom;
         if self.feeds_replicas && !self.is_muted {
             encode_command(&mut self.encoded, command.iter().copied());
-            self.effects.push(PropagatedCommand {
-                db: self.db,
-                end: self.encoded.len(),
-                for_aof: false,
-                is_apart: false,
-            });
+            self.end_effect(self.db, false, self.subject_of(command));
         }
     }
 
@@ -167,7 +204,7 @@ impl Propagation {
     pub fn leave_to_batch(&mut self) {
         self.suppress();
         if self.effects.is_empty() {
-            self.effects.push(PropagatedCommand { db: self.db, end: 0, for_aof: true, is_apart: false });
+            self.end_effect(self.db, true, None);
         }
     }
 
@@ -303,12 +340,7 @@ impl Propagation {
     pub fn end_command(&mut self, outer: (PropagationMode, usize), changed: bool, args: Args<'_>) {
         if changed && self.has_consumers() && self.mode == PropagationMode::Verbatim {
             self.encode(args.iter());
-            self.effects.push(PropagatedCommand {
-                db: self.db,
-                end: self.encoded.len(),
-                for_aof: true,
-                is_apart: false,
-            });
+            self.end_effect(self.db, true, self.find_subject.and_then(|find| find(args)));
         }
         (self.mode, self.db) = outer;
     }
@@ -322,8 +354,9 @@ impl Propagation {
     }
 
     /// Whether propagated commands have a consumer and have to be encoded.
+    #[inline]
     pub fn has_consumers(&self) -> bool {
-        (self.feeds_replicas || self.feeds_aof || self.feeds_slot_migration) && !self.is_muted
+        (self.feeds_replicas || self.feeds_aof || self.find_subject.is_some()) && !self.is_muted
     }
 
     fn append_to_stream(&mut self) {
@@ -337,7 +370,7 @@ impl Propagation {
         self.stream_commands += self.effects.len() as u64 + if is_group { 2 } else { 0 };
         let effects = std::mem::take(&mut self.effects);
         let mut start = 0;
-        for (index, &PropagatedCommand { db, end, for_aof, .. }) in effects.iter().enumerate() {
+        for (index, &PropagatedCommand { db, end, for_aof, subject, .. }) in effects.iter().enumerate() {
             self.write_select(db);
             if is_group && index == 0 {
                 encode_command(&mut self.stream, [b"MULTI".as_slice()].into_iter());
@@ -352,6 +385,11 @@ impl Propagation {
             self.stream.extend_from_slice(&self.encoded[start..end]);
             if !for_aof {
                 self.replica_only_ranges.push(command_start..self.len());
+            }
+            if let Some(subject) = subject
+                && self.feeds_slot_migration()
+            {
+                self.subjects.push((subject, db, command_start..self.len()));
             }
             start = end;
         }

@@ -142,7 +142,7 @@ impl Subsystems {
         engine.notify_clients(self);
         engine.seal_batch();
         let has_written = !engine.data.propagation.is_empty();
-        if has_written || engine.data.propagation.feeds_slot_migration {
+        if has_written || engine.data.propagation.feeds_slot_migration() {
             self.distribute_writes(engine);
         }
         self.release_output(engine, session, has_written);
@@ -152,7 +152,7 @@ impl Subsystems {
     fn distribute_writes(&mut self, engine: &mut Engine) {
         let mut stream = std::mem::take(&mut self.stream_parts);
         engine.data.propagation.take_parts(&mut stream);
-        if engine.data.propagation.feeds_slot_migration {
+        if engine.data.propagation.feeds_slot_migration() {
             match &stream[..] {
                 [whole] => self.forward_to_targets(engine, whole),
                 parts => self.forward_to_targets(engine, &parts.concat()),

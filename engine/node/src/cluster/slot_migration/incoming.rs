@@ -41,7 +41,7 @@ impl SlotMigrator {
             let applier = Applier::new(cx.engine, session.peer_address.clone());
             self.incoming.insert(session.id, Incoming { link: Some(link), applier });
             self.link_ends.insert(link, LinkEnd::Client(session.id));
-            cx.engine.data.propagation.feeds_slot_migration = true;
+            cx.engine.data.propagation.feed_slot_migration(Some(super::subject_of));
             link
         });
         session.reply_later();

@@ -33,6 +33,7 @@ use self::copier::Copier;
 use self::foreign::Bridge;
 use self::incoming::{Incoming, write_answer};
 use self::outgoing::Outgoing;
+pub(crate) use self::outgoing::subject_of;
 use crate::effect::{Effect, Effects, LinkId};
 use crate::links::Links;
 use crate::persistence::LogPosition;
@@ -54,8 +55,6 @@ pub(crate) struct SlotMigrator {
     input_peak_bytes: u64,
     pub clearing: VecDeque<(JobId, Vec<Slot>)>,
     pub recording: Vec<Recording>,
-    /// The database that is selected in this server's replication stream.
-    stream_db: usize,
 }
 
 /// What the migrator acts on.
@@ -152,7 +151,6 @@ impl SlotMigrator {
             let reason = "another site lacks too many writes of this shard: see SITES";
             return cx.cluster.migration_failed(link, reason, true, cx.now);
         }
-        self.stream_db = engine.data.propagation.stream_database().unwrap_or(0);
         let copier = |series| Some(Copier::of(engine, slots.iter().collect(), series));
         if let Some(bridge) = self.bridges.get_mut(&link) {
             bridge.copier = copier(bridge.translator.series());

@@ -3,10 +3,10 @@
 use bytes::BytesMut;
 use squall_base::Address;
 use squall_cluster::{MigrationLink, MigrationMessage};
-use squall_commands::Engine;
-use squall_commands::table::CommandLookup;
-use squall_resp::{Args, Limits, Parsed, RequestParser};
-use squall_store::Slot;
+use squall_commands::table::{CommandLookup, CommandTable, Footprint};
+use squall_commands::{Engine, Subject};
+use squall_resp::Args;
+use squall_store::slot_of;
 
 use super::copier::{Copier, WAITING_BYTES_MAX, Writes};
 use super::{Context, LinkEnd, SlotMigrator};
@@ -124,27 +124,22 @@ impl SlotMigrator {
     /// Forwards the writes of this server's clients to the targets of their slots. Returns the links that are too slow.
     pub fn forward_writes(&mut self, cx: &mut Context<'_>, stream: &[u8]) -> Vec<LinkId> {
         let engine = &mut *cx.engine;
+        let subjects = engine.data.propagation.take_subjects();
         let is_unfinished = engine.data.propagation.has_unfinished_request();
         let unread = if is_unfinished { None } else { engine.data.observer.journal.take_unread() };
         let changes = unread.and_then(|position| engine.data.observer.journal.since(position));
         let changes = changes.map(|changes| changes.map(|(change, _)| change).collect());
         let mut writes = Writes { commands: Vec::new(), changes };
-        let (mut parser, mut rest, mut flushed) = (RequestParser::new(), stream, false);
-        while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
-            let args = parser.args(rest);
-            match args.at(0).to_ascii_lowercase().as_slice() {
-                b"select" => {
-                    let number = args.get(1).and_then(squall_store::parse_i64).unwrap_or(0);
-                    self.stream_db = usize::try_from(number).unwrap_or(0);
-                }
-                b"flushall" | b"flushdb" | b"swapdb" => flushed = true,
-                _ => {
-                    let command = slot_of_command(engine, self.stream_db, args)
-                        .map(|slot| (self.stream_db, slot, &rest[..consumed]));
-                    writes.commands.extend(command);
-                }
+        let mut flushed = false;
+        for (subject, db, bytes) in subjects {
+            match subject {
+                Subject::Keys(slot) => writes.commands.push((
+                    db,
+                    engine.data.slot_of_database(db).unwrap_or(slot),
+                    &stream[bytes],
+                )),
+                Subject::Databases => flushed = true,
             }
-            rest = &rest[consumed..];
         }
         self.bridges.values_mut().for_each(|bridge| bridge.forward(engine, &writes));
         let mut slow = Vec::new();
@@ -212,7 +207,10 @@ impl Outgoing {
     }
 }
 
-fn slot_of_command(engine: &Engine, db: usize, args: Args<'_>) -> Option<Slot> {
-    let CommandLookup::Row(row) = engine.table.find(args) else { return None };
-    row.command.find_keys(args)?.first().map(|key| engine.data.slot_of_key(db, args.at(key.index)))
+pub(crate) fn subject_of(args: Args<'_>) -> Option<Subject> {
+    let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return None };
+    match row.footprint {
+        Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases => Some(Subject::Databases),
+        _ => row.command.find_keys(args)?.first().map(|key| Subject::Keys(slot_of(args.at(key.index)))),
+    }
 }

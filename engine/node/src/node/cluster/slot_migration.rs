@@ -5,7 +5,7 @@ use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, Mig
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
 use squall_resp::Args;
 
-use crate::cluster::slot_migration::{Context, LinkEnd, Recording, SlotMigrator, records};
+use crate::cluster::slot_migration::{Context, LinkEnd, Recording, SlotMigrator, records, subject_of};
 use crate::effect::LinkId;
 use crate::node::subsystems::Subsystems;
 use crate::node::turn::Phase;
@@ -29,7 +29,10 @@ impl Subsystems {
         } else {
             self.with_migrator(engine, |migrator, cx| migrator.carry_out(cx, order));
         }
-        engine.data.propagation.feeds_slot_migration = self.slot_migrator.watches_stream();
+        engine
+            .data
+            .propagation
+            .feed_slot_migration(self.slot_migrator.watches_stream().then_some(subject_of));
         engine.data.observer.journal.keep_unread(self.slot_migrator.watches_stream());
     }
 
