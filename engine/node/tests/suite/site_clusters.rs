@@ -6,6 +6,7 @@ use std::ops::Range;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
+use squall_node::{DiskOwner, Effect, LinkId};
 use squall_resp::Value;
 
 use crate::mesh::{A, B, Mesh, port, seconds};
@@ -276,4 +277,34 @@ fn no_increment_is_lost_while_slots_move_and_nodes_fail() {
     let seeds = std::env::var("SQUALL_LONG").map_or(3, |count| count.parse::<u64>().unwrap_or(1).max(30));
     let failed = (0..seeds).filter(|seed| std::panic::catch_unwind(|| swarm(*seed)).is_err());
     assert_eq!(failed.take(5).collect::<Vec<_>>(), [0; 0], "these seeds fail");
+}
+
+#[test]
+fn a_snapshot_a_migration_and_a_merge_take_turns() {
+    let mesh = &mut sites(&["--rdbcompression", "no"]);
+    let fill = |mesh: &mut Mesh, at, tag| {
+        (0..900).for_each(|n| _ = mesh.ask(at, &["SET", &format!("{{{tag}}}{n}"), &"x".repeat(1_000)]))
+    };
+    fill(mesh, FRA, "b");
+    mesh.run(seconds(2));
+    mesh.ask(1, &["CLUSTER", "MIGRATION", "IMPORT", "3300", "3300"]);
+    assert!((0..1_000).any(|_| mesh.step(usize::MAX) > 50_000), "the copy begins");
+    fill(mesh, NYC, "f");
+    mesh.ask(FRA, &["BGSAVE"]);
+    mesh.step(usize::MAX);
+
+    let (node, mut slices) = (&mut mesh.servers[FRA].node, [0; 3]);
+    for _ in 0..30 {
+        let changes = node.unsaved_changes();
+        node.timeout(mesh.now);
+        let effects: Vec<_> = std::iter::from_fn(|| node.poll_effect()).collect();
+        let has_run = [
+            effects.iter().any(|it| matches!(it, Effect::Disk(op) if op.ticket.owner == DiskOwner::Snapshot)),
+            effects.iter().any(|it| matches!(it, Effect::WakeLink(LinkId::SlotMigration(_)))),
+            node.unsaved_changes() > changes,
+        ];
+        assert!(has_run.iter().filter(|it| **it).count() <= 1, "{has_run:?} in one turn");
+        slices.iter_mut().zip(has_run).for_each(|(count, has_run)| *count += usize::from(has_run));
+    }
+    assert!(slices.iter().all(|count| *count >= 2), "each of them advances: {slices:?}");
 }
