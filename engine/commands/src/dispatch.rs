@@ -12,7 +12,6 @@ use crate::engine::Engine;
 use crate::node_control::{LogLevel, NodeControl};
 use crate::request::Request;
 use crate::state::command_log::FinishedCommand;
-use crate::state::command_renames::{ResolvedName, replace_name};
 use crate::state::frontend::is_about_routing;
 use crate::state::scripts::RunningCommand;
 use crate::stats::{SlotUsage, Stats, encoded_len};
@@ -189,7 +188,9 @@ impl Engine {
             {
                 return Some(Dispatched::Misrouted { ask: None });
             }
-            Err(Admission::Redirect(redirect)) => self.redirect_error(redirect, session),
+            Err(Admission::Redirect(redirect)) => {
+                redirect.error(self.routing.as_deref(), session, &self.config)
+            }
             Err(Admission::Refuse(error)) => error,
         };
         self.stats.command_mut(row.id).rejected += 1;
@@ -410,12 +411,9 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) -> Dispatched {
-        match args.get(0).map(|name| self.command_renames.resolve(name)) {
-            Some(ResolvedName::Renamed(original)) => {
-                let request = replace_name(&original, args);
-                self.dispatch_by_original_name(session, output, request.as_args(), node)
-            }
-            Some(ResolvedName::Disabled) if !session.is_primary_link() => {
+        match self.command_renames.renamed_request(args) {
+            Some(Some(request)) => self.dispatch_by_original_name(session, output, request.as_args(), node),
+            Some(None) if !session.is_primary_link() => {
                 let error = lookup_error(&mut self.stats, CommandLookup::UnknownCommand, args);
                 self.reject(error, None, session, output);
                 Dispatched::Done

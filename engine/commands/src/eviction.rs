@@ -14,7 +14,7 @@ use crate::{Role, Writer};
 
 /// Keys evicted for one command. If that is not enough, the command is executed anyway and `evict_step`
 /// continues.
-const EVICTIONS_PER_COMMAND: usize = 1_000;
+pub(crate) const EVICTIONS_PER_COMMAND: usize = 1_000;
 /// About so many expired keys of a site are evicted at once.
 const EXPIRED_KEYS_PER_ROUND: usize = 32;
 
@@ -61,18 +61,13 @@ impl Engine {
         self.is_over_maxmemory() && !(may_evict && (0..keyspace.databases()).any(has_victims))
     }
 
-    /// Evicts keys before a command that adds data.
-    pub(crate) fn evict_for_command(&mut self) -> EvictionOutcome {
-        self.evict(EVICTIONS_PER_COMMAND)
-    }
-
     /// Evicts up to `budget` keys if the dataset is too large. The node calls it in slices.
     pub fn evict_step(&mut self, budget: usize) {
         self.data.propagation.set_muted(false);
         self.evict(budget);
     }
 
-    fn evict(&mut self, budget: usize) -> EvictionOutcome {
+    pub(crate) fn evict(&mut self, budget: usize) -> EvictionOutcome {
         let outcome = self.try_to_evict(budget);
         if outcome != EvictionOutcome::WithinLimit {
             self.eviction.exceeded_since.get_or_insert(self.data.now.mono);

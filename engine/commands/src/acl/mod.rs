@@ -5,6 +5,7 @@ mod show;
 pub use crate::state::acl::Acl;
 use rand_core::Rng;
 
+use crate::context::ServerHandler;
 use crate::engine::Engine;
 use crate::session::ClientId;
 use crate::shared::changes::{delete_users, set_user};
@@ -22,12 +23,7 @@ pub(crate) const ACL: Command = Command::container("acl", SUBCOMMANDS)
     .since("6.0.0")
     .summary("Users and their permissions.");
 
-const fn acl(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn acl(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("6.0.0")
 }
 

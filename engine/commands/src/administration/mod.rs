@@ -15,6 +15,7 @@ mod memory;
 mod persistence;
 mod replication;
 
+use crate::context::ServerHandler;
 use crate::table::{Argument, Flag, Group};
 use crate::{Command, CommandError, CommandResult, Context, modules, monitor};
 
@@ -25,12 +26,7 @@ const READY: &[Flag] =
     &[Flag::NoAuth, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::AllowBusy, Flag::Fast];
 const ALL_NODES: &[&str] = &["request_policy:all_nodes", "response_policy:all_succeeded"];
 
-const fn server(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn server(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags)
 }
 

@@ -15,7 +15,7 @@ use squall_resp::Protocol;
 use squall_site_data::{EXPIRY_AT_RISK, guards_expired_keys, site_slot};
 
 use self::routing::Redirect;
-use crate::eviction::EvictionOutcome;
+use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
 use crate::table::{Call, Flag, Footprint, Group, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
@@ -205,7 +205,7 @@ impl Engine {
     fn check_memory(&mut self, request: &Request<'_>, db: usize) -> CommandResult {
         self.is_out_of_memory = request.any(|call| call.has(Flag::DenyOom))
             && self.is_over_maxmemory()
-            && self.evict_for_command() == EvictionOutcome::NothingToEvict;
+            && self.evict(EVICTIONS_PER_COMMAND) == EvictionOutcome::NothingToEvict;
         if self.is_out_of_memory && !checks_memory_itself(request.call.row) {
             return Err(CommandError::line(OUT_OF_MEMORY));
         }
@@ -217,7 +217,9 @@ impl Engine {
         self.check_permission(session, &request.call)?;
         // A client that is blocked in an importing slot has sent ASKING.
         match self.route(request, session, session.db, true) {
-            Err(Admission::Redirect(redirect)) => Err(self.redirect_error(redirect, session)),
+            Err(Admission::Redirect(redirect)) => {
+                Err(redirect.error(self.routing.as_deref(), session, &self.config))
+            }
             Err(Admission::Refuse(error)) => Err(error),
             _ => self.check_memory(request, session.db),
         }

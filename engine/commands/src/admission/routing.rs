@@ -29,6 +29,12 @@ impl Redirect {
     pub fn ask_target(&self) -> Option<u16> {
         matches!(self.kind, RedirectKind::Ask).then_some(self.to)
     }
+
+    pub fn error(&self, routing: Option<&Routing>, session: &Session, config: &Config) -> CommandError {
+        let routing = routing.expect("only a node of a cluster redirects");
+        let code = if matches!(self.kind, RedirectKind::Ask) { "ASK" } else { "MOVED" };
+        CommandError::line(routing.redirect_line(code, self.slot, self.to, EndpointKind::of(session, config)))
+    }
 }
 
 /// What the routing decision needs to know of a request's keys.
@@ -120,16 +126,6 @@ impl Engine {
             SlotOwner::OtherNode(number) => redirect(RedirectKind::Moved, number),
             SlotOwner::Unassigned => unreachable!("rejected above"),
         }
-    }
-
-    pub(crate) fn redirect_error(&self, redirect: Redirect, session: &Session) -> CommandError {
-        let routing = self.routing.as_ref().expect("only a node of a cluster redirects");
-        let code = match redirect.kind {
-            RedirectKind::Moved => "MOVED",
-            RedirectKind::Ask => "ASK",
-        };
-        let endpoint_kind = EndpointKind::of(session, &self.config);
-        CommandError::line(routing.redirect_line(code, redirect.slot, redirect.to, endpoint_kind))
     }
 }
 

@@ -13,6 +13,7 @@ pub use squall_dataset::arguments::slot::parse_slot;
 use squall_dataset::removal::Removal;
 use squall_store::{Slot, parse_i64};
 
+use crate::context::ServerHandler;
 use crate::databases::is_flush_mode;
 use crate::table::{Argument, Category, Flag, Group, KeyFlag, KeySpec};
 use crate::{Command, CommandError, CommandResult, Context, Dataset, Engine};
@@ -28,12 +29,7 @@ const RANGE: Argument =
     Argument::block("range", &[Argument::integer("start-slot"), Argument::integer("end-slot")]).multiple();
 const RANGES: &[Argument] = &[RANGE];
 
-const fn command(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Cluster).flags(flags).since("3.0.0")
 }
 
@@ -283,9 +279,7 @@ impl Engine {
 
 /// CLUSTER FLUSHSLOT. Each key is propagated as DEL, which replicas of any version understand.
 fn flush_slot(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     let slot = parse_slot(context.arg(2))?;
     if !is_flush_mode(context.args.skip(3)) {
         return Err(CommandError::Syntax);
@@ -357,19 +351,19 @@ pub(crate) fn admit_node(
 }
 
 fn cluster(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     context.node.cluster(context.engine, context.session, context.args, &mut context.reply)
 }
 
 pub(crate) const DISABLED: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("ERR This instance has cluster support disabled"));
 
+fn check_enabled(context: &Context<'_>) -> CommandResult {
+    if context.engine.config.cluster_enabled { Ok(()) } else { Err(DISABLED) }
+}
+
 fn keyslot(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     context
         .reply
         .integer(i64::from(context.engine.data.slot_of_key(context.session.db, context.arg(2)).number()));
@@ -377,9 +371,7 @@ fn keyslot(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn asking(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     context.session.asking = true;
     context.reply.ok();
     Ok(())

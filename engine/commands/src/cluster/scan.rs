@@ -16,7 +16,7 @@ use std::sync::LazyLock;
 use squall_core_commands::scan::{ScanOptions, ScanTarget, parse_cursor};
 use squall_store::{Cursor, SLOT_COUNT, Slot, slot_of};
 
-use super::DISABLED;
+use super::check_enabled;
 use crate::{CommandError, CommandResult, Context};
 
 /// The fingerprint is this many characters of the run id.
@@ -30,9 +30,7 @@ pub struct ScanPosition {
 }
 
 pub(super) fn clusterscan(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     let options = ScanOptions::parse(context.args.skip(2), ScanTarget::ClusterKeys)?;
     let only = options.slot;
     let text = context.arg(1);

@@ -21,16 +21,11 @@ impl Engine {
         {
             self.tasks.spawn(super::whole_databases::compare);
         }
-        for slot in &lost {
-            self.subscriptions.unsubscribe_slot(&mut self.clients, *slot);
-            self.slot_stats.forget(*slot);
+        lost.iter().for_each(|slot| self.slot_stats.forget(*slot));
+        for slot in lost.into_iter().chain(lost_by_shard) {
+            self.subscriptions.unsubscribe_slot(&mut self.clients, slot);
         }
-        lost_by_shard
-            .into_iter()
-            .for_each(|slot| self.subscriptions.unsubscribe_slot(&mut self.clients, slot));
-        if !self.data.blocked_clients.is_empty() {
-            self.redirect_blocked_clients();
-        }
+        self.redirect_blocked_clients();
     }
 
     /// Redirects clients blocked on keys that this node does not serve any more. If the cluster is down, they

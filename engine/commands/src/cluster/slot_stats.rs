@@ -4,7 +4,7 @@
 use squall_resp::Args;
 use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
-use super::{DISABLED, parse_slot};
+use super::{check_enabled, parse_slot};
 use crate::stats::SlotStats;
 use crate::{CommandError, CommandResult, Context, Dataset};
 
@@ -30,9 +30,7 @@ struct SlotOrder {
 }
 
 pub(super) fn slot_stats(context: &mut Context<'_>) -> CommandResult {
-    if !context.engine.config.cluster_enabled {
-        return Err(DISABLED);
-    }
+    check_enabled(context)?;
     let engine = &*context.engine;
     let of_shard = engine.routing.iter().flat_map(|routing| routing.slots_of_shard());
     let slots = match context.arg(2).to_ascii_lowercase().as_slice() {

@@ -7,6 +7,7 @@ use squall_resp::one_of;
 use super::CONNECTION;
 use super::client_filter::Filter;
 use crate::client_info::client_info_line;
+use crate::context::ServerHandler;
 use crate::session::{ClientId, Peer};
 use crate::table::{Argument, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};
@@ -63,12 +64,7 @@ pub(super) const CLIENT: Command = Command::container("client", SUBCOMMANDS)
     .summary("Client connections.")
     .with_flag(Flag::KeepsCachingChoice);
 
-const fn subcommand(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn subcommand(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Connection).flags(flags).acl(CONNECTION)
 }
 

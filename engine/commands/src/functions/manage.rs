@@ -74,33 +74,19 @@ pub(super) fn restore(context: &mut Context<'_>) -> CommandResult {
     };
     let codes = rdb::restore_functions(context.arg(2))
         .map_err(|_| CommandError::line("ERR DUMP payload version or checksum are wrong"))?;
-    let before = context.engine.scripts.libraries.codes();
+    let libraries = &mut context.engine.scripts.libraries;
+    let before = libraries.codes();
     if policy == Policy::Flush {
-        context.engine.scripts.libraries.clear();
+        libraries.clear();
     }
-    for code in &codes {
-        let name = Library::parse_header(code).map(|(name, _)| name).unwrap_or_default();
-        let is_known =
-            policy == Policy::Append && context.engine.scripts.libraries.by_name.contains_key(&name);
-        if is_known {
-            context
-                .engine
-                .scripts
-                .libraries
-                .replace_all(&before)
-                .expect("these libraries were loaded before");
+    let added = codes.iter().try_for_each(|code| {
+        let (name, _) = Library::parse_header(code)?;
+        if policy == Policy::Append && libraries.by_name.contains_key(&name) {
             return Err(CommandError::Bytes([b"ERR Library ", name.as_slice(), b" already exists"].concat()));
         }
-        if let Err(error) = context.engine.scripts.libraries.add(code, policy == Policy::Replace) {
-            context
-                .engine
-                .scripts
-                .libraries
-                .replace_all(&before)
-                .expect("these libraries were loaded before");
-            return Err(error);
-        }
-    }
+        libraries.add(code, policy == Policy::Replace).map(drop)
+    });
+    added.inspect_err(|_| libraries.replace_all(&before).expect("these libraries were loaded before"))?;
     context.engine.data.dirty += 1;
     context.reply.ok();
     Ok(())

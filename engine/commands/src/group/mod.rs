@@ -7,6 +7,7 @@ mod sentinel;
 use squall_resp::Reply;
 
 use crate::config::values::member_address;
+use crate::context::ServerHandler;
 use crate::node_control::GroupChange;
 pub use crate::node_status::{GroupMember, GroupView, MemberState};
 use crate::table::{Argument, Flag, Group};
@@ -16,12 +17,7 @@ const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoScript, Flag::NoMulti
 const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale];
 const MEMBER: &[Argument] = &[Argument::string("host:port")];
 
-const fn command(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
 }
 

@@ -9,7 +9,7 @@ mod statistics;
 
 use squall_clock::UnixMs;
 use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
-use squall_resp::Output;
+use squall_resp::{Args, Output};
 use squall_store::db::PREFETCHED_KEYS_MAX;
 use squall_store::{Entry, ItemMetadata, rdb};
 
@@ -105,20 +105,19 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
         return Err(CommandError::Syntax);
     }
     engine.data.propagation.suppress();
-    if engine.is_out_of_memory && name != Name::Flush && engine.is_over_maxmemory() {
-        let (data, counters, output) = (&mut engine.data, &mut engine.stats.memcached, reply.output());
-        Items { now: data.now.unix_ms(), data, db: session.db, counters, operation: &operation, output }
-            .check_room(args.at(2))?;
+    let is_full = engine.is_out_of_memory && name != Name::Flush && engine.is_over_maxmemory();
+    let is_wrapped = !matches!(session.frontend, Frontend::Memcached(_));
+    let output = if is_wrapped { &mut engine.item_replies } else { reply.output() };
+    let (data, counters, db) = (&mut engine.data, &mut engine.stats.memcached, session.db);
+    let mut items = Items { now: data.now.unix_ms(), data, db, counters, operation: &operation, output };
+    if is_full {
+        items.check_room(args.at(2))?;
     }
-    if matches!(session.frontend, Frontend::Memcached(_)) {
-        engine.apply_operation(&operation, session.db, args.skip(2), reply.output());
-        return Ok(());
+    items.apply(args.skip(2), &mut engine.delayed_flush);
+    if is_wrapped {
+        reply.bulk(engine.item_replies.contiguous());
+        engine.item_replies.clear();
     }
-    let mut output = std::mem::take(&mut engine.item_replies);
-    engine.apply_operation(&operation, session.db, args.skip(2), &mut output);
-    reply.bulk(output.contiguous());
-    output.clear();
-    engine.item_replies = output;
     Ok(())
 }
 
@@ -155,34 +154,6 @@ fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 impl Engine {
-    #[inline]
-    fn apply_operation(
-        &mut self,
-        operation: &Operation<'_>,
-        db: usize,
-        args: squall_resp::Args<'_>,
-        output: &mut Output,
-    ) {
-        let (data, counters) = (&mut self.data, &mut self.stats.memcached);
-        let mut items = Items { now: data.now.unix_ms(), data, db, counters, operation, output };
-        match &operation.action {
-            Action::Fetch(fetch) => args.iter().for_each(|key| items.fetch(key, fetch)),
-            Action::Store(store) => items.store(args.at(0), store, args.get(1)),
-            Action::Delete(delete) => items.delete(args.at(0), delete),
-            Action::Count(count) => items.count(args.at(0), count),
-            Action::Flush(expiry) => {
-                items.counters.cmd_flush += 1;
-                let at = expiry.resolve(items.now.0).map(UnixMs).filter(|at| *at > items.now);
-                self.delayed_flush = at.map(|at| (db, at));
-                if at.is_none() {
-                    flush_items(&mut self.data, db);
-                }
-                operation.reply(b"", Outcome::Done(&Item::default()), output);
-            }
-        }
-        operation.finish(output);
-    }
-
     /// Carries out a `flush_all` whose delay is over. A server that has become a replica forgets it.
     pub fn flush_items_if_due(&mut self) {
         let Some((db, at)) = self.delayed_flush else { return };
@@ -200,10 +171,8 @@ impl Engine {
     /// Logs a Memcached client in, as the default user if it names none.
     pub fn log_in_memcached(&mut self, session: &mut Session, user: &[u8], password: &[u8]) -> Answer {
         self.stats.memcached.auth_cmds += 1;
-        if self
-            .authenticate(session, b"auth", if user.is_empty() { b"default" } else { user }, password)
-            .is_ok()
-        {
+        let user = if user.is_empty() { b"default" } else { user };
+        if self.authenticate(session, b"auth", user, password).is_ok() {
             return Answer::LoggedIn;
         }
         self.stats.memcached.auth_errors += 1;
@@ -241,4 +210,27 @@ impl Engine {
 fn flush_items(data: &mut Dataset, db: usize) {
     crate::databases::flush(data, db..db + 1);
     data.propagation.add(db, &[b"FLUSHDB"]);
+}
+
+impl Items<'_> {
+    #[inline]
+    fn apply(&mut self, args: Args<'_>, delayed_flush: &mut Option<(usize, UnixMs)>) {
+        let (operation, db) = (self.operation, self.db);
+        match &operation.action {
+            Action::Fetch(fetch) => args.iter().for_each(|key| self.fetch(key, fetch)),
+            Action::Store(store) => self.store(args.at(0), store, args.get(1)),
+            Action::Delete(delete) => self.delete(args.at(0), delete),
+            Action::Count(count) => self.count(args.at(0), count),
+            Action::Flush(expiry) => {
+                self.counters.cmd_flush += 1;
+                let at = expiry.resolve(self.now.0).map(UnixMs).filter(|at| *at > self.now);
+                *delayed_flush = at.map(|at| (db, at));
+                if at.is_none() {
+                    flush_items(self.data, db);
+                }
+                operation.reply(b"", Outcome::Done(&Item::default()), self.output);
+            }
+        }
+        operation.finish(self.output);
+    }
 }

@@ -118,30 +118,16 @@ impl Engine {
     }
 
     fn may_run_forwarded(&self, next: NextRequest) -> bool {
+        let routing = self.routing.as_deref();
         // A node that has lost its disk is a primary without slots, at the address of one with slots.
         let has_data = !self.config.cluster_enabled
-            || self
-                .routing
-                .as_ref()
-                .is_some_and(|routing| routing.has_own_slots || !routing.importing.is_empty());
-        let owns = |digest| {
-            self.routing.as_ref().is_some_and(|routing| routing.digest_of(SlotOwner::ThisNode) == digest)
-        };
+            || routing.is_some_and(|routing| routing.has_own_slots || !routing.importing.is_empty());
+        let owns = |digest| routing.is_some_and(|routing| routing.digest_of(SlotOwner::ThisNode) == digest);
         next.runs_anywhere
             || self.serves_as_primary()
                 && has_data
-                && next.slot.is_none_or(|slot| self.has_all_of(slot))
+                && next.slot.zip(routing).is_none_or(|(slot, routing)| routing.has_all_of(slot, &self.config))
                 && next.owns.is_none_or(owns)
-    }
-
-    /// Whether this node owns the slot, and none of its keys is on its way.
-    pub fn has_all_of(&self, slot: Slot) -> bool {
-        self.routing.as_ref().is_none_or(|routing| {
-            routing.owner(slot) == SlotOwner::ThisNode
-                && (routing.cluster_is_up || self.config.cluster_allow_reads_when_down)
-                && !routing.is_open(slot)
-                && !routing.paused_slots.contains(&slot)
-        })
     }
 
     /// `None` if the directive is malformed, or has failed.
@@ -200,10 +186,11 @@ impl Engine {
     /// Refuses the forwarded requests that are blocked on keys, so that they go to the next primary.
     pub fn reroute_blocked_requests(&mut self) {
         for id in self.data.blocked_clients.clients() {
-            let session = self.clients.get(id).map(|client| &client.session);
-            if session.is_some_and(|link| link.frontend.is_link() && link.blocked == Some(BlockedOn::Keys)) {
+            if let Some(client) = self.clients.get_mut(id)
+                && client.session.frontend.is_link()
+                && client.session.blocked == Some(BlockedOn::Keys)
+            {
                 self.data.blocked_clients.remove(id);
-                let client = self.clients.get_mut(id).expect("found above");
                 client.session.blocked = None;
                 client.session.frontend.link_mut().refuse(&mut client.output, UNBLOCKED);
                 self.clients.mark_unflushed(id);

@@ -8,6 +8,7 @@ mod slot_moves;
 mod subscribe;
 
 use crate::Command;
+use crate::context::ServerHandler;
 pub use crate::state::message::Message;
 pub use crate::state::subscriptions::{SubscriptionCounts, SubscriptionKind, Subscriptions};
 use crate::table::{Argument, Flag, Footprint, Group, KeyFlag, KeySpec, Operands};
@@ -24,12 +25,7 @@ const INSPECT: &[Flag] = &[Flag::PubSub, Flag::Loading, Flag::Stale];
 const SHARD_CHANNEL: &[KeySpec] = &[KeySpec::one(1, &[KeyFlag::NotKey])];
 const SHARD_CHANNELS: &[KeySpec] = &[KeySpec::rest(1, &[KeyFlag::NotKey])];
 
-const fn command(
-    name: &'static str,
-    arity: i32,
-    handler: crate::context::ServerHandler,
-    flags: &[Flag],
-) -> Command {
+const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::PubSub).flags(flags)
 }
 

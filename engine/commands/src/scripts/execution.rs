@@ -18,7 +18,7 @@ use squall_resp::{Args, Output, Protocol, Reply};
 
 use crate::admission::{Admission, check_site};
 use crate::engine::Engine;
-use crate::eviction::EvictionOutcome;
+use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
 use crate::state::field_sets::FieldSets;
 use crate::state::scripts::api::SPARE_BYTES_MAX;
@@ -53,7 +53,8 @@ impl ScriptSpec {
         engine.data.propagation.suppress();
         // In a transaction, EXEC has already evicted keys.
         let is_full = engine.is_over_maxmemory()
-            && (session.deny_blocking || engine.evict_for_command() == EvictionOutcome::NothingToEvict);
+            && (session.deny_blocking
+                || engine.evict(EVICTIONS_PER_COMMAND) == EvictionOutcome::NothingToEvict);
         let ceiling = match self.flags.has(flags::ALLOW_OOM) {
             true => Ceiling::NONE,
             false => engine.ceiling(command.bytes_len()),
@@ -205,9 +206,11 @@ impl Engine {
         call: &mut ScriptCall,
     ) {
         let ScriptCall { request, reply: output, .. } = call;
-        if !self.command_renames.is_empty() {
+        if !self.command_renames.is_empty()
+            && let Some(renamed) = self.command_renames.renamed_request(request.as_args())
+        {
             // A disabled command leaves no arguments, and is unknown.
-            *request = self.command_renames.with_original_name(std::mem::take(request)).unwrap_or_default();
+            *request = renamed.unwrap_or_default();
         }
         let args = request.as_args();
         let allowed = self.check_script_call(script, session, args);

@@ -9,7 +9,7 @@ use squall_store::SLOT_COUNT;
 
 use crate::context::ServerHandler;
 use crate::state::routing::{NodeAddress, Routing, SlotOwner};
-use crate::table::{Call, Category, CommandLookup, Flag};
+use crate::table::{Call, Category, Flag};
 use crate::tasks::scatter::{IN_TRANSACTION, error_of};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
@@ -79,14 +79,8 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     super::ARITY.check(context.args, 3..)?;
     let Context { engine, session, reply, args, node } = context;
     let command = args.skip(1);
-    let row = match engine.table.find(command) {
-        CommandLookup::Row(row)
-            if row.command.categories.has(Category::Search) && !row.command.flags.has(Flag::Admin) =>
-        {
-            Some(row)
-        }
-        _ => None,
-    };
+    let row = Call::find(engine.table, command).filter(|call| !call.has(Flag::Admin)).map(|call| call.row);
+    let row = row.filter(|row| row.command.categories.has(Category::Search));
     // Commands with keys go to the node of their slot.
     let has_keys =
         |row: &crate::table::Row| row.command.find_keys(command).is_none_or(|keys| !keys.is_empty());
@@ -94,11 +88,7 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
     engine.check_permission(session, &Call::new(row, command))?;
     // A node that has left its cluster would keep the change, and miss later ones.
-    if engine
-        .routing
-        .as_ref()
-        .is_some_and(|routing| routing.other_primaries.is_empty() && !routing.has_own_slots)
-    {
+    if engine.routing.as_ref().is_some_and(|it| it.other_primaries.is_empty() && !it.has_own_slots) {
         return Err(CommandError::line("CLUSTERDOWN This node belongs to no cluster"));
     }
     engine.data.propagation.suppress();

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use squall_resp::{Output, Reply};
 
-use crate::config::Parameter;
+use crate::config::{Parameter, SetError};
+use crate::config_change::config_set_error;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigChange;
 use crate::state::scripts::ScriptDigest;
@@ -84,9 +85,7 @@ pub(crate) fn change_parameters(
         return run(context);
     }
     if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal_of(its)?))) {
-        return Err(CommandError::line(format!(
-            "ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}"
-        )));
+        return Err(config_set_error(SetError::Refused { name: name.into(), reason: reason.into() }));
     }
     check_room(context)?;
     run_and_share(context, run, |context| {
@@ -201,14 +200,16 @@ impl Engine {
             && self.routing.is_some()
             && self.node_status.leads_shard()
             && !self.data.loading
-            && [Writer::Stream, Writer::SlotImport]
-                .iter()
-                .all(|its| its.check(|hold| self.is_held(hold)).is_ok());
+            && self.may_change(Writer::Stream).and(self.may_change(Writer::SlotImport)).is_ok();
         let due = self.shared.unapplied.extract_if(.., |name, _| name.0 != Kind::Library || may_write);
         let due: BTreeMap<Name, Content> = due.collect();
         // A function may have moved to another library, so all that change are removed first.
-        for (name, content) in due.iter().filter(|(name, _)| name.0 == Kind::Library) {
-            self.unload_other_library(&name.1, content);
+        for ((_, name), content) in due.iter().filter(|(name, _)| name.0 == Kind::Library) {
+            let Some(library) = self.scripts.libraries.by_name.get(name) else { continue };
+            if *content != Content::Forgotten && *content != Content::Set(library.code.to_vec()) {
+                self.scripts.libraries.remove(name);
+                self.propagate_library(&[b"FUNCTION", b"DELETE", name]);
+            }
         }
         for ((kind, name), content) in due {
             if let Err(error) = self.apply_shared(kind, &name, content, node) {
@@ -218,14 +219,6 @@ impl Engine {
                     format!("The shared {} {name} has no effect here: {why}", kind.word()),
                 );
             }
-        }
-    }
-
-    fn unload_other_library(&mut self, name: &[u8], content: &Content) {
-        let Some(code) = self.scripts.libraries.codes_by_name().remove(name) else { return };
-        if *content != Content::Forgotten && *content != Content::Set(code.to_vec()) {
-            self.scripts.libraries.remove(name);
-            self.propagate_library(&[b"FUNCTION", b"DELETE", name]);
         }
     }
 
@@ -253,9 +246,7 @@ impl Engine {
                 let denied = self.acl.clients_without_rights(&self.clients, &self.subscriptions);
                 denied.into_iter().for_each(|id| node.close_client(self, id));
             }
-            (Kind::Library, Content::Set(code))
-                if !self.scripts.libraries.codes_by_name().contains_key(name) =>
-            {
+            (Kind::Library, Content::Set(code)) if !self.scripts.libraries.by_name.contains_key(name) => {
                 self.scripts.libraries.add(&Bytes::copy_from_slice(&code), true)?;
                 self.propagate_library(&[b"FUNCTION", b"LOAD", b"REPLACE", &code]);
             }

@@ -16,15 +16,6 @@ pub struct CommandRenames {
     disabled: BTreeSet<Vec<u8>>,
 }
 
-/// What a command name in a request means.
-pub(crate) enum ResolvedName {
-    /// The name is not renamed.
-    Unchanged,
-    /// The request names the command with this original name.
-    Renamed(Vec<u8>),
-    Disabled,
-}
-
 impl CommandRenames {
     pub fn of(config: &Config) -> CommandRenames {
         let mut renames = CommandRenames::default();
@@ -52,32 +43,17 @@ impl CommandRenames {
         self.disabled.contains(name.as_bytes())
     }
 
-    pub(crate) fn resolve(&self, name: &[u8]) -> ResolvedName {
-        let name = name.to_ascii_lowercase();
-        match self.original_names.get(&name) {
-            Some(original) => ResolvedName::Renamed(original.clone()),
-            None if self.disabled.contains(&name) => ResolvedName::Disabled,
-            None => ResolvedName::Unchanged,
-        }
-    }
-
-    /// The request with the original command name. `None` if the command is disabled.
-    pub fn with_original_name(&self, request: OwnedArgs) -> Option<OwnedArgs> {
-        match request.as_args().get(0).map(|name| self.resolve(name)) {
-            Some(ResolvedName::Renamed(original)) => Some(replace_name(&original, request.as_args())),
-            Some(ResolvedName::Disabled) => None,
-            Some(ResolvedName::Unchanged) | None => Some(request),
-        }
-    }
-
-    /// With `rename-command`: the request under the original name of its command, or `None` if that is disabled.
+    /// `None` if the name in the request means what it says. Else the request under the original name of its command,
+    /// unless that is disabled.
     #[inline]
     pub fn renamed_request(&self, args: Args<'_>) -> Option<Option<OwnedArgs>> {
-        (!self.is_empty()).then(|| self.with_original_name(OwnedArgs::from_args(args)))
+        if self.is_empty() {
+            return None;
+        }
+        let name = args.get(0)?.to_ascii_lowercase();
+        let Some(original) = self.original_names.get(&name) else {
+            return self.disabled.contains(&name).then_some(None);
+        };
+        Some(Some(OwnedArgs::from_slices(&Vec::from_iter([&original[..]].into_iter().chain(args.skip(1))))))
     }
-}
-
-pub(crate) fn replace_name(original: &[u8], args: Args<'_>) -> OwnedArgs {
-    let arguments: Vec<&[u8]> = std::iter::once(original).chain(args.iter().skip(1)).collect();
-    OwnedArgs::from_slices(&arguments)
 }

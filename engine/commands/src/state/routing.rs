@@ -226,6 +226,14 @@ impl Routing {
             SlotOwner::OtherNode(number) => Some(self.redirect_line("MOVED", slot, number, endpoint_kind)),
         }
     }
+
+    /// Whether this node owns the slot, and none of its keys is on its way.
+    pub fn has_all_of(&self, slot: Slot, config: &Config) -> bool {
+        self.owner(slot) == SlotOwner::ThisNode
+            && (self.cluster_is_up || config.cluster_allow_reads_when_down)
+            && !self.is_open(slot)
+            && !self.paused_slots.contains(&slot)
+    }
 }
 
 /// The name of the note, which is kept and replicated with those of slot migrations.

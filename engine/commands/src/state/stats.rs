@@ -279,10 +279,6 @@ impl SlotStats {
         }
     }
 
-    pub fn forget_all(&mut self) {
-        self.usages = Vec::new();
-    }
-
     pub(crate) fn of(&self, slot: Slot) -> SlotUsage {
         self.usages.get(slot.index()).copied().unwrap_or_default()
     }

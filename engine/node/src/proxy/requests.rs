@@ -238,7 +238,8 @@ impl<N: Surroundings> Request<'_, N> {
             && self.engine.serves_as_primary()
             && !self.session.is_tracking
             && !self.client.uses_loopback
-            && !matches!(route.target, Target::Slot(slot) if route.is_guarded && !self.engine.has_all_of(slot))
+            && !matches!((route.target, &self.engine.routing), (Target::Slot(slot), Some(routing))
+                if route.is_guarded && !routing.has_all_of(slot, &self.engine.config))
     }
 
     #[inline]

@@ -89,7 +89,7 @@ impl User {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        let selectors: usize = self.selectors.iter().chain([&self.root]).map(Selector::heap_bytes).sum();
+        let selectors: usize = self.all_selectors().map(Selector::heap_bytes).sum();
         nested_bytes(&self.passwords) + self.selectors.buffer_bytes() + selectors
     }
 
@@ -110,7 +110,7 @@ impl User {
             return Ok(());
         }
         let mut denied = Denied::Command;
-        for selector in std::iter::once(&self.root).chain(&self.selectors) {
+        for selector in self.all_selectors() {
             match selector.check(call, db) {
                 Ok(()) => return Ok(()),
                 Err(further) if denial_rank(&further, args) > denial_rank(&denied, args) => denied = further,
@@ -123,9 +123,7 @@ impl User {
     /// Whether a selector allows the request and every key to be read.
     pub fn may_read_all_keys(&self, call: &Call<'_>, db: usize) -> bool {
         let reads_all = |selector: &Selector| selector.keys.iter().any(|key| key.pattern == b"*" && key.read);
-        std::iter::once(&self.root)
-            .chain(&self.selectors)
-            .any(|selector| reads_all(selector) && selector.check(call, db).is_ok())
+        self.all_selectors().any(|selector| reads_all(selector) && selector.check(call, db).is_ok())
     }
 
     /// Whether the user may execute a request that reads all keys of database 0 with these prefixes, which its arguments do not
@@ -135,8 +133,7 @@ impl User {
             selector.databases.as_ref().is_none_or(|allowed| allowed.contains(&0))
                 && prefixes.iter().all(|prefix| selector.may_use_prefix(prefix, writes))
         };
-        let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
-        selectors.any(|selector| selector.check(call, db).is_ok() && covers_all(selector))
+        self.all_selectors().any(|selector| selector.check(call, db).is_ok() && covers_all(selector))
     }
 
     /// Whether the user may execute a request that reads this key, which its arguments do not name.
@@ -144,15 +141,12 @@ impl User {
         let reads = |selector: &Selector| {
             selector.keys.iter().any(|known| known.read && glob_match(&known.pattern, key))
         };
-        let mut selectors = std::iter::once(&self.root).chain(&self.selectors);
-        selectors.any(|selector| reads(selector) && selector.check(call, db).is_ok())
+        self.all_selectors().any(|selector| reads(selector) && selector.check(call, db).is_ok())
     }
 
     /// Whether the user may subscribe to a channel, or to all channels that match a pattern.
     pub fn may_subscribe(&self, channel: &[u8], is_pattern: bool) -> bool {
-        std::iter::once(&self.root)
-            .chain(&self.selectors)
-            .any(|selector| selector.allows_channel(channel, is_pattern))
+        self.all_selectors().any(|selector| selector.allows_channel(channel, is_pattern))
     }
 
     /// Whether a client is subscribed to a channel or pattern that this user may not access.
@@ -161,6 +155,11 @@ impl User {
             let names = subscriptions.names_of(client, kind);
             names.iter().any(|name| !self.may_subscribe(name, kind == SubscriptionKind::Pattern))
         })
+    }
+
+    #[inline]
+    fn all_selectors(&self) -> impl Iterator<Item = &Selector> {
+        std::iter::once(&self.root).chain(&self.selectors)
     }
 }
 

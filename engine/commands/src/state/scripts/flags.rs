@@ -1,5 +1,4 @@
-//! The flags of scripts, from the first line (`#!lua flags=no-writes`) or from `redis.register_function`, and
-//! the checks before a script runs.
+//! The flags of scripts, from the first line (`#!lua flags=no-writes`) or from `redis.register_function`.
 
 use crate::CommandError;
 
