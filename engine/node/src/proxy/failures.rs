@@ -186,6 +186,7 @@ impl ProxyClient {
         let (has_left, target) = (!link.peer.holds_requests() && !link.is_refusing, part.target);
         // A request that may block has not failed while it was waiting.
         let began = if part.lane == Lane::Blocking { engine.data.now.mono } else { link.last_active };
+        part.may_have_run |= has_left;
         self.must_close |= has_left && part.repeat != Repeat::Always;
         let state = match loss {
             _ if self.must_close => State::Unsent,

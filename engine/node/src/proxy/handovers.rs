@@ -18,15 +18,15 @@ use crate::effect::{Effects, LinkId};
 /// The slots for which a client's messages are held.
 #[derive(Default)]
 pub(super) struct Handovers {
-    by_slot: BTreeMap<Slot, Handover>,
+    pub by_slot: BTreeMap<Slot, Handover>,
     pub bytes: usize,
 }
 
-struct Handover {
+pub(super) struct Handover {
     /// The link to the new owner.
     owner: LinkId,
     unanswered: BTreeSet<LinkId>,
-    messages: Vec<Bytes>,
+    pub messages: Vec<Bytes>,
 }
 
 impl Proxy {

@@ -131,6 +131,10 @@ impl ShardLinks {
         self.links.get(&id)
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = &ShardLink> {
+        self.links.values()
+    }
+
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut ShardLink> {
         self.links.values_mut()
     }

@@ -186,7 +186,7 @@ impl ProxyClient {
         let blocks = |part: &Part| {
             part.lane == Lane::Blocking && !matches!(part.state, State::Answered(_) | State::Missing)
         };
-        match self.queue.entries.front_mut().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
+        match self.queue.entries.front().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
             true => self.pushes.push(message),
             false => {
                 self.queue.push(message, true);

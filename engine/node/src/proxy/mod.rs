@@ -9,7 +9,7 @@
 //! - `queue`: a client's entries; `sending`: their way to a link, also again; `replies`: their way back; `merge`, `info`:
 //!   several replies become one; `memcached`: a reply in Memcached's protocols; `failures`: lost links, silent servers, and changes of the routes;
 //! - `routes`: which server has which slot; `links`: the connections, which the queries of a cluster use too (`calls`);
-//!   `frames`: where a reply ends.
+//!   `frames`: where a reply ends; `invariants`: what holds between two turns.
 //!
 //! The requests of a client for one slot run in order, because of three rules. A server that refuses a request refuses all
 //! that follow on the link. A client sends nothing while one of its requests waits to be sent again. And it waits for its
@@ -20,6 +20,7 @@ mod failures;
 mod frames;
 mod handovers;
 mod info;
+mod invariants;
 mod links;
 mod listeners;
 mod memcached;
@@ -37,6 +38,7 @@ use std::collections::BTreeSet;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
 use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};

@@ -121,6 +121,8 @@ pub(super) struct Part {
     pub state: State,
     /// When the first attempt to send it was, if it may block. Its timeout counts from then.
     pub began: Option<Mono>,
+    /// A link has ended after sending it.
+    pub may_have_run: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -284,14 +286,14 @@ impl Queue {
         self.allocate(bytes.len(), |arena| arena.extend_from_slice(bytes))
     }
 
-    pub fn push(&mut self, mut kind: Kind, wants_reply: bool) {
+    pub fn push(&mut self, kind: Kind, wants_reply: bool) {
         self.bytes += kind.bytes();
         self.unsent += kind.unsent_len();
         self.entries.push_back(Entry { kind, ends_batch: false, wants_reply, addressee: None });
     }
 
     /// Puts the entry back that `pop_done` has taken.
-    pub fn push_front(&mut self, mut entry: Entry) {
+    pub fn push_front(&mut self, entry: Entry) {
         self.bytes += entry.kind.bytes();
         self.unsent += entry.kind.unsent_len();
         self.first -= 1;
@@ -301,7 +303,7 @@ impl Queue {
     /// Takes the first entry if its reply can be made.
     #[inline]
     pub fn pop_done(&mut self) -> Option<Entry> {
-        let mut entry = self.entries.pop_front_if(|entry| entry.kind.is_done())?;
+        let entry = self.entries.pop_front_if(|entry| entry.kind.is_done())?;
         self.first += 1;
         self.bytes -= entry.kind.bytes();
         Some(entry)
@@ -314,7 +316,7 @@ impl Queue {
 
     /// The part, while a link has it.
     pub fn part_mut(&mut self, ticket: Ticket) -> Option<&mut Part> {
-        let part = self.entry_mut(ticket.entry)?.kind.parts().get_mut(ticket.part);
+        let part = self.entry_mut(ticket.entry)?.kind.parts_mut().get_mut(ticket.part);
         part.filter(|part| matches!(part.state, State::InFlight))
     }
 
@@ -336,7 +338,7 @@ impl Queue {
     /// Changes the state of a part, and keeps the counts.
     #[inline]
     pub fn set_state(&mut self, entry: u64, part: usize, state: State) {
-        let part = &mut self.entries[(entry - self.first) as usize].kind.parts()[part];
+        let part = &mut self.entries[(entry - self.first) as usize].kind.parts_mut()[part];
         let before = std::mem::replace(&mut part.state, state);
         self.in_flight = self.in_flight + part.state.in_flight() - before.in_flight();
         self.unsent = self.unsent + part.state.unsent() - before.unsent();
@@ -368,7 +370,16 @@ impl Queue {
 
 impl Kind {
     #[inline]
-    pub fn parts(&mut self) -> &mut [Part] {
+    pub fn parts(&self) -> &[Part] {
+        match self {
+            Kind::Ready(_) | Kind::Invalidation(_) => &[],
+            Kind::One(part) => std::slice::from_ref(part),
+            Kind::Gather(gather) => &gather.parts,
+        }
+    }
+
+    #[inline]
+    pub fn parts_mut(&mut self) -> &mut [Part] {
         match self {
             Kind::Ready(_) | Kind::Invalidation(_) => &mut [],
             Kind::One(part) => std::slice::from_mut(part),
@@ -382,18 +393,18 @@ impl Kind {
     }
 
     #[inline]
-    pub fn is_done(&mut self) -> bool {
+    pub fn is_done(&self) -> bool {
         !self.awaits_round()
             && self.parts().iter().rev().all(|part| matches!(part.state, State::Answered(_) | State::Missing))
     }
 
     #[inline]
-    fn unsent_len(&mut self) -> usize {
+    pub fn unsent_len(&self) -> usize {
         usize::from(self.awaits_round()) + self.parts().iter().map(|part| part.state.unsent()).sum::<usize>()
     }
 
     #[inline]
-    fn bytes(&mut self) -> usize {
+    pub fn bytes(&self) -> usize {
         let own = match self {
             Kind::Ready(reply) => reply.len(),
             Kind::Invalidation(keys) => keys.iter().flatten().map(Bytes::len).sum(),
@@ -406,7 +417,7 @@ impl Kind {
 }
 
 impl State {
-    fn in_flight(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         usize::from(matches!(self, State::InFlight))
     }
 
@@ -425,7 +436,8 @@ impl State {
 
 impl Part {
     pub fn of(target: Target, lane: Lane, repeat: Repeat, request: Bytes) -> Part {
-        Part { target, lane, repeat, request, scripts: Vec::new(), state: State::Unsent, began: None }
+        let (scripts, state) = (Vec::new(), State::Unsent);
+        Part { target, lane, repeat, request, scripts, state, began: None, may_have_run: false }
     }
 
     /// A part that this server has answered in the client's own session.

@@ -291,7 +291,7 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     #[inline]
-    pub fn send(&mut self, mut kind: Kind, wants_reply: bool, is_exclusive: bool) {
+    pub fn send(&mut self, kind: Kind, wants_reply: bool, is_exclusive: bool) {
         let client = &mut *self.client;
         if client.queue.entries.is_empty()
             && wants_reply

@@ -157,7 +157,7 @@ impl Proxy {
         let (now, entry) = (engine.data.now.mono, client.queue.first + index as u64);
         let kind = &mut client.queue.entries[index].kind;
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
-        let part = &mut kind.parts()[number];
+        let part = &mut kind.parts_mut()[number];
         let waited = part.began.map(|began| now.since(began));
         if part.lane == Lane::Blocking {
             part.began.get_or_insert(now);
@@ -299,7 +299,7 @@ fn time_out(engine: &mut Engine, client: &mut ProxyClient) {
         client.queue.change(index, |kind| match (kind.awaits_round(), kind) {
             (true, Kind::Gather(gather)) => gather.give_up(timed_out(engine)),
             (_, kind) => {
-                let unsent = kind.parts().iter_mut().filter(|part| part.state.unsent() > 0);
+                let unsent = kind.parts_mut().iter_mut().filter(|part| part.state.unsent() > 0);
                 unsent.for_each(|part| part.state = timed_out(engine));
             }
         });
