@@ -10,19 +10,16 @@ mod statistics;
 use squall_clock::UnixMs;
 use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
 use squall_resp::{Args, Output};
-use squall_store::db::PREFETCHED_KEYS_MAX;
 use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
+use crate::state::frontend::KEYS_PER_COMMAND_MAX;
 use crate::stats::Counters;
 use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec};
 use crate::{
     Command, CommandError, CommandResult, Context, DataContext, Dataset, Engine, Frontend, Role, Session,
     Writer,
 };
-
-/// A command has no more keys, so that its reply is bounded.
-pub const KEYS_PER_COMMAND_MAX: usize = PREFETCHED_KEYS_MAX;
 
 const HEAD: Argument = Argument::string("head");
 const KEY: Argument = Argument::key("key", 0);

@@ -74,6 +74,13 @@ impl Client {
             links: usize::from(self.session.frontend.is_link()),
         }
     }
+
+    /// Whether it has to read before it is served again.
+    #[inline(always)]
+    pub fn is_behind(&self) -> bool {
+        let Session { frontend, authenticated, .. } = &self.session;
+        !frontend.is_direct() && self.output.len() > frontend.unread_bytes_max(*authenticated)
+    }
 }
 
 impl Session {

@@ -1,14 +1,31 @@
 //! The four ways in which requests reach a server. Each has its protocol, its limits on a request, and its back-pressure.
 
 use squall_clock::Nanos;
-use squall_memcached::{Addressee, Decoder};
-use squall_resp::Output;
+use squall_memcached::{Addressee, Decoder, Limits as ItemLimits};
+use squall_resp::{Limits, Output};
 use squall_store::Slot;
+use squall_store::db::PREFETCHED_KEYS_MAX;
+
+use crate::Config;
 
 /// A push with the number of a slot that the server has taken over. It precedes the messages of the slot's shard channels.
 pub const IMPORTED: &[u8] = b"imported";
 /// A refusal on a link: the request had blocked, and its keys are elsewhere now.
 pub const UNBLOCKED: &str = "UNBLOCKED";
+
+/// A client of `proxy-port` with more unread replies is not read from. Many clients send a whole pipeline before they read.
+const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
+/// The same for the link of a proxy, which reads all the time.
+const LINK_UNREAD_BYTES_MAX: usize = 256 << 10;
+/// As in Memcached, no request is executed while the client has more replies to read.
+const MEMCACHED_UNREAD_BYTES_MAX: usize = 256 << 10;
+const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1 << 10;
+/// A shorter value gets the error of a full server, whatever `maxmemory` is.
+const DROPPED_BYTES_MIN: u64 = 1 << 20;
+/// Longest line of a multi-get.
+const KEYS_BYTES_MAX: u64 = 8 << 20;
+/// A command of a Memcached client has no more keys, so that its reply is bounded.
+pub(crate) const KEYS_PER_COMMAND_MAX: usize = PREFETCHED_KEYS_MAX;
 
 /// A plain tag, because every request tests it.
 #[repr(u8)]
@@ -53,6 +70,42 @@ pub struct Connection {
 }
 
 impl Frontend {
+    /// For a connection that has come in at this port.
+    pub fn at(port: Option<u16>, config: &Config) -> Frontend {
+        let is_any = |ports: [u16; 2]| port.is_some_and(|port| ports.contains(&port));
+        if is_any([config.memcached_port, config.tls_memcached_port]) {
+            return Frontend::Memcached(Box::default());
+        }
+        if is_any([config.proxy_port, config.tls_proxy_port]) { Frontend::Proxy } else { Frontend::Resp }
+    }
+
+    /// The limits on one request in RESP. They are low until the client has authenticated.
+    #[inline(always)]
+    pub fn limits(&self, config: &Config, is_authenticated: bool) -> Limits {
+        match self {
+            _ if !is_authenticated => Limits::unauthenticated(),
+            // The proxy has applied its own limits.
+            Frontend::Link(_) => Limits::OF_SERVERS,
+            _ => Limits {
+                bulk_bytes_max: config.proto_bulk_bytes_max,
+                query_buffer_bytes_max: config.client_query_buffer_bytes_max,
+                ..Limits::default()
+            },
+        }
+    }
+
+    /// With more bytes of replies to read, the client is not served. An ordinary client is closed at its limit instead.
+    #[inline]
+    pub fn unread_bytes_max(&self, is_authenticated: bool) -> usize {
+        match self {
+            Frontend::Resp => usize::MAX,
+            Frontend::Link(_) => LINK_UNREAD_BYTES_MAX,
+            Frontend::Proxy => PROXY_UNREAD_BYTES_MAX,
+            Frontend::Memcached(_) if is_authenticated => MEMCACHED_UNREAD_BYTES_MAX,
+            Frontend::Memcached(_) => UNAUTHENTICATED_UNREAD_BYTES_MAX,
+        }
+    }
+
     /// Whether the client sees this one server, and not all servers as one.
     #[inline(always)]
     pub fn is_direct(&self) -> bool {
@@ -71,6 +124,7 @@ impl Frontend {
     }
 
     /// Whether a proxy finds another server for the running request, if its keys are not here.
+    #[inline(always)]
     pub fn is_rerouted(&self) -> bool {
         !self.is_direct() && !matches!(self, Frontend::Memcached(connection) if connection.is_local)
     }
@@ -107,4 +161,21 @@ impl LinkState {
 /// Whether an error of admission says that the request may succeed at another node, or a moment later.
 pub(crate) fn is_about_routing(error: &[u8]) -> bool {
     [&b"MOVED "[..], b"ASK ", b"TRYAGAIN ", b"CLUSTERDOWN "].iter().any(|code| error.starts_with(code))
+}
+
+impl Connection {
+    #[inline]
+    pub fn limits(&self, config: &Config, is_authenticated: bool) -> ItemLimits {
+        // A value that exceeds `maxmemory` would evict all keys while it arrives.
+        let room =
+            if self.is_local && config.maxmemory_bytes != 0 { config.maxmemory_bytes } else { u64::MAX };
+        let value_bytes_max = config.memcached_item_bytes_max.min(config.proto_bulk_bytes_max);
+        ItemLimits {
+            value_bytes_max: value_bytes_max.min(room.max(DROPPED_BYTES_MIN)) as usize,
+            keys_bytes_max: config.client_query_buffer_bytes_max.min(KEYS_BYTES_MAX) as usize,
+            // The keys may belong to different shards.
+            keys_per_call: if self.is_local { KEYS_PER_COMMAND_MAX } else { 1 },
+            is_authenticated,
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, Session};
-use squall_resp::{Args, Limits, Output, OutputBatch, Parsed, Reply};
+use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
 use super::memcached;
 use super::subsystems::Subsystems;
@@ -18,19 +18,13 @@ use crate::slice;
 
 /// Writes of one turn that are sent to the replicas before the turn ends, because later requests may have to wait for
 /// them.
-pub(super) const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
+const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
 
 /// Replies that may wait for a client that has not logged in and does not read them.
 const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
 
 /// Replies to one batch of requests of a client that has not logged in.
 const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
-
-/// A client of `proxy-port` with more unread replies is not read from. Many clients send a whole pipeline before they read.
-const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
-
-/// The same for the link of a proxy, which reads all the time.
-const LINK_UNREAD_BYTES_MAX: usize = 256 << 10;
 
 const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
 
@@ -75,6 +69,15 @@ pub(crate) struct Taken {
     pub closes: bool,
 }
 
+/// What a front end has made of the start of the input.
+pub(super) enum Step {
+    /// It has used so many bytes; none if the request has to wait.
+    Next(usize),
+    /// It has used all of it.
+    Last,
+    Incomplete,
+}
+
 /// A new connection. It is refused over `maxclients`, and from other machines in protected mode.
 pub(crate) fn opened(
     engine: &mut Engine,
@@ -84,10 +87,10 @@ pub(crate) fn opened(
 ) -> ClientId {
     let refusal = admission::refusal(engine, &peer);
     let mut session = engine.open_session(peer, local);
-    if [engine.config.proxy_port, engine.config.tls_proxy_port].map(Some).contains(&session.local_port()) {
-        session.frontend = Frontend::Proxy;
+    session.frontend = Frontend::at(session.local_port(), &engine.config);
+    if let Frontend::Memcached(_) = session.frontend {
+        session.db = engine.config.memcached_database as usize;
     }
-    memcached::recognise(&engine.config, &mut session);
     let is_drained = || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.is_drained());
     let refusal = refusal.or((session.frontend.uses_proxy() && is_drained()).then_some(DRAINED));
     let id = session.id;
@@ -301,10 +304,10 @@ pub(crate) fn output_written(
     let (is_replica, is_stream) = (client.session.is_replica(), client.output.is_empty());
     let (is_ordinary, mut is_drained) = (client.session.peer == Peer::Client, false);
     if !is_replica || !is_stream {
-        let was_behind = client.session.frontend.is_link() && is_behind(client);
+        let was_behind = client.session.frontend.is_link() && client.is_behind();
         client.output.advance(count);
         is_drained = client.output.is_empty();
-        if was_behind && !is_behind(client) {
+        if was_behind && !client.is_behind() {
             subsystems.effects.push(Effect::WakeClient(id));
         }
         if client.session.close_after_reply && is_drained {
@@ -421,90 +424,108 @@ fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, 
     subsystems.effects.push(Effect::CloseClient(id));
 }
 
+/// The request loop of all front ends.
 fn execute_requests(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
     client: &mut Client,
     input: &[u8],
 ) -> Taken {
-    if matches!(client.session.frontend, Frontend::Memcached(_)) {
-        let (consumed, is_incomplete) = memcached::execute_requests(engine, subsystems, client, input);
-        return Taken { consumed, has_to_wait: !is_incomplete && consumed < input.len(), closes: false };
+    if let Frontend::Memcached(connection) = &mut client.session.frontend {
+        connection.is_local = !engine.config.cluster_enabled && subsystems.proxy.is_idle(client.session.id);
     }
     let mut limits = limits_of(engine, subsystems, &client.session);
-    let mut consumed_total = 0;
-    let mut warmed = 0;
-    let mut is_incomplete = false;
+    let (mut rest, mut cold_bytes) = (input, input.len());
+    let whole = Taken { consumed: input.len(), has_to_wait: false, closes: false };
     while may_execute(engine, subsystems, client) {
-        let rest = &input[consumed_total..];
-        match client.parser.parse(rest, &limits) {
-            Ok(Parsed::Incomplete) if rest.len() as u64 > limits.query_buffer_bytes_max => {
-                close_over_query_limit(engine, subsystems, client, rest.len());
-                consumed_total = input.len();
+        let step = match client.session.frontend {
+            Frontend::Memcached(_) => {
+                memcached::take_request(engine, subsystems, client, rest, &mut cold_bytes)
             }
-            Ok(Parsed::Incomplete) => {
-                is_incomplete = !refuses_arrival(engine, subsystems, client, rest);
-                if is_incomplete {
-                    break;
-                }
-            }
-            Ok(Parsed::Empty { consumed }) => {
-                consumed_total += consumed;
-                subsystems.replication.heard(engine.data.now.mono, client.session.id);
-            }
-            Ok(Parsed::Command { consumed }) => {
-                if consumed < rest.len() && consumed_total >= warmed {
-                    let (db, spared) = (client.session.db, &mut client.prefetch_skips_left);
-                    let seen = subsystems.prefetcher.prefetch(engine, db, rest, &limits, spared);
-                    warmed = consumed_total.saturating_add(seen);
-                }
-                let Client { session, parser, output, .. } = client;
-                let (was_replica, unsent) = (session.is_replica(), output.len());
-                if dispatch(engine, subsystems, session, output, parser.args(rest)) {
-                    consumed_total += consumed;
-                }
-                if was_replica && client.output.len() > unsent {
-                    refuse_reply_to_replica(subsystems, client);
-                }
-                if subsystems.due.has(Phase::Role) && client.session.blocked.is_none() {
-                    subsystems.settle(engine, Some(&mut client.session));
-                } else if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
-                    subsystems.flush_writes(engine, Some(&mut client.session));
-                }
-                if client.session.authenticated != limits.authenticated {
-                    limits = limits_of(engine, subsystems, &client.session);
-                }
-                if !limits.authenticated && client.output.len() > UNAUTHENTICATED_BATCH_BYTES_MAX {
-                    close_for_unread_output(engine, subsystems, client);
-                }
-                if consumed_total == input.len() {
-                    client.parser.reset();
-                    break;
-                }
-            }
-            Err(_) if client.session.frontend.uses_proxy() && !subsystems.proxy.is_drained(client) => {}
-            Err(error) => {
-                let text = [b"ERR Protocol error: ", &error.text()[..]].concat();
-                Reply::new(&mut client.output, client.session.protocol).error_bytes(&text);
-                subsystems.effects.log(
-                    LogLevel::Verbose,
-                    format!("Protocol error ({error}) from client: addr={}", client.session.peer_address),
-                );
-                client.session.close_after_reply = true;
-                consumed_total = input.len();
-            }
+            _ => take_request(engine, subsystems, client, rest, &mut limits, &mut cold_bytes),
+        };
+        if subsystems.due.has(Phase::Role) && client.session.blocked.is_none() {
+            subsystems.settle(engine, Some(&mut client.session));
+        } else if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
+            subsystems.flush_writes(engine, Some(&mut client.session));
+        }
+        match step {
+            Step::Next(consumed) => rest = &rest[consumed..],
+            Step::Last => return whole,
+            Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
         }
     }
-    let waiting_bytes = input.len() - consumed_total;
-    if waiting_bytes as u64 > limits.query_buffer_bytes_max && is_in_blocking_command(engine, &client.session)
-    {
-        close_over_query_limit(engine, subsystems, client, waiting_bytes);
+    if rest.len() as u64 > limits.query_buffer_bytes_max && is_in_blocking_command(engine, &client.session) {
+        close_over_query_limit(engine, subsystems, client, rest.len());
         // It must not be served while earlier replies wait to be read.
         subsystems.effects.push(Effect::CloseClient(client.session.id));
-        consumed_total = input.len();
+        return whole;
     }
-    let has_to_wait = !is_incomplete && consumed_total < input.len();
-    Taken { consumed: consumed_total, has_to_wait, closes: false }
+    Taken { consumed: input.len() - rest.len(), has_to_wait: !rest.is_empty(), closes: false }
+}
+
+/// Takes the request in RESP at the start of `input`. `cold_bytes`: the end of the input that has not been prefetched.
+#[inline(always)]
+fn take_request(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    client: &mut Client,
+    input: &[u8],
+    limits: &mut Limits,
+    cold_bytes: &mut usize,
+) -> Step {
+    match client.parser.parse(input, limits) {
+        Ok(Parsed::Command { consumed }) => {
+            let Client { session, parser, output, prefetch_skips_left: spared, .. } = client;
+            if consumed < input.len() && input.len() <= *cold_bytes {
+                let seen = subsystems.prefetcher.prefetch(engine, session.db, input, limits, spared);
+                *cold_bytes = input.len().saturating_sub(seen);
+            }
+            let replica_bytes = if session.peer == Peer::Replica { Some(output.len()) } else { None };
+            let is_taken = dispatch(engine, subsystems, session, output, parser.args(input));
+            if matches!(replica_bytes, Some(before) if output.len() > before) {
+                refuse_reply_to_replica(subsystems, client);
+            }
+            if client.session.authenticated != limits.authenticated {
+                *limits = limits_of(engine, subsystems, &client.session);
+            }
+            if !limits.authenticated && client.output.len() > UNAUTHENTICATED_BATCH_BYTES_MAX {
+                close_for_unread_output(engine, subsystems, client);
+            }
+            if !is_taken || consumed < input.len() {
+                return Step::Next(if is_taken { consumed } else { 0 });
+            }
+            client.parser.reset();
+        }
+        Ok(Parsed::Empty { consumed }) => {
+            subsystems.replication.heard(engine.data.now.mono, client.session.id);
+            return Step::Next(consumed);
+        }
+        Ok(Parsed::Incomplete) if input.len() as u64 > limits.query_buffer_bytes_max => {
+            close_over_query_limit(engine, subsystems, client, input.len())
+        }
+        Ok(Parsed::Incomplete) if refuses_arrival(engine, subsystems, client, input) => return Step::Next(0),
+        Ok(Parsed::Incomplete) => return Step::Incomplete,
+        Err(_) if !subsystems.proxy.is_drained(client) => return Step::Next(0),
+        Err(error) => {
+            let Client { session, output, .. } = client;
+            session.reply_error(output, &[b"ERR Protocol error: ", &error.text()[..]].concat());
+            let line = format!("Protocol error ({error}) from client: addr={}", session.peer_address);
+            subsystems.effects.log(LogLevel::Verbose, line);
+            session.close_after_reply = true;
+        }
+    }
+    Step::Last
+}
+
+/// The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
+#[inline(always)]
+fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Limits {
+    let imports = &subsystems.slot_migrator.incoming;
+    match !imports.is_empty() && session.authenticated && imports.contains_key(&session.id) {
+        true => Limits::OF_SERVERS,
+        false => session.frontend.limits(&engine.config, session.authenticated),
+    }
 }
 
 /// Judges the incomplete request `input`. True if it has been refused and is dropped from now on, or has to wait for that.
@@ -549,13 +570,11 @@ pub(super) fn dispatch(
     };
     let outcome = match &session.frontend {
         frontend if !frontend.is_rerouted() => postponed(engine.dispatch(session, output, args, subsystems)),
-        Frontend::Resp | Frontend::Proxy | Frontend::Memcached(_) => {
-            proxy::dispatch(engine, subsystems, session, args)
-        }
         Frontend::Link(_) => {
             let is_ending = subsystems.shutdown.is_some();
             postponed(engine.dispatch_forwarded(session, output, args, subsystems, is_ending))
         }
+        _ => proxy::dispatch(engine, subsystems, session, args),
     };
     session.is_postponed = matches!(outcome, Err(Wait::Hold(_)));
     if let Err(Wait::Hold(hold)) = outcome {
@@ -586,22 +605,6 @@ fn close_over_query_limit(
     client.session.close_after_reply = true;
 }
 
-/// The limits on one request. They are low until the client has authenticated.
-fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Limits {
-    match session.authenticated {
-        // The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
-        true if subsystems.slot_migrator.incoming.contains_key(&session.id) => Limits::OF_SERVERS,
-        // The proxy has applied its own limits.
-        true if session.frontend.is_link() => Limits::OF_SERVERS,
-        true => Limits {
-            bulk_bytes_max: engine.config.proto_bulk_bytes_max,
-            query_buffer_bytes_max: engine.config.client_query_buffer_bytes_max,
-            ..Limits::default()
-        },
-        false => Limits::unauthenticated(),
-    }
-}
-
 /// A replica takes everything that it receives for the dataset or the stream, so it must not get replies. A replica
 /// that sends a command with a reply is disconnected.
 fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
@@ -613,23 +616,12 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
     client.session.close_after_reply = true;
 }
 
-/// Whether a client of `proxy-port` or `memcached-port`, or a proxy, has to read before it is served again.
-#[inline(always)]
-fn is_behind(Client { session, output, .. }: &Client) -> bool {
-    match &session.frontend {
-        Frontend::Resp => false,
-        Frontend::Memcached(_) => output.len() > memcached::unread_bytes_max(session),
-        Frontend::Proxy => output.len() > PROXY_UNREAD_BYTES_MAX,
-        Frontend::Link(_) => output.len() > LINK_UNREAD_BYTES_MAX,
-    }
-}
-
 /// Whether the session's next request may be executed now.
 #[inline(always)]
-pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
+fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
     let session = &client.session;
     session.blocked.is_none()
-        && !is_behind(client)
+        && !client.is_behind()
         && (!engine.scripts.is_suspended() || engine.scripts.exceeds_busy_threshold(&engine.data))
         && !session.close_after_reply
         && subsystems
