@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_resp::{Output, Protocol, Reply, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -26,9 +26,8 @@ use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl};
 
 const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
-/// How long the reply to a change waits for silent servers and for the disk, and how often it looks.
+/// How long the reply to a change waits for silent servers and for the disk.
 const WAIT_MAX: Nanos = Nanos::from_secs(1);
-const WAIT_STEP: Nanos = Nanos::from_millis(1);
 /// While so many changes wait for a silent server, further ones are left to the comparisons.
 const SENDINGS_MAX: usize = 64;
 
@@ -165,6 +164,8 @@ fn reply_when_done(context: &mut Context<'_>, unanswered: Rc<Cell<usize>>, outpu
     }
     let (generation, end) = (context.engine.shared.generation, context.engine.data.now.mono + WAIT_MAX);
     tasks::start(context, move |task, reply| {
+        // The first wait is over at once. The node begins to save in the turn of a timer.
+        let mut until = Mono(0);
         loop {
             let (now, saved) =
                 task.with_engine(|engine| (engine.data.now.mono, engine.shared.saved_generation));
@@ -172,7 +173,7 @@ fn reply_when_done(context: &mut Context<'_>, unanswered: Rc<Cell<usize>>, outpu
                 reply.output().append(output);
                 return Ok(());
             }
-            task.sleep(WAIT_STEP);
+            task.wait(std::mem::replace(&mut until, end));
         }
     })
 }
@@ -204,6 +205,7 @@ impl Engine {
                     let sendings = &mut engine.shared.exchanges.sendings;
                     sendings.entry(to).and_modify(|count| *count -= 1);
                     sendings.retain(|_, count| *count > 0);
+                    engine.tasks.notify_all();
                 });
             });
         }

@@ -63,6 +63,8 @@ struct Suspended {
     /// One for each call.
     answers: Vec<Option<Value>>,
     awaits_answers: bool,
+    /// Its entry in `due`, while it waits for a notification.
+    deadline: Option<(Mono, u64, u64)>,
 }
 
 enum Suspension {
@@ -71,6 +73,7 @@ enum Suspension {
     Call(NodeAddress, Bytes),
     Answers,
     Sleep(Nanos),
+    Wait(Mono),
 }
 
 /// What a task can ask for.
@@ -120,6 +123,11 @@ impl Task<'_> {
         if self.may_wait {
             self.yielder.suspend(Suspension::Sleep(time));
         }
+    }
+
+    /// Waits for [`Tasks::notify_all`], at most until `deadline`.
+    pub fn wait(&self, deadline: Mono) {
+        self.yielder.suspend(Suspension::Wait(deadline));
     }
 
     /// The request leaves at the end of the slice.
@@ -181,6 +189,15 @@ impl Tasks {
         self.schedule(task, Mono(0));
     }
 
+    /// Lets the tasks that wait for a condition look at it again.
+    pub fn notify_all(&mut self) {
+        for entry @ (_, turn, task) in self.suspended.values_mut().filter_map(|task| task.deadline.take()) {
+            if self.due.remove(&entry) {
+                self.due.insert((Mono(0), turn, task));
+            }
+        }
+    }
+
     /// Starts a task for no client, in a later turn.
     pub(crate) fn spawn(&mut self, body: impl FnOnce(&Task<'_>) + 'static) {
         let silent = |task: &Task<'_>, _: &mut Reply<'_>| {
@@ -209,16 +226,8 @@ impl Tasks {
             let mut output = Output::new();
             body(&Task { yielder, id, may_wait }, &mut Reply::new(&mut output, protocol)).map(|()| output)
         });
-        Ok((
-            id,
-            Suspended {
-                coroutine,
-                client: None,
-                is_silent: false,
-                answers: Vec::new(),
-                awaits_answers: false,
-            },
-        ))
+        let (client, answers, deadline) = (None, Vec::new(), None);
+        Ok((id, Suspended { coroutine, client, is_silent: false, answers, awaits_answers: false, deadline }))
     }
 
     fn schedule(&mut self, task: u64, at: Mono) {
@@ -281,17 +290,19 @@ impl Engine {
                     break;
                 }
                 CoroutineResult::Yield(Suspension::Call(to, request)) => {
-                    tasks.unsent.push(ShardCall {
-                        id: CallId { task: id, place: task.answers.len() },
-                        to,
-                        request,
-                    });
+                    let id = CallId { task: id, place: task.answers.len() };
+                    tasks.unsent.push(ShardCall { id, to, request });
                     task.answers.push(None);
                 }
                 CoroutineResult::Yield(Suspension::Answers) => task.awaits_answers = true,
                 CoroutineResult::Yield(Suspension::Sleep(time)) => {
                     // The driver's timers round up, and a time long past costs no wait.
                     tasks.schedule(id, if time == Nanos::ZERO { Mono(0) } else { self.data.now.mono + time });
+                    break;
+                }
+                CoroutineResult::Yield(Suspension::Wait(deadline)) => {
+                    tasks.schedule(id, deadline);
+                    task.deadline = Some((deadline, tasks.counter, id));
                     break;
                 }
                 CoroutineResult::Return(ended) => {

@@ -99,6 +99,7 @@ impl Subsystems {
                     None => return,
                     Some(Ok(())) => {
                         (engine.shared.saved_generation, self.has_told_of_shared_file) = (*generation, false);
+                        engine.tasks.notify_all();
                         SharedFile::Idle
                     }
                     Some(Err(error)) => {

@@ -259,3 +259,14 @@ fn what_must_not_be_shared_is_refused() {
         assert!(ask(mesh, A, request).starts_with("NOPERM"));
     }
 }
+
+#[test]
+fn a_change_is_answered_as_soon_as_all_servers_have_saved_it() {
+    let mesh = &mut cluster();
+    mesh.proxy_client(A);
+    mesh.send(A, &["CONFIG", "SET", "maxmemory-samples", "9"]);
+    assert_eq!(mesh.reply(A), None);
+    mesh.run(Nanos::ZERO);
+    assert_eq!(mesh.reply(A), Some(Value::Simple("OK".to_owned())));
+    assert!(ask(mesh, C, "SHARED LIST").contains("maxmemory-samples"));
+}
