@@ -292,16 +292,8 @@ impl Engine {
         if event == EXPIRE_CYCLE {
             self.stats.expire_cycle_nanos += took.0;
         }
-        self.record_delay(event, took);
+        self.latency_monitor.record_delay(event, took, &self.data);
         outcome
-    }
-
-    /// Records the duration of work outside the engine if it exceeds the monitor's threshold.
-    pub fn record_delay(&mut self, event: &'static str, took: Nanos) {
-        let threshold_ms = self.config.latency_monitor_threshold_ms;
-        if threshold_ms != 0 && took.as_millis() >= threshold_ms {
-            self.latency_monitor.record_delay(event, took.as_millis(), self.data.now);
-        }
     }
 
     /// Called when a turn of the node begins.

@@ -62,19 +62,20 @@ pub use context::{Command, Context};
 pub use dispatch::Dispatched;
 pub use engine::Engine;
 pub use growth::Arrival;
-pub use node_control::{FailoverRequest, LogLevel, NodeControl, ProcessInfo, ShutdownOptions};
+pub use node_control::{FailoverRequest, NodeControl, ShutdownOptions};
 pub use registry::CONFIG_READER;
 pub use request::database_selected_by;
-pub use squall_config::{self as config, Config, ConfigError};
+pub use squall_config::{self as config, Config, ConfigError, LogLevel};
 pub use squall_dataset::propagation::Subject;
 pub use squall_dataset::{
-    Change, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
+    Change, ClientId, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
     access_clock,
 };
 pub use state::clients::{Client, Clients};
 pub use state::frontend::Frontend;
 pub use state::pending::{PendingReplies, ReplyTicket};
-pub use state::session::{BlockedOn, ClientId, ReplyMode, Session};
+pub use state::process_info::ProcessInfo;
+pub use state::session::{BlockedOn, ReplyMode, Session};
 pub use state::stats::DefragProgress;
 pub use state::waiters::Waiters;
 pub use state::{clients, node_status, session, slow_reads, stats};

@@ -8,7 +8,7 @@ use crate::request::Request;
 use crate::session::ClientId;
 use crate::state::command_log::FinishedCommand;
 use crate::state::frontend::{UNBLOCKED, is_about_routing};
-use crate::{BlockedOn, Dataset, Engine, Hold, NodeControl, Writer};
+use crate::{BlockedOn, Dataset, Engine, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
@@ -22,8 +22,11 @@ impl Engine {
             let mut data_type = kind_of(&self.data, db, &key);
             for (client, wait) in self.data.blocked_clients.clients_blocked_on(db, &key) {
                 let may_be_served = data_type == Some(wait.kind) || wait.unblocks_on_key_loss;
-                if may_be_served && self.data.blocked_clients.contains(client) {
-                    if self.awaits_migrating_keys(client) {
+                if may_be_served && let Some(blocked) = self.data.blocked_clients.get(client) {
+                    if !self.migrating_keys.is_empty()
+                        && Request::single(self.table.row(blocked.row), blocked.request.as_args())
+                            .writes_to_migrating_keys(&self.migrating_keys, &self.data, blocked.db)
+                    {
                         self.data.blocked_clients.defer(db, key.clone());
                         continue;
                     }
@@ -40,14 +43,6 @@ impl Engine {
         if self.may_change(Writer::BlockedClient).is_ok() && !self.has_paused_slots() {
             self.data.blocked_clients.mark_deferred_ready();
         }
-    }
-
-    fn awaits_migrating_keys(&self, client: ClientId) -> bool {
-        self.is_held(Hold::KeysInTransit)
-            && self.data.blocked_clients.get(client).is_some_and(|blocked| {
-                let request = Request::single(self.table.row(blocked.row), blocked.request.as_args());
-                request.writes_to_migrating_keys(&self.migrating_keys, &self.data, blocked.db)
-            })
     }
 
     /// Answers blocked clients whose deadline has passed. Those that asked for this time are served like after a change.
@@ -71,7 +66,7 @@ impl Engine {
     /// Disconnects blocked clients after this server has become a replica. The data may never arrive here,
     /// and the clients have to find the new primary.
     pub fn disconnect_blocked_clients(&mut self) {
-        self.reroute_blocked_requests();
+        self.clients.reroute_blocked_requests(&mut self.data);
         self.subscriptions.end_subscribed_links(&mut self.clients);
         for id in self.data.blocked_clients.clients() {
             self.unblock_with(id, Some(ROLE_CHANGED));

@@ -239,35 +239,85 @@ fn crates_use_only_the_allowed_crates() {
     complain(faults);
 }
 
+const COMMANDS: &str = "engine/commands/src/";
+/// They count as one module with `engine`: it holds handlers and tasks, and these take the engine and the node.
+const PARTS_OF_ENGINE: &[&str] = &["context", "node_control", "tasks"];
+
 /// The modules of these crates can be read one after the other, as no two of them depend on each other.
 #[test]
-fn the_modules_of_node_and_scenarios_form_no_circle() {
-    for folder in ["engine/node/src/", "scenarios/src/"] {
-        let modules = modules_in_circles(folder);
+fn the_modules_of_commands_node_and_scenarios_form_no_circle() {
+    for folder in [COMMANDS, "engine/node/src/", "scenarios/src/"] {
+        let modules = modules_in_circles(imports_by_module(folder));
         assert!(modules.is_empty(), "these modules depend on each other: {modules:?}");
     }
 }
 
-/// The modules of a crate that depend on each other, and those that use them.
-fn modules_in_circles(folder: &str) -> BTreeSet<String> {
+#[test]
+fn the_layers_of_commands_import_only_from_below() {
+    let imports = imports_by_module(COMMANDS);
+    let is_low = |module: &String| module.starts_with("state") || module == "table";
+    let is_family =
+        |module: &String| imports["registry"].contains(module) && !is_low(module) && module != "engine";
+    for (module, used) in &imports {
+        let is_above = |other: &&String| match module.as_str() {
+            "engine" | "admission" | "dispatch" => is_family(other),
+            _ => is_low(module) && !is_low(other),
+        };
+        let above: Vec<_> = used.iter().filter(|it| imports.contains_key(*it)).filter(is_above).collect();
+        assert!(above.is_empty(), "{module} imports {above:?}");
+    }
+}
+
+/// The paths at the start of `text`. `a::{b, c::d}` has two.
+fn paths_at(text: &str) -> Vec<String> {
+    let end = text.find(|c: char| !c.is_alphanumeric() && !"_:".contains(c)).unwrap_or(text.len());
+    let (start, rest) = text.split_at(end);
+    match rest.strip_prefix('{').and_then(|rest| rest.split_once(';')) {
+        Some((list, _)) => {
+            list.split(',').flat_map(|it| paths_at(it.trim())).map(|it| format!("{start}{it}")).collect()
+        }
+        None => vec![start.to_owned()],
+    }
+}
+
+/// The modules that each module of a crate names, also through what `lib.rs` exports.
+fn imports_by_module(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
-    // In these folders of scenarios, each file is a module of its own.
+    // In these folders, each file is a module of its own.
     let module = |path: &str| match path.split_once(['/', ':']) {
-        Some((group @ ("format" | "nodes" | "run" | "measures" | "report"), rest)) => {
+        Some((group @ ("format" | "nodes" | "run" | "measures" | "report" | "state"), rest)) => {
             let inner = name(rest.trim_start_matches(':'));
             let is_file = ["", ".rs"].map(|end| root().join(format!("{folder}{group}/{inner}{end}")));
             let is_module = !["", "mod"].contains(&inner.as_str()) && is_file.iter().any(|it| it.exists());
             if is_module { format!("{group}::{inner}") } else { group.to_owned() }
         }
+        _ if folder == COMMANDS && PARTS_OF_ENGINE.contains(&name(path).as_str()) => "engine".to_owned(),
         _ => name(path),
     };
-    for source in sources() {
+    let sources = sources();
+    let lib = sources.iter().find(|source| source.path == format!("{folder}lib.rs")).expect("a library");
+    let exports: Vec<_> = lib.text.split("pub use ").skip(1).flat_map(paths_at).collect();
+    let origin = |path: String| {
+        let end = format!("::{}", name(&path));
+        module(exports.iter().find(|export| export.ends_with(&end)).unwrap_or(&path))
+    };
+    for source in &sources {
         let Some(path) = source.path.strip_prefix(folder) else { continue };
         if !path.starts_with("bin/") && path != "lib.rs" {
-            uses.entry(module(path)).or_default().extend(source.text.split("crate::").skip(1).map(module));
+            let code: String = source.text.lines().filter(|line| !line.trim().starts_with("//")).collect();
+            let is_state = Path::new(path).parent() == Some(Path::new("state"));
+            let code = if is_state { code.replace("super::", "crate::state::") } else { code };
+            uses.entry(module(path))
+                .or_default()
+                .extend(code.split("crate::").skip(1).flat_map(paths_at).map(origin));
         }
     }
+    uses
+}
+
+/// The modules that depend on each other, and those that use them.
+fn modules_in_circles(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeSet<String> {
     let is_free = |uses: &BTreeMap<String, BTreeSet<String>>, module: &String| {
         uses[module].iter().all(|used| used == module || !uses.contains_key(used))
     };
@@ -340,6 +390,7 @@ fn words_of(name: &str) -> Vec<String> {
 
 #[test]
 fn the_functions_of_these_tests_work() {
+    assert_eq!(paths_at("a::{b, c::d}; e"), ["a::b", "a::c::d"]);
     assert_eq!(words_of("FastTable"), ["fast", "table"]);
     assert_eq!(type_defined_in("pub(crate) struct LinkManager<T> {"), Some("LinkManager"));
     assert_eq!(type_defined_in("    let structure = 1;"), None);

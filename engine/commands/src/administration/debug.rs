@@ -190,7 +190,7 @@ fn sleep(context: &mut Context<'_>) -> CommandResult {
     context.engine.slept = context.engine.slept + duration;
     // With a stopwatch, the delay is a part of the command's duration.
     if context.engine.process_info.stopwatch.is_none() {
-        context.engine.record_delay("command", duration);
+        context.engine.latency_monitor.record_delay("command", duration, &context.engine.data);
     }
     context.reply.ok();
     Ok(())

@@ -65,16 +65,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Authenticates a client as the user that its TLS certificate names, without a password. Returns false
-    /// if the user does not exist or is disabled.
-    pub fn authenticate_by_certificate(&mut self, id: ClientId, name: &[u8]) -> bool {
-        let is_user = self.acl.user(name).is_some_and(|user| user.enabled);
-        let Some(client) = self.clients.get_mut(id).filter(|_| is_user) else { return false };
-        client.session.user = name.to_vec();
-        client.session.authenticated = true;
-        true
-    }
-
     /// Replaces the users by those of an ACL file. Returns the clients to disconnect: their user is gone or
     /// may no longer access their channels.
     pub fn load_users(&mut self, path: &str, text: &[u8]) -> Result<Vec<ClientId>, String> {

@@ -16,7 +16,7 @@ pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
 use crate::state::frontend::{LinkState, NextRequest};
 use crate::state::routing::SlotOwner;
 use crate::state::subscriptions::{SubscriptionKind, Subscriptions};
-use crate::{BlockedOn, Dataset, Dispatched, Engine, NodeControl, Session};
+use crate::{Dataset, Dispatched, Engine, NodeControl, Session};
 
 /// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
@@ -181,21 +181,6 @@ impl Engine {
             _ => return None,
         }
         Some(())
-    }
-
-    /// Refuses the forwarded requests that are blocked on keys, so that they go to the next primary.
-    pub fn reroute_blocked_requests(&mut self) {
-        for id in self.data.blocked_clients.clients() {
-            if let Some(client) = self.clients.get_mut(id)
-                && client.session.frontend.is_link()
-                && client.session.blocked == Some(BlockedOn::Keys)
-            {
-                self.data.blocked_clients.remove(id);
-                client.session.blocked = None;
-                client.session.frontend.link_mut().refuse(&mut client.output, UNBLOCKED);
-                self.clients.mark_unflushed(id);
-            }
-        }
     }
 }
 

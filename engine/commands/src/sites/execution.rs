@@ -46,8 +46,9 @@ impl Engine {
         let capture = own.begin_write(request)?;
         let libraries = footprint.has_libraries().then(|| self.scripts.libraries.codes_by_name());
         let result = self.run_handler(row, session, output, args, node);
-        if let Some(before) = libraries {
-            self.send_libraries(&before, result.is_ok() && footprint == Footprint::FlushLibraries);
+        if let (Some(before), Some(site)) = (libraries, &mut self.site) {
+            let is_flush = result.is_ok() && footprint == Footprint::FlushLibraries;
+            self.scripts.libraries.send_changes(SiteData { site, data: &mut self.data }, &before, is_flush);
         }
         self.own_site().end_write(request, capture, result.is_ok());
         result
@@ -118,13 +119,13 @@ impl Engine {
         home: &str,
     ) -> Result<(), String> {
         apply_record(&mut self.data, &mut self.site, slots, record, home, find_local_command)?;
-        let Some(site) = &self.site else { return Ok(()) };
+        let Some(site) = &mut self.site else { return Ok(()) };
         if matches!(record, Record::FullSyncEnd { .. } | Record::Import(_)) && site.is_upgraded() {
             let shared = site.shared_libraries().map(|(name, _)| name.to_vec());
-            self.own_site().site.changed_libraries =
+            site.changed_libraries =
                 shared.chain(self.scripts.libraries.codes_by_name().into_keys()).collect();
         }
-        self.follow_libraries();
+        self.scripts.libraries.follow(site);
         Ok(())
     }
 

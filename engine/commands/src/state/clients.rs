@@ -6,10 +6,11 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use squall_resp::{Loan, Output, Reply, RequestParser};
 
+use super::frontend::UNBLOCKED;
 use super::message::Message;
 use crate::config::{Config, OutputLimit, OutputLimits};
 use crate::session::ClientId;
-use crate::{Frontend, ProcessInfo, ReplyTicket, Session};
+use crate::{BlockedOn, Dataset, Frontend, ProcessInfo, ReplyTicket, Session};
 
 /// A client: its session, which commands read and change, and the buffers in both directions.
 pub struct Client {
@@ -377,5 +378,20 @@ impl Clients {
         };
         let links_max = spare_files.min(config.proxy_links_max.into()) as usize;
         self.len() - self.total_memory.links.min(links_max)
+    }
+
+    /// Refuses the forwarded requests that are blocked on keys, so that they go to the next primary.
+    pub fn reroute_blocked_requests(&mut self, data: &mut Dataset) {
+        for id in data.blocked_clients.clients() {
+            if let Some(client) = self.get_mut(id)
+                && client.session.frontend.is_link()
+                && client.session.blocked == Some(BlockedOn::Keys)
+            {
+                data.blocked_clients.remove(id);
+                client.session.blocked = None;
+                client.session.frontend.link_mut().refuse(&mut client.output, UNBLOCKED);
+                self.mark_unflushed(id);
+            }
+        }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use squall_clock::Now;
+use squall_clock::{Nanos, Now};
 
-use crate::Config;
 use crate::table::{CommandId, Flag, Row};
+use crate::{Config, Dataset};
 
 /// The event of deleting expired keys.
 pub const EXPIRE_CYCLE: &str = "expire-cycle";
@@ -86,7 +86,7 @@ impl LatencyMonitor {
         let threshold = config.latency_monitor_threshold_ms;
         if threshold != 0 && usec / 1000 >= threshold {
             let is_fast = row.command.flags.has(Flag::Fast);
-            self.record_delay(if is_fast { "fast-command" } else { "command" }, usec / 1000, now);
+            self.add_sample(if is_fast { "fast-command" } else { "command" }, usec / 1000, now);
         }
     }
 
@@ -99,8 +99,15 @@ impl LatencyMonitor {
         self.histograms[index].get_or_insert_default()
     }
 
-    /// Records a sample of an event. Samples within one second are merged into the longest.
-    pub fn record_delay(&mut self, name: &'static str, ms: u64, now: Now) {
+    /// Records the duration of an event, if it reaches the threshold.
+    pub fn record_delay(&mut self, event: &'static str, took: Nanos, data: &Dataset) {
+        if (1..=took.as_millis()).contains(&data.config.latency_monitor_threshold_ms) {
+            self.add_sample(event, took.as_millis(), data.now);
+        }
+    }
+
+    /// Samples within one second are merged into the longest.
+    fn add_sample(&mut self, name: &'static str, ms: u64, now: Now) {
         let event = self.events.entry(name).or_default();
         event.max_ms = event.max_ms.max(ms);
         let second = now.unix_seconds();

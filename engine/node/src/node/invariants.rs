@@ -6,11 +6,13 @@ use super::Node;
 
 /// What the checks remember of one machine.
 #[derive(Default)]
-pub struct Observed {}
+pub struct Observed {
+    proxy: crate::proxy::Observed,
+}
 
 impl Node {
     /// The error states the invariant that is violated.
-    pub fn check_invariants(&self, _observed: &mut Observed, _now: Now) -> Result<(), String> {
-        Ok(())
+    pub fn check_invariants(&self, observed: &mut Observed, _now: Now) -> Result<(), String> {
+        self.subsystems.proxy.check_invariants(&self.engine, &mut observed.proxy)
     }
 }

@@ -358,7 +358,8 @@ impl Node {
                 CertificateUser::CommonName => common_name.into_iter().collect(),
                 CertificateUser::Uri => uris.iter().map(String::as_str).collect(),
             };
-            if !names.iter().any(|name| engine.authenticate_by_certificate(id, name.as_bytes())) {
+            if !names.iter().any(|name| engine.acl.admit_certified(&mut engine.clients, id, name.as_bytes()))
+            {
                 engine.stats.certificates_denied += 1;
                 let line =
                     format!("A client's certificate names no user who may come in: {}", names.join(", "));

@@ -83,7 +83,7 @@ pub(crate) fn begin(
     client: Option<ClientId>,
 ) {
     subsystems.effects.warning("User requested shutdown...");
-    engine.reroute_blocked_requests();
+    engine.clients.reroute_blocked_requests(&mut engine.data);
     let earlier = subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients);
     let clients = earlier.chain(client).collect();
     subsystems.shutdown =

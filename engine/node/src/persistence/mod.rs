@@ -423,7 +423,7 @@ impl Persistence {
             let (saving, now) = (self.is_saving(), engine.data.now.mono);
             if engine.config.latency_monitor_threshold_ms != 0 {
                 for (event, began) in self.log.delays(&engine.config, saving, done.ticket) {
-                    engine.record_delay(event, now.since(began));
+                    engine.latency_monitor.record_delay(event, now.since(began), &engine.data);
                 }
             }
             if let Err(reason) = self.log.disk_done(&engine.config, saving, effects, done, now) {

@@ -29,7 +29,7 @@ impl WriteDelay {
             self.since.get_or_insert(now);
         } else if let Some(since) = self.since.take() {
             self.before = Nanos(self.before.0 + now.since(since).0);
-            engine.record_delay("replica-throttle", now.since(since));
+            engine.latency_monitor.record_delay("replica-throttle", now.since(since), &engine.data);
         }
     }
 }

@@ -19,7 +19,7 @@ use std::io;
 
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, UnixMs};
-use squall_commands::sites::SiteRange;
+use squall_commands::sites::{SiteData, SiteRange};
 use squall_commands::{ClientId, Engine};
 use squall_site::{Connection, Ledger, SlotRange};
 
@@ -123,7 +123,9 @@ impl SitePrimary {
         let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
         if let Some(horizon) = horizon.filter(|_| may_change) {
             engine.expire_shared(UnixMs(horizon), slice::ENTRIES);
-            engine.share_libraries();
+            if let Some(site) = &mut engine.site {
+                engine.scripts.libraries.share(SiteData { site, data: &mut engine.data });
+            }
             engine.seal_batch();
         }
     }

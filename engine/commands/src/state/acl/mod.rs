@@ -274,6 +274,16 @@ impl Acl {
     pub(crate) fn changed_users(&self) -> Option<Vec<Vec<Vec<u8>>>> {
         self.is_changed.then(|| self.user_lines().iter().map(|line| words_of_user(line)).collect())
     }
+
+    /// Authenticates a client as the user that its TLS certificate names, without a password. Returns false
+    /// if the user does not exist or is disabled.
+    pub fn admit_certified(&self, clients: &mut Clients, id: ClientId, name: &[u8]) -> bool {
+        let is_user = self.user(name).is_some_and(|user| user.enabled);
+        let Some(client) = clients.get_mut(id).filter(|_| is_user) else { return false };
+        client.session.user = name.to_vec();
+        client.session.authenticated = true;
+        true
+    }
 }
 
 /// The words of a line as ACL LIST shows it, where quotes mean nothing.

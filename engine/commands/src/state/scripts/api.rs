@@ -12,8 +12,7 @@ use squall_resp::{OwnedArgs, Protocol};
 use super::channel::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
 use super::from_reply;
 use super::to_reply::over_budget;
-use crate::REDIS_VERSION;
-use crate::node_control::LogLevel;
+use crate::{LogLevel, REDIS_VERSION};
 
 /// `redis.LOG_*`
 const LOG_LEVELS: [(&str, LogLevel); 4] = [
