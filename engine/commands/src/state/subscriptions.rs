@@ -207,16 +207,10 @@ impl Subscriptions {
     /// Removes all subscriptions to channels of a slot that another node has taken over, and returns them.
     pub fn remove_slot(&mut self, slot: Slot) -> Vec<(ClientId, Bytes)> {
         let mut removed = Vec::new();
-        for (name, listeners) in self.shard_channels.remove(&slot).unwrap_or_default() {
-            for client in listeners {
-                let subscribed = self.by_client.get_mut(&client).expect("a subscriber has an entry");
-                subscribed.shard_channels.remove(&name);
-                if subscribed.is_empty() {
-                    self.by_client.remove(&client);
-                }
-                removed.push((client, name.clone()));
-            }
+        for (name, listeners) in self.shard_channels.get(&slot).into_iter().flatten() {
+            removed.extend(listeners.iter().map(|client| (*client, name.clone())));
         }
+        removed.retain(|(client, name)| self.remove(*client, SubscriptionKind::ShardChannel, name));
         removed
     }
 

@@ -69,3 +69,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_subscriptions_of_a_lost_slot_count_no_more() {
+    let (mut subscriptions, client) = (Subscriptions::default(), ClientId(1));
+    subscriptions.add(client, SubscriptionKind::Channel, b"stays");
+    let before = (subscriptions.heap_bytes(), subscriptions.size_of(client));
+    subscriptions.add(client, SubscriptionKind::ShardChannel, b"moves");
+    subscriptions.remove_slot(slot_of(b"moves"));
+    assert_eq!((subscriptions.heap_bytes(), subscriptions.size_of(client)), before);
+}
