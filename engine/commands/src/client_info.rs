@@ -2,8 +2,7 @@
 
 use squall_resp::{Output, Protocol};
 
-use crate::Session;
-use crate::engine::Engine;
+use crate::{Engine, Session};
 
 /// The description, without a line break.
 pub(crate) fn client_info_line(engine: &Engine, session: &Session, output: Option<&Output>) -> String {

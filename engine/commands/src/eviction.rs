@@ -9,8 +9,7 @@ use squall_dataset::removal::Removal;
 use squall_site::Key;
 
 use crate::config::EvictionPolicy;
-use crate::engine::Engine;
-use crate::{Role, Writer};
+use crate::{Engine, Role, Writer};
 
 /// Keys evicted for one command. If that is not enough, the command is executed anyway and `evict_step`
 /// continues.

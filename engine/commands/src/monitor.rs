@@ -2,10 +2,9 @@
 
 use squall_resp::{Args, Output, Protocol, Reply};
 
-use crate::engine::Engine;
 use crate::session::Peer;
 use crate::table::{Flag, Row};
-use crate::{CommandResult, Context, Frontend, Session};
+use crate::{CommandResult, Context, Engine, Frontend, Session};
 
 pub fn monitor(context: &mut Context<'_>) -> CommandResult {
     let session = &mut context.session;

@@ -3,16 +3,15 @@
 mod show;
 
 pub use crate::state::acl::Acl;
+
 use rand_core::Rng;
 
 use crate::context::ServerHandler;
-use crate::engine::Engine;
-use crate::session::ClientId;
 use crate::shared::changes::{delete_users, set_user};
 use crate::state::acl::user::{Denied, User};
 use crate::state::acl::{DEFAULT_USER, all_channels, rules};
 use crate::table::{Argument, Call, Category, CommandLookup, Flag, Group};
-use crate::{Command, CommandError, CommandResult, Context, Session};
+use crate::{ClientId, Command, CommandError, CommandResult, Context, Engine, Session};
 
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];
 const SECRET: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Secret];

@@ -5,10 +5,9 @@ use squall_clock::Nanos;
 use super::debug_protocol::protocol;
 use super::{ADMIN, server};
 use crate::config::Config;
-use crate::node_control::LogLevel;
 use crate::table::help::write_lines;
 use crate::table::{Argument, Flag, Footprint};
-use crate::{Command, CommandError, CommandResult, Context};
+use crate::{Command, CommandError, CommandResult, Context, LogLevel};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
 pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)

@@ -8,13 +8,14 @@ pub use super::info_fields::{FieldValue, InfoFields};
 use super::{info_memory, info_stats, server};
 use crate::config::{Choice, Config};
 use crate::connection::{mode_name, shows_cluster};
-use crate::engine::Engine;
 use crate::modules::modules_section;
-use crate::node_control::{NodeControl, NodeSection};
+use crate::node_control::NodeSection;
 use crate::search::statistics::describe_indexes;
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Flag};
-use crate::{BlockedOn, Command, CommandResult, Context, REDIS_VERSION, SQUALL_VERSION, Session};
+use crate::{
+    BlockedOn, Command, CommandResult, Context, Engine, NodeControl, REDIS_VERSION, SQUALL_VERSION, Session,
+};
 
 pub(super) const INFO: Command = server("info", -1, info, &[Flag::Loading, Flag::Stale])
     .acl(&[Category::Dangerous])

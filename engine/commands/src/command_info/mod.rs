@@ -1,4 +1,4 @@
-//! The COMMAND command, and HELP of container commands. All replies derive from the command table.
+//! The COMMAND command. All replies derive from the command table.
 
 mod docs;
 mod info;

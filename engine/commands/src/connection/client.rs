@@ -8,10 +8,10 @@ use super::CONNECTION;
 use super::client_filter::Filter;
 use crate::client_info::client_info_line;
 use crate::context::ServerHandler;
-use crate::session::{ClientId, Peer};
+use crate::session::Peer;
 use crate::table::{Argument, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};
-use crate::{Command, CommandError, CommandResult, Context, Frontend, ReplyMode};
+use crate::{ClientId, Command, CommandError, CommandResult, Context, Frontend, ReplyMode};
 
 const PLAIN: &[Flag] = &[Flag::NoScript, Flag::Loading, Flag::Stale];
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::NoScript, Flag::Loading, Flag::Stale];

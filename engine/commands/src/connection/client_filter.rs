@@ -6,9 +6,7 @@ use std::collections::BTreeSet;
 use squall_resp::{Args, Output, one_of};
 
 use crate::client_info::{client_info_line, flags_of};
-use crate::engine::Engine;
-use crate::session::ClientId;
-use crate::{CommandError, Session};
+use crate::{ClientId, CommandError, Engine, Session};
 
 /// The type of a connection, for `TYPE`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

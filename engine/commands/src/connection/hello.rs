@@ -3,10 +3,11 @@
 use squall_resp::{Args, Protocol};
 
 use super::{CONNECTION, client};
-use crate::engine::Engine;
 use crate::modules::reply_modules;
 use crate::table::{Argument, Flag, Group};
-use crate::{Command, CommandError, CommandResult, Context, REDIS_VERSION, Role, Session, cluster, group};
+use crate::{
+    Command, CommandError, CommandResult, Context, Engine, REDIS_VERSION, Role, Session, cluster, group,
+};
 
 const LOGIN: &[Flag] =
     &[Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Fast, Flag::NoAuth, Flag::AllowBusy, Flag::Secret];

@@ -17,7 +17,6 @@ use squall_lua::errors::Failure;
 use squall_resp::{Args, Output, Protocol, Reply};
 
 use crate::admission::{Admission, check_site};
-use crate::engine::Engine;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
 use crate::state::field_sets::FieldSets;
@@ -29,7 +28,8 @@ use crate::state::scripts::{ActiveScript, SLICE};
 use crate::state::transaction_budget::Ceiling;
 use crate::table::{Call, CommandLookup, Flag, Operands, Row};
 use crate::{
-    BlockedOn, Client, CommandError, CommandResult, Context, Hold, NodeControl, Role, Session, transactions,
+    BlockedOn, Client, CommandError, CommandResult, Context, Engine, Hold, NodeControl, Role, Session,
+    transactions,
 };
 
 /// Copying so many bytes of a reply counts as a step.

@@ -8,7 +8,7 @@ use squall_resp::{Loan, Output, Reply, RequestParser};
 
 use super::frontend::UNBLOCKED;
 use super::message::Message;
-use crate::config::{Config, OutputLimit, OutputLimits};
+use crate::config::{Config, OutputLimits};
 use crate::session::ClientId;
 use crate::{BlockedOn, Dataset, Frontend, ProcessInfo, ReplyTicket, Session};
 
@@ -81,28 +81,6 @@ impl Client {
     pub fn is_behind(&self) -> bool {
         let Session { frontend, authenticated, .. } = &self.session;
         !frontend.is_direct() && self.output.len() > frontend.unread_bytes_max(*authenticated)
-    }
-}
-
-impl Session {
-    /// The limit on this client's output. Replication limits that of replicas, and those of a proxy's link apply to the clients
-    /// at its other end.
-    #[inline]
-    pub fn output_limit(&self, limits: &OutputLimits) -> Option<OutputLimit> {
-        let is_shared_link = self.frontend.is_link() && !self.is_subscribed;
-        let limit = if self.is_subscribed { limits.pubsub } else { limits.normal };
-        (!self.is_replica() && !is_shared_link).then_some(limit)
-    }
-
-    /// Writes a message, unless the output is beyond its hard limit: one command can send any number. Returns the bytes written.
-    fn write_message(&mut self, output: &mut Output, message: &Message, limits: &OutputLimits) -> u64 {
-        let before = output.len();
-        let limit = self.output_limit(limits).map_or(0, |limit| limit.hard_bytes_max);
-        self.has_lost_messages |= limit > 0 && before as u64 > limit;
-        if !self.has_lost_messages {
-            message.write(output, self.push_protocol());
-        }
-        (output.len() - before) as u64
     }
 }
 
@@ -230,12 +208,8 @@ impl Clients {
         self.by_id.get_mut(&id)?.as_deref_mut()
     }
 
-    /// The output of a client that is not being served. Marks the client as unflushed.
-    pub fn output_of(&mut self, id: ClientId) -> Option<&mut Output> {
-        self.flushed_later(id).map(|client| &mut client.output)
-    }
-
-    pub(crate) fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
+    /// A client that is not being served, to write to its output. Marks it as unflushed.
+    pub fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
         let client = self.by_id.get_mut(&id)?.as_deref_mut()?;
         if self.unflushed.last() != Some(&id) {
             self.unflushed.push(id);

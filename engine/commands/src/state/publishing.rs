@@ -56,6 +56,7 @@ impl Subscriptions {
         }
     }
 
+    /// Returns the number of messages sent. `on_bus`: the cluster bus takes it to the other nodes, too.
     pub(crate) fn publish(
         &self,
         clients: &mut Clients,

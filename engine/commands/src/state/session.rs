@@ -4,6 +4,8 @@ use squall_clock::{Mono, Now};
 use squall_resp::{ArgRange, Args, Output, OwnedArgs, Protocol, Reply};
 
 use super::field_sets::FieldSets;
+use super::message::Message;
+use crate::config::{OutputLimit, OutputLimits};
 use crate::stats::Stats;
 use crate::table::{CommandId, CommandTable, Flag};
 use crate::{CommandError, CommandResult, Config, Dataset, Frontend, PendingReplies, ReplyTicket};
@@ -321,6 +323,31 @@ impl Session {
     /// The command that is running does not reply. The client waits for `Clients::complete`.
     pub fn reply_later(&mut self) {
         self.blocked = Some(BlockedOn::Pending { only_reads: false });
+    }
+
+    /// The limit on this client's output. Replication limits that of replicas, and those of a proxy's link apply to the clients
+    /// at its other end.
+    #[inline]
+    pub fn output_limit(&self, limits: &OutputLimits) -> Option<OutputLimit> {
+        let is_shared_link = self.frontend.is_link() && !self.is_subscribed;
+        let limit = if self.is_subscribed { limits.pubsub } else { limits.normal };
+        (!self.is_replica() && !is_shared_link).then_some(limit)
+    }
+
+    /// Writes a message, unless the output is beyond its hard limit: one command can send any number. Returns the bytes written.
+    pub(super) fn write_message(
+        &mut self,
+        output: &mut Output,
+        message: &Message,
+        limits: &OutputLimits,
+    ) -> u64 {
+        let before = output.len();
+        let limit = self.output_limit(limits).map_or(0, |limit| limit.hard_bytes_max);
+        self.has_lost_messages |= limit > 0 && before as u64 > limit;
+        if !self.has_lost_messages {
+            message.write(output, self.push_protocol());
+        }
+        (output.len() - before) as u64
     }
 }
 

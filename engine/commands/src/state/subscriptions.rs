@@ -7,8 +7,7 @@ use bytes::Bytes;
 use squall_base::allocation::{allocation_bytes, btree_bytes, btree_pair_bytes};
 use squall_store::{Slot, glob_match, slot_of};
 
-use crate::Config;
-use crate::session::ClientId;
+use crate::{ClientId, Config};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SubscriptionKind {

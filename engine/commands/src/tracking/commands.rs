@@ -5,8 +5,7 @@ use squall_dataset::arguments::counts::integer;
 use squall_dataset::tracking::{TrackingMode, TrackingOptions};
 use squall_resp::one_of;
 
-use crate::session::ClientId;
-use crate::{CommandError, CommandResult, Context};
+use crate::{ClientId, CommandError, CommandResult, Context};
 
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {

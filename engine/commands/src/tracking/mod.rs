@@ -13,11 +13,10 @@ use bytes::Bytes;
 use squall_dataset::tracking::TrackingOptions;
 use squall_resp::{Args, Protocol};
 
-use crate::session::ClientId;
 use crate::state::message::Message;
 use crate::state::subscriptions::SubscriptionKind;
 use crate::table::{Flag, Group, Row};
-use crate::{Engine, Session};
+use crate::{ClientId, Engine, Session};
 pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
 
 /// The channel of invalidation messages in RESP2.

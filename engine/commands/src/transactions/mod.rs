@@ -5,12 +5,10 @@ use squall_dataset::watches::WatchedKey;
 use squall_resp::{Output, OwnedArgs, Reply};
 use squall_store::budget::OverBudget;
 
-use crate::engine::Engine;
-use crate::node_control::NodeControl;
 use crate::session::Transaction;
 use crate::state::transaction_budget::TransactionBudget;
 use crate::table::{Argument, Call, Category, CommandLookup, Flag, Group, KeyFlag, KeySpec};
-use crate::{BlockedOn, Command, CommandError, CommandResult, Context, Session};
+use crate::{BlockedOn, Command, CommandError, CommandResult, Context, Engine, NodeControl, Session};
 
 pub const COMMANDS: &[Command] = &[
     Command::new("multi", 1, multi)

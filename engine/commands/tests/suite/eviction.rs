@@ -251,7 +251,7 @@ fn a_writable_replica_deletes_its_own_keys() {
 /// Fills the output buffers of clients.
 fn leave_unread(world: &mut World, readers: &[ClientId], bytes: usize) {
     for &reader in readers {
-        let output = world.engine.clients.output_of(reader).expect("a connected client");
+        let output = &mut world.engine.clients.flushed_later(reader).expect("a connected client").output;
         output.extend(&vec![b'.'; bytes]);
     }
     world.engine.clients.take_unflushed();
@@ -284,12 +284,12 @@ fn a_reply_counts_whole_until_its_end_is_sent() {
     let (mut world, _) = full("allkeys-lru", 200);
     let limit = world.engine.config.maxmemory_bytes as usize;
     let reader = world.connect();
-    let output = world.engine.clients.output_of(reader).expect("a connected client");
+    let output = &mut world.engine.clients.flushed_later(reader).expect("a connected client").output;
     output.push_bytes(vec![b'.'; limit / 2].into());
     output.advance(limit / 2 - 1);
     world.engine.clients.take_unflushed();
     assert!(world.engine.buffers_exceed_maxmemory());
-    world.engine.clients.output_of(reader).expect("a connected client").advance(1);
+    world.engine.clients.flushed_later(reader).expect("a connected client").output.advance(1);
     world.engine.clients.take_unflushed();
     assert!(!world.engine.buffers_exceed_maxmemory());
 }

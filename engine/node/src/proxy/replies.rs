@@ -224,7 +224,7 @@ impl Proxy {
             return self.forget(effects, id);
         }
         if has_news {
-            engine.clients.output_of(id);
+            engine.clients.flushed_later(id);
         }
         invalidations.iter().for_each(|keys| engine.deliver_invalidation(id, keys.as_deref()));
     }

@@ -16,15 +16,14 @@ use std::collections::BTreeMap;
 use squall_base::allocation::{allocation_bytes, btree_bytes};
 use squall_resp::{Args, OwnedArgs};
 
+use self::log::AclLog;
 use self::user::User;
 use crate::config::Config;
 use crate::config::choices::PubSubDefault;
 use crate::config::encoding::decoded;
-use crate::session::ClientId;
 use crate::state::subscriptions::Subscriptions;
 use crate::table::{Call, CommandTable};
-use crate::{Clients, Session};
-use log::AclLog;
+use crate::{ClientId, Clients, Session};
 
 pub(crate) const DEFAULT_USER: &[u8] = b"default";
 

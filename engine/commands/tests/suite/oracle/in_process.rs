@@ -82,7 +82,7 @@ impl ReplicationControl for UnreachableNode {
 
     out_of_place! {
         replica_of(&mut Engine, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
-        failover(&mut Engine, FailoverRequest, &mut Reply<'_>) -> CommandResult;
+        failover(&mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
         change_group(&mut Engine, GroupChange) -> CommandResult;
         role(&Engine, &mut Reply<'_>) -> ();
         replconf(&mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
