@@ -69,6 +69,14 @@ fn load(mesh: &mut Mesh, at: usize, library: &str, function: &str) {
 }
 
 #[test]
+fn a_member_named_incr_is_no_option() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "ZADD z NX inf incr 1 other");
+    heal(mesh);
+    assert_eq!(say(mesh, B, "ZRANGE z 0 -1"), "other incr");
+}
+
+#[test]
 fn functions_reach_all_sites() {
     let mesh = &mut sites(0);
     load(mesh, A, "early", "f");
