@@ -1,5 +1,6 @@
-//! A dataset that several sites share. Commands run as ever. What its observer has seen becomes effects, which replicas, the
-//! append-only file and the other sites get in place of the commands. `squall-site` decides how effects merge.
+//! A dataset that several sites share. Commands run as ever. The changes that the dataset's observer has kept become
+//! effects, which replicas, the append-only file and the other sites get in place of the commands.
+//! `squall-site` decides how effects merge.
 //!
 //! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`, `sorted_ids`: the names of the elements of lists;
 //! - `capture`: the effects of a command; `author`: those of a key's content;

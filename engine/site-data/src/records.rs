@@ -162,9 +162,8 @@ fn apply_to(
             return Ok(true);
         }
         Record::Leave => {
-            [range.copy.discard(data), range.shared.take()]
-                .into_iter()
-                .for_each(|shared| site.free_later(shared));
+            let left = [range.copy.discard(data), range.shared.take()];
+            left.into_iter().for_each(|shared| site.free_later(shared));
             site.ranges.retain(|range| range.slots != slots);
         }
         _ => {
