@@ -250,7 +250,7 @@ pub const COMMANDS: &[Command] = &[
         .keys(&[KeySpec::one(1, &[KeyFlag::Ro])])
         .summary("Returns the type of a value.")
         .arguments(&[KEY]),
-    generic("unlink", -2, unlink)
+    generic("unlink", -2, del)
         .footprint(Footprint::Delete)
         .flags(&[Flag::Fast, Flag::Write])
         .keys(&[KeySpec::rest(1, &[KeyFlag::Rm, KeyFlag::Delete])])

@@ -24,10 +24,6 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn unlink(context: &mut DataContext<'_>) -> CommandResult {
-    del(context)
-}
-
 pub(super) fn exists(context: &mut DataContext<'_>) -> CommandResult {
     let db = context.db;
     let keys = context.args.skip(1).iter();

@@ -6,6 +6,7 @@ use squall_dataset::table::{
 use squall_store::End;
 
 use super::pop_commands::*;
+use crate::lists::SOURCE_AND_DESTINATION;
 use crate::sorted_sets::pop::ScoreEnd;
 
 const BLOCKING: &[Flag] = &[Flag::Blocking, Flag::Write];
@@ -17,8 +18,6 @@ const POP: &[KeyFlag] = &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete];
 const ALL_BUT_LAST: &[KeySpec] =
     &[KeySpec::new(BeginSearch::Index(1), FindKeys::Range { last: -2, step: 1, limit: 0 }, POP)];
 const NUMKEYS: &[KeySpec] = &[KeySpec::keynum(2, POP)];
-const SOURCE_AND_DESTINATION: &[KeySpec] =
-    &[KeySpec::one(1, POP), KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert])];
 
 const SIDES: &[Argument] = &[Argument::keyword("LEFT"), Argument::keyword("RIGHT")];
 const TIMEOUT: Argument = Argument::double("timeout");

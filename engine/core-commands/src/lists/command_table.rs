@@ -24,6 +24,10 @@ pub(crate) const HOW_MANY: Argument = Argument::block(
     ],
 )
 .optional();
+pub(crate) const SOURCE_AND_DESTINATION: &[KeySpec] = &[
+    KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
+    KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
+];
 
 const fn list(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::List).acl(&[Category::List])
@@ -63,10 +67,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY]),
     list("lmove", 5, lmove)
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
-            KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
-        ])
+        .keys(SOURCE_AND_DESTINATION)
         .since("6.2.0")
         .summary("Moves an element from one list to another.")
         .arguments(&[
@@ -77,10 +78,7 @@ pub const COMMANDS: &[Command] = &[
         ]),
     list("lmovem", -5, lmovem)
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
-            KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
-        ])
+        .keys(SOURCE_AND_DESTINATION)
         .since("8.10.0")
         .complexity("O(N) with N the elements moved")
         .summary("Moves several elements from one list to another.")
@@ -156,10 +154,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY, Argument::integer("count").optional()]),
     list("rpoplpush", 3, rpoplpush)
         .flags(&[Flag::DenyOom, Flag::Write])
-        .keys(&[
-            KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
-            KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Insert]),
-        ])
+        .keys(SOURCE_AND_DESTINATION)
         .deprecated("6.2.0", "`LMOVE` with the `RIGHT` and `LEFT` arguments")
         .since("1.2.0")
         .summary("Moves the last element of one list to the front of another.")

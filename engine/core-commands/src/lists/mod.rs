@@ -12,7 +12,7 @@ pub(crate) mod push_pop;
 mod range;
 
 pub use command_table::COMMANDS;
-pub(crate) use command_table::HOW_MANY;
+pub(crate) use command_table::{HOW_MANY, SOURCE_AND_DESTINATION};
 
 use squall_config::EventClass;
 use squall_dataset::{CommandError, DataContext, ElementChange};

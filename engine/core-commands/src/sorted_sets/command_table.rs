@@ -53,6 +53,8 @@ pub(crate) const SOURCE_AND_DESTINATION: &[KeySpec] = &[
     KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Delete]),
     KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Update]),
 ];
+const STORE_WEIGHTED: &[Argument] =
+    &[Argument::key("destination", 0), NUMKEYS, Argument::key("key", 1).multiple(), WEIGHTS, AGGREGATE];
 
 const fn sorted_set(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     Command::on_data(name, arity, handler).group(Group::SortedSet).acl(&[Category::SortedSet])
@@ -66,6 +68,14 @@ const fn reading(name: &'static str, arity: i32, handler: DataHandler) -> Comman
 /// A command that reads one key in constant or logarithmic time.
 const fn looking_up(name: &'static str, arity: i32, handler: DataHandler) -> Command {
     reading(name, arity, handler).flags(&[Flag::Fast, Flag::ReadOnly])
+}
+
+const fn removing_range(name: &'static str, arity: i32, handler: DataHandler) -> Command {
+    sorted_set(name, arity, handler)
+        .footprint(Footprint::Within(Part::Chosen))
+        .flags(&[Flag::Write])
+        .keys(DELETE)
+        .complexity("O(M*log(N)) with M the members that are removed")
 }
 
 pub const COMMANDS: &[Command] = &[
@@ -140,13 +150,7 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .complexity("O(N*K) + O(M*log(M)) with N the smallest of K sets and M the result")
         .summary("Stores the intersection of sorted sets.")
-        .arguments(&[
-            Argument::key("destination", 0),
-            NUMKEYS,
-            Argument::key("key", 1).multiple(),
-            WEIGHTS,
-            AGGREGATE,
-        ]),
+        .arguments(STORE_WEIGHTED),
     looking_up("zlexcount", 4, |context| count(context, RangeBy::Lex))
         .since("2.8.9")
         .complexity("O(log(N))")
@@ -284,7 +288,7 @@ pub const COMMANDS: &[Command] = &[
             REVERSED,
             LIMIT,
         ]),
-    looking_up("zrank", -3, zrank)
+    looking_up("zrank", -3, |context| rank(context, "zrank", |rank, _| rank))
         .since("2.0.0")
         .complexity("O(log(N))")
         .summary("Returns the rank of a member, in ascending order of scores.")
@@ -299,30 +303,20 @@ pub const COMMANDS: &[Command] = &[
         .summary("Removes members. An empty sorted set is deleted.")
         .history(&[("2.4.0", "Several members.")])
         .arguments(&[KEY, MEMBER.multiple()]),
-    sorted_set("zremrangebylex", 4, |context| remove_range(context, RangeBy::Lex, "zremrangebylex"))
-        .footprint(Footprint::Within(Part::Chosen))
-        .flags(&[Flag::Write])
-        .keys(DELETE)
+    removing_range("zremrangebylex", 4, |context| remove_range(context, RangeBy::Lex, "zremrangebylex"))
         .since("2.8.9")
-        .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a lexicographical range.")
         .arguments(TEXTS),
-    sorted_set("zremrangebyrank", 4, |context| remove_range(context, RangeBy::Rank, "zremrangebyrank"))
-        .footprint(Footprint::Within(Part::Chosen))
-        .flags(&[Flag::Write])
-        .keys(DELETE)
+    removing_range("zremrangebyrank", 4, |context| remove_range(context, RangeBy::Rank, "zremrangebyrank"))
         .since("2.0.0")
-        .complexity("O(M*log(N)) with M the members that are removed")
         .summary("Removes the members in a range of ranks.")
         .arguments(&[KEY, Argument::integer("start"), Argument::integer("stop")]),
-    sorted_set("zremrangebyscore", 4, |context| remove_range(context, RangeBy::Score, "zremrangebyscore"))
-        .footprint(Footprint::Within(Part::Chosen))
-        .flags(&[Flag::Write])
-        .keys(DELETE)
-        .since("1.2.0")
-        .complexity("O(M*log(N)) with M the members that are removed")
-        .summary("Removes the members in a range of scores.")
-        .arguments(SCORES),
+    removing_range("zremrangebyscore", 4, |context| {
+        remove_range(context, RangeBy::Score, "zremrangebyscore")
+    })
+    .since("1.2.0")
+    .summary("Removes the members in a range of scores.")
+    .arguments(SCORES),
     reading("zrevrange", -4, zrevrange)
         .since("1.2.0")
         .complexity("O(log(N)+M) with M the members that are returned")
@@ -342,7 +336,7 @@ pub const COMMANDS: &[Command] = &[
         .deprecated("6.2.0", "`ZRANGE` with `REV` and `BYSCORE`")
         .history(&[("2.1.6", "Either end may be the greater one.")])
         .arguments(&[KEY, Argument::double("max"), Argument::double("min"), WITH_SCORES, LIMIT]),
-    looking_up("zrevrank", -3, zrevrank)
+    looking_up("zrevrank", -3, |context| rank(context, "zrevrank", |rank, len| len - 1 - rank))
         .since("2.0.0")
         .complexity("O(log(N))")
         .summary("Returns the rank of a member, in descending order of scores.")
@@ -377,11 +371,5 @@ pub const COMMANDS: &[Command] = &[
         .since("2.0.0")
         .complexity("O(N) + O(M*log(M)) with N the members of all sets and M of the result")
         .summary("Stores the union of sorted sets.")
-        .arguments(&[
-            Argument::key("destination", 0),
-            NUMKEYS,
-            Argument::key("key", 1).multiple(),
-            WEIGHTS,
-            AGGREGATE,
-        ]),
+        .arguments(STORE_WEIGHTED),
 ];

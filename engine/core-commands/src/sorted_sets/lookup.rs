@@ -31,15 +31,11 @@ pub(super) fn zmscore(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn zrank(context: &mut DataContext<'_>) -> CommandResult {
-    rank(context, "zrank", |rank, _| rank)
-}
-
-pub(super) fn zrevrank(context: &mut DataContext<'_>) -> CommandResult {
-    rank(context, "zrevrank", |rank, len| len - 1 - rank)
-}
-
-fn rank(context: &mut DataContext<'_>, command: &str, count: fn(usize, usize) -> usize) -> CommandResult {
+pub(super) fn rank(
+    context: &mut DataContext<'_>,
+    command: &str,
+    count: fn(usize, usize) -> usize,
+) -> CommandResult {
     let (key, member) = (context.arg(1), context.arg(2));
     let with_score = match context.args.len() {
         3 => false,

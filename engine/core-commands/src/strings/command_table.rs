@@ -13,6 +13,7 @@ use super::lcs::*;
 use super::modify::*;
 use super::mset::*;
 use super::set::*;
+use crate::expire_options::TimeUnit;
 
 const PAIRS: &[Argument] = &[Argument::block("key_value", &[KEY, Argument::string("value")]).multiple()];
 
@@ -192,7 +193,7 @@ pub const COMMANDS: &[Command] = &[
         .complexity("O(N) with N the number of keys")
         .summary("Sets several strings at once, if none of their keys exists.")
         .arguments(PAIRS),
-    string("psetex", 4, psetex)
+    string("psetex", 4, |context| set_until(context, TimeUnit::Milliseconds, "psetex"))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
         .since("2.6.0")
@@ -241,7 +242,7 @@ pub const COMMANDS: &[Command] = &[
             )
             .optional(),
         ]),
-    string("setex", 4, setex)
+    string("setex", 4, |context| set_until(context, TimeUnit::Seconds, "setex"))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Ow, KeyFlag::Update])])
         .since("2.0.0")

@@ -86,14 +86,6 @@ pub(super) fn setnx(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn setex(context: &mut DataContext<'_>) -> CommandResult {
-    set_until(context, TimeUnit::Seconds, "setex")
-}
-
-pub(super) fn psetex(context: &mut DataContext<'_>) -> CommandResult {
-    set_until(context, TimeUnit::Milliseconds, "psetex")
-}
-
 pub(super) fn getset(context: &mut DataContext<'_>) -> CommandResult {
     let (key, value) = (context.arg(1), context.arg(2));
     let entry = context.data.lookup_read(context.db, key);
@@ -103,7 +95,11 @@ pub(super) fn getset(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-fn set_until(context: &mut DataContext<'_>, unit: TimeUnit, command: &'static str) -> CommandResult {
+pub(super) fn set_until(
+    context: &mut DataContext<'_>,
+    unit: TimeUnit,
+    command: &'static str,
+) -> CommandResult {
     let (db, key, value) = (context.db, context.arg(1), context.arg(3));
     let deadline = ExpireOption { text: context.arg(2), unit, absolute: false };
     let expire_at = deadline.resolve_positive(context.data.now.unix_ms(), command)?;

@@ -237,7 +237,7 @@ pub const COMMANDS: &[Command] = &[
         .since("2.4.0")
         .summary("Returns facts about a t-digest.")
         .arguments(&[KEY]),
-    reading("tdigest.max", Category::TDigest, t_digest::max)
+    reading("tdigest.max", Category::TDigest, |context| t_digest::extreme(context, |(_, max)| max))
         .since("2.4.0")
         .summary("Returns the largest number.")
         .arguments(&[KEY]),
@@ -253,7 +253,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("compression").token("COMPRESSION").optional(),
             Argument::keyword("OVERRIDE").optional(),
         ]),
-    reading("tdigest.min", Category::TDigest, t_digest::min)
+    reading("tdigest.min", Category::TDigest, |context| t_digest::extreme(context, |(min, _)| min))
         .since("2.4.0")
         .summary("Returns the smallest number.")
         .arguments(&[KEY]),

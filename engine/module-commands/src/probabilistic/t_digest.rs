@@ -135,15 +135,7 @@ fn digest(context: &mut DataContext<'_>, key: &[u8]) -> Result<Option<TDigest>, 
     Ok(context.data.read::<TDigest>(context.db, key)?.cloned())
 }
 
-pub(super) fn min(context: &mut DataContext<'_>) -> CommandResult {
-    extreme(context, |(min, _)| min)
-}
-
-pub(super) fn max(context: &mut DataContext<'_>) -> CommandResult {
-    extreme(context, |(_, max)| max)
-}
-
-fn extreme(context: &mut DataContext<'_>, choose: fn((f64, f64)) -> f64) -> CommandResult {
+pub(super) fn extreme(context: &mut DataContext<'_>, choose: fn((f64, f64)) -> f64) -> CommandResult {
     ARITY.check(context.args, 2..=2)?;
     let digest = context.data.read::<TDigest>(context.db, context.args.at(1))?.ok_or(NO_KEY)?;
     let extreme = digest.extremes().map_or(f64::NAN, choose);

@@ -188,16 +188,8 @@ fn refusal(refused: Refused) -> CommandError {
     })
 }
 
-pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
-    add_to_last(context, 1.0, "ts.incrby")
-}
-
-pub(super) fn decrby(context: &mut DataContext<'_>) -> CommandResult {
-    add_to_last(context, -1.0, "ts.decrby")
-}
-
 /// TS.INCRBY key value [TIMESTAMP time|*] [options]
-fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) -> CommandResult {
+pub(super) fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'static str) -> CommandResult {
     let args = context.args;
     ARITY.check(args, 3..)?;
     let key = args.at(1);

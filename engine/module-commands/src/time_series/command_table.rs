@@ -85,6 +85,8 @@ const RANGES_BESIDE: &[Argument] =
 
 const RULES: &str = "O(n) with n rules of the series";
 const SAMPLES: &str = "O(log(n)+k) with n samples in the series, and k of them in the range";
+const INCREMENT: &[Argument] =
+    &[KEY, VALUE, TIME.token("TIMESTAMP").optional(), RETENTION, ENCODING, CHUNK_SIZE, LABELS];
 
 /// The commands check the number of their arguments themselves.
 const fn reading(name: &'static str, handler: DataHandler) -> Command {
@@ -129,18 +131,10 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("duration"),
             Argument::integer("align").optional(),
         ]),
-    growing("ts.decrby", add::decrby)
+    growing("ts.decrby", |context| add::add_to_last(context, -1.0, "ts.decrby"))
         .complexity(RULES)
         .summary("Adds a sample with the last value less a number.")
-        .arguments(&[
-            KEY,
-            VALUE,
-            TIME.token("TIMESTAMP").optional(),
-            RETENTION,
-            ENCODING,
-            CHUNK_SIZE,
-            LABELS,
-        ]),
+        .arguments(INCREMENT),
     reading("ts.del", manage::del)
         .flags(&[Flag::Write])
         .keys(READ_UPDATE)
@@ -156,18 +150,10 @@ pub const COMMANDS: &[Command] = &[
     reading("ts.get", read::get)
         .summary("Returns the last sample of a time series.")
         .arguments(&[KEY, LATEST]),
-    growing("ts.incrby", add::incrby)
+    growing("ts.incrby", |context| add::add_to_last(context, 1.0, "ts.incrby"))
         .complexity(RULES)
         .summary("Adds a sample with the last value and a number more.")
-        .arguments(&[
-            KEY,
-            VALUE,
-            TIME.token("TIMESTAMP").optional(),
-            RETENTION,
-            ENCODING,
-            CHUNK_SIZE,
-            LABELS,
-        ]),
+        .arguments(INCREMENT),
     reading("ts.info", read::info)
         .summary("Returns facts about a time series.")
         .arguments(&[KEY, Argument::keyword("DEBUG").optional()]),
