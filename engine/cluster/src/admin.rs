@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use squall_base::LogLevel;
 use squall_clock::Now;
 
 use crate::cluster::Cluster;
 use crate::durability::SavedState;
 use crate::event::Event;
+use crate::management::{Management, bury};
 use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::slots::SlotSet;
@@ -50,7 +50,7 @@ impl Cluster {
             return Err("ERR Can't forget a master with slots before its replica has taken them".into());
         }
         self.forget_member(id, now.mono + self.options.blacklist_ttl);
-        self.bury(id);
+        bury(self, id);
         self.save_if_due(false);
         Ok(())
     }
@@ -71,7 +71,7 @@ impl Cluster {
         }
         if me.primary != Some(id) {
             self.follow(id);
-            self.announce_when_durable();
+            self.durability.save_and_announce();
         }
         self.save_if_due(false);
         Ok(())
@@ -84,7 +84,7 @@ impl Cluster {
         if !self.members.me().is_primary() {
             self.become_empty_primary();
             self.push(Event::StartEmpty);
-            self.log(LogLevel::Notice, "I replicate nobody, and am an empty primary".to_owned());
+            self.notice("I replicate nobody, and am an empty primary".to_owned());
         }
         self.finish_command()
     }
@@ -195,7 +195,7 @@ impl Cluster {
         self.migrating.clear();
         self.importing.clear();
         self.forgotten.clear();
-        self.reset_management();
+        self.manage(Management::reset);
         self.durability.cancel_deferred();
         if hard {
             self.durability.saved = SavedState::default();
@@ -203,7 +203,7 @@ impl Cluster {
         if was_replica {
             self.push(Event::StartEmpty);
         }
-        self.log(LogLevel::Notice, format!("Cluster reset; I am {}", self.my_id()));
+        self.notice(format!("Cluster reset; I am {}", self.my_id()));
         self.finish_command()
     }
 
@@ -214,17 +214,22 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// Ends a command that claims nothing yet, such as SETSLOT MIGRATING: nodes.conf is written with the next tick.
-    pub(crate) fn save_with_next_tick(&mut self) -> OrderResult {
-        self.durability.save_soon();
-        self.save_if_due(false);
-        Ok(())
-    }
-
     pub(crate) fn finish_command(&mut self) -> OrderResult {
         self.durability.save_now();
         self.update_availability();
         self.save_if_due(false);
         Ok(())
+    }
+
+    /// This node, which has no slots, becomes a primary in a shard of its own. The server deletes the dataset.
+    pub fn leave_shard(&mut self, now: Now) {
+        self.now = now;
+        self.group = None;
+        self.set_server_facts(None, |_| (0, 0));
+        self.abandon_slot_migrations();
+        self.become_empty_primary();
+        // The others know it by the epoch of its former primary.
+        self.take_next_epoch();
+        self.save_if_due(false);
     }
 }

@@ -2,7 +2,6 @@
 //! reachable. A primary does not serve right after a start or after a time in the minority, because a replica
 //! may have replaced it meanwhile: it first has to hear from the majority.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::Cluster;
@@ -69,7 +68,7 @@ impl Cluster {
         let is_minority = !is_majority(reachable);
         // Without any voter there is no majority that could have replaced this node.
         if is_minority && voters > 0 {
-            let delay = self.options.node_timeout.max(REJOIN_DELAY_MIN).min(REJOIN_DELAY_MAX);
+            let delay = self.options.node_timeout.clamp(REJOIN_DELAY_MIN, REJOIN_DELAY_MAX);
             self.availability.in_minority_until = Some(now + delay);
         }
         let mut ok = covered && !is_minority;
@@ -86,10 +85,10 @@ impl Cluster {
             self.availability.ok = ok;
             self.is_restarted_primary &= !ok;
             if !ok {
-                self.probe(ClusterProbe::Unavailable);
+                self.probes.insert(ClusterProbe::Unavailable);
             }
             let state = if ok { "ok" } else { "fail" };
-            self.log(LogLevel::Notice, format!("Cluster state changed: {state}"));
+            self.notice(format!("Cluster state changed: {state}"));
             self.push(Event::Availability { ok });
         }
     }

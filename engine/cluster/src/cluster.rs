@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use squall_base::LogLevel;
@@ -16,7 +15,7 @@ use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
 use crate::introduction::Introduction;
 use crate::links::Links;
-use crate::management::Management;
+use crate::management::{Management, Membership};
 use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::nodes_conf::{self, NodesConfError};
@@ -25,7 +24,7 @@ use crate::partial_mesh::PartialMesh;
 use crate::probes::{ClusterProbe, ClusterProbes};
 use crate::shard_group::ShardGroup;
 use crate::slot_migration::SlotMigrations;
-use crate::slots::{Slot, SlotSet, UnconfirmedOwner};
+use crate::slots::{Slot, UnconfirmedOwner};
 use crate::wire::MessageKind;
 use crate::{Epoch, NodeId, ShardId};
 
@@ -63,10 +62,10 @@ pub struct Cluster {
     pub(crate) unconfirmed_owners: BTreeMap<Slot, UnconfirmedOwner>,
     /// Former owners of slots that a SETSLOT NODE gave to this node.
     pub(crate) former_owners: BTreeMap<Slot, UnconfirmedOwner>,
-    pub(crate) slot_migrations: SlotMigrations,
+    pub(crate) migrations: SlotMigrations,
     /// Forgotten nodes, each with the time until which gossip cannot bring it back.
     pub(crate) forgotten: BTreeMap<NodeId, Mono>,
-    /// Unknown nodes that only one member has named so far: the member, and when.
+    /// Unknown nodes that only one member has named so far: the member, and until when that counts.
     pub(crate) unconfirmed_nodes: BTreeMap<NodeId, (NodeId, Mono)>,
     pub(crate) messages_sent: BTreeMap<MessageKind, u64>,
     pub(crate) messages_received: BTreeMap<MessageKind, u64>,
@@ -79,7 +78,9 @@ pub struct Cluster {
     pub(crate) probes: ClusterProbes,
     /// None unless this node's shard elects its primary itself.
     pub(crate) group: Option<ShardGroup>,
-    pub(crate) management: Management,
+    pub(crate) membership: Membership,
+    /// None during [`Cluster::manage`].
+    pub(crate) management: Option<Box<Management>>,
     /// This node started as a primary with slots, and has not served them since.
     pub(crate) is_restarted_primary: bool,
     /// This replica has received its primary's data, and has not announced it yet.
@@ -94,7 +95,7 @@ impl Cluster {
         let mut me = Member::new(NodeId::random(&mut rng), JoinState::Joined);
         me.shard = Some(ShardId::random(&mut rng));
         let mut cluster = Cluster::with_members(options, rng, Members::new(me), now);
-        cluster.log(LogLevel::Notice, format!("No cluster configuration found, I'm {}", cluster.my_id()));
+        cluster.notice(format!("No cluster configuration found, I'm {}", cluster.my_id()));
         cluster.durability.save_now();
         cluster.save_if_due(false);
         cluster
@@ -112,7 +113,8 @@ impl Cluster {
         let mut cluster = Cluster::with_members(options, ChaCha8Rng::from_rng(&mut rng), saved.nodes, now);
         cluster.current_epoch = saved.current_epoch.if_possible().unwrap_or_default();
         cluster.last_vote_epoch = saved.last_vote_epoch.if_possible().unwrap_or_default();
-        cluster.management.stored = saved.management;
+        cluster.membership = saved.management;
+        cluster.membership.is_managed = cluster.is_managed();
         cluster.migrating = saved.migrating;
         cluster.restore_grants();
         cluster.importing = saved.importing;
@@ -132,7 +134,7 @@ impl Cluster {
         cluster.durability = Durability::new(cluster.state_to_save());
         cluster.is_restarted_primary = cluster.members.me().is_voter();
         cluster.replication.is_loading = true;
-        cluster.log(LogLevel::Notice, format!("Node configuration loaded, I'm {}", cluster.my_id()));
+        cluster.notice(format!("Node configuration loaded, I'm {}", cluster.my_id()));
         let primary = cluster.members.me().primary;
         if let Some(primary) = primary {
             cluster.push_follow(primary, true);
@@ -163,7 +165,7 @@ impl Cluster {
             importing: BTreeMap::new(),
             unconfirmed_owners: BTreeMap::new(),
             former_owners: BTreeMap::new(),
-            slot_migrations: SlotMigrations::default(),
+            migrations: SlotMigrations::default(),
             forgotten: BTreeMap::new(),
             unconfirmed_nodes: BTreeMap::new(),
             messages_sent: BTreeMap::new(),
@@ -175,14 +177,15 @@ impl Cluster {
             partial_mesh: PartialMesh::default(),
             probes: ClusterProbes::default(),
             group: None,
-            management: Management::default(),
+            membership: Membership::default(),
+            management: Some(Box::default()),
             is_restarted_primary: false,
             is_dataset_unannounced: false,
             events: VecDeque::new(),
             options,
         };
         cluster.apply_own_options();
-        if cluster.is_alone() {
+        if cluster.members.is_alone() {
             cluster.poll_introduction();
         }
         cluster
@@ -202,7 +205,7 @@ impl Cluster {
             self.election_deadline(),
             self.durability.next_timeout(self.now.mono),
             self.manual_failover.as_ref().map(|manual| manual.deadline),
-            self.slot_migrations_deadline(),
+            self.migrations.deadline(self.handover_timeout()),
         ]);
         deadlines.map_or(self.next_tick, |due| due.min(self.next_tick))
     }
@@ -218,7 +221,8 @@ impl Cluster {
         self.poll_manual_failover();
         self.poll_failover_pause();
         self.poll_election();
-        self.poll_slot_migrations();
+        self.poll_exports();
+        self.poll_imports();
         self.save_if_due(is_tick);
     }
 
@@ -241,8 +245,8 @@ impl Cluster {
     /// nodes.conf could not be written. The node keeps serving; votes and promotions wait until a save succeeds.
     pub fn persist_failed(&mut self, generation: u64, reason: &str, now: Now) {
         self.now = now;
-        self.probe(ClusterProbe::ConfigSaveFailed);
-        self.log(LogLevel::Warning, format!("Cannot save the cluster configuration: {reason}"));
+        self.probes.insert(ClusterProbe::ConfigSaveFailed);
+        self.warning(format!("Cannot save the cluster configuration: {reason}"));
         self.durability.save_failed(generation, now.mono);
         self.save_if_due(false);
     }
@@ -263,26 +267,20 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// Sends a published message to all other nodes, or to those of this shard.
-    pub fn publish(&mut self, sharded: bool, channel: Bytes, message: Bytes, now: Now) {
-        self.now = now;
-        self.broadcast_published(sharded, channel, message);
-        self.save_if_due(false);
-    }
-
     // --- Internal ---
 
     fn tick(&mut self) {
-        self.choose_mesh();
+        self.members.set_partial_mesh(PartialMesh::applies_to(self));
         self.forgotten.retain(|_, until| *until > self.now.mono);
-        self.expire_unconfirmed_nodes();
-        let is_watch_due = self.is_watch_due();
+        self.unconfirmed_nodes.retain(|_, (_, until)| *until > self.now.mono);
+        let is_watch_due =
+            self.partial_mesh.is_watch_due(&self.members, self.options.node_timeout, self.ticks);
         if is_watch_due {
             self.watch_members();
         }
-        self.publish_findings();
-        if self.is_partial_mesh() {
-            self.poll_partial_mesh();
+        self.tell_mesh(PartialMesh::tick);
+        if self.members.is_partial_mesh() {
+            self.tell_mesh(PartialMesh::review_links);
         } else if self.is_table_due() {
             self.rebroadcast_failures();
         }
@@ -296,12 +294,12 @@ impl Cluster {
             self.poll_group();
         }
         self.repeat_vote_request();
-        if !is_watch_due && !self.is_surveying() {
+        if !is_watch_due && !self.management().is_surveying() {
             return;
         }
-        self.poll_management();
+        self.manage(Management::tick);
         if self.is_table_due() {
-            if !self.is_partial_mesh() {
+            if !self.members.is_partial_mesh() {
                 self.track_orphaned_primaries();
                 self.migrate_to_orphan();
             }
@@ -313,16 +311,16 @@ impl Cluster {
     fn watch_members(&mut self) {
         self.note_calm();
         let voters = || self.members.restless_peers().filter(|node| node.is_voter());
-        self.is_quick_failover =
-            self.options.quick_failover && (self.is_partial_mesh() || voters().all(|node| node.is_squall));
+        self.is_quick_failover = self.options.quick_failover
+            && (self.members.is_partial_mesh() || voters().all(|node| node.is_squall));
         self.drop_unanswered_handshakes();
         self.dial_unlinked();
         self.ping_random_member();
         self.ping_silent_members();
         self.suspect_silent_members();
         self.poll_sparse_gossip();
-        if self.is_partial_mesh() {
-            self.report_doubts();
+        if self.members.is_partial_mesh() {
+            self.tell_mesh(PartialMesh::report_doubts);
         }
     }
 
@@ -354,6 +352,7 @@ impl Cluster {
         me.no_failover = options.no_failover;
         me.is_squall = true;
         me.is_managed = options.management.is_some();
+        self.membership.is_managed = me.is_managed;
         me.reads_extensions = true;
         if !options.announced_host.is_empty() {
             me.host = options.announced_host;
@@ -370,6 +369,14 @@ impl Cluster {
 
     pub(crate) fn log(&mut self, level: LogLevel, message: impl Into<String>) {
         self.push(Event::Log { level, message: message.into() });
+    }
+
+    pub(crate) fn notice(&mut self, message: impl Into<String>) {
+        self.log(LogLevel::Notice, message);
+    }
+
+    pub(crate) fn warning(&mut self, message: impl Into<String>) {
+        self.log(LogLevel::Warning, message);
     }
 
     /// The cluster's epoch only grows.
@@ -424,12 +431,5 @@ impl Cluster {
         self.importing.clear();
         self.unconfirmed_owners.clear();
         self.former_owners.clear();
-    }
-
-    /// Other nodes own these slots now, so their keys are to be deleted here.
-    pub(crate) fn push_slots_lost(&mut self, slots: SlotSet) {
-        if !slots.is_empty() && !self.is_forgotten() {
-            self.push(Event::SlotsLost(slots));
-        }
     }
 }

@@ -112,6 +112,11 @@ impl Durability {
         self.deferred.push_back((self.generation + 1, then));
     }
 
+    /// Announces this node's state to all nodes as soon as it is on disk.
+    pub fn save_and_announce(&mut self) {
+        self.defer(Deferred::Announce);
+    }
+
     /// Whether a write has to begin now.
     pub fn is_save_due(&self, is_tick: bool, now: Mono) -> bool {
         let is_wanted = self.urgency == SaveUrgency::Now || (self.urgency == SaveUrgency::Soon && is_tick);

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use squall_base::LogLevel;
 use squall_clock::Mono;
 
+use crate::NodeId;
 use crate::management::ManagementOrder;
 use crate::slot_migration::job::MigrationOrder;
 use crate::slots::SlotSet;
 use crate::wire::Published;
-use crate::{Epoch, NodeId};
 
 /// A connection of the cluster bus, inbound or outbound. Ids are never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -93,9 +93,4 @@ pub struct ReplicationInfo {
     pub is_loading: bool,
     /// The server has `appendonly` or `save`, and yet has started without any data.
     pub has_lost_files: bool,
-}
-
-/// An epoch as log lines show it.
-pub(crate) fn epoch_text(epoch: Epoch) -> String {
-    format!("epoch {epoch}")
 }

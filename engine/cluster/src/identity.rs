@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub const ID_TEXT_BYTES: usize = 40;
 
 /// A node id: forty lower-case hexadecimal digits, never changed but by CLUSTER RESET HARD.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct NodeId([u8; ID_TEXT_BYTES / 2]);
 
 /// A shard: one primary and its replicas.

@@ -35,7 +35,7 @@ impl Cluster {
     }
 
     pub(crate) fn poll_introduction(&mut self) {
-        if self.is_alone() {
+        if self.members.is_alone() {
             return self.introduction = Introduction::Pending { since: None, is_new: true };
         }
         let Introduction::Pending { since, is_new } = self.introduction else { return };
@@ -46,7 +46,7 @@ impl Cluster {
         let mut peers = self.members.peers().filter(|node| node.has_joined() && node.is_healthy());
         let is_known = match is_new && self.is_managed() {
             true => false,
-            false => self.is_partial_mesh() || peers.all(has_spoken),
+            false => self.members.is_partial_mesh() || peers.all(has_spoken),
         };
         self.introduction = match is_known || self.now.mono.since(since) >= self.options.node_timeout {
             true => Introduction::Done,

@@ -63,15 +63,16 @@ pub use election::FailoverKind;
 pub use event::{BusLink, Event, ReplicationInfo};
 pub use identity::{BusSecret, ClusterId, Epoch, JobId, NodeId, ShardId};
 pub use links::{CloseReason, Direction, Link};
-pub use management::{GroupFacts, ManagementOptions, ManagementOrder, ServerFacts};
+pub use management::{GroupFacts, ManagementOptions, ManagementOrder, Membership, ServerFacts};
 pub use member::{Health, JoinState, Member};
+pub use members::Members;
 pub use nodes_conf::NodesConfError;
 pub use options::Options;
 pub use probes::{ClusterProbe, ClusterProbes};
 pub use shard_group::ShardGroup;
 pub use slot_migration::{
     JobState, JobStatus, MigrationLink, MigrationMessage, MigrationOrder, MigrationProtocol, MigrationRecord,
-    Operation, RecordKind, parse_slots,
+    Operation, RecordKind, SlotMigrations, parse_slots,
 };
 pub use slots::{SetSlot, Slot, SlotSet};
 pub use squall_base::Address;

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use squall_base::{Address, LogLevel};
+use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::cluster::{Cluster, TICK};
 use crate::event::{BusLink, Event};
+use crate::management::Message;
 use crate::member::{JoinState, Member};
 use crate::wire::{
-    Body, HEADER_BYTES, Header, MESSAGE_BYTES_MAX, MessageKind, Published, WireError, decode, encode,
-    encode_light, message_bytes,
+    Body, HEADER_BYTES, Header, MESSAGE_BYTES_MAX, MessageKind, WireError, decode, encode, message_bytes,
 };
 use crate::{NodeId, wire};
 
@@ -80,7 +80,10 @@ impl Waiting {
 }
 
 impl Links {
-    fn add(&mut self, link: Link) -> BusLink {
+    fn add(&mut self, direction: Direction, peer_host: String, local_host: String, created: Now) -> BusLink {
+        let used = created.mono;
+        let link =
+            Link { direction, node: None, created, used, is_from_primary: false, peer_host, local_host };
         self.last_id += 1;
         self.by_id.insert(BusLink(self.last_id), link);
         BusLink(self.last_id)
@@ -105,28 +108,35 @@ impl Links {
     pub fn iter(&self) -> impl Iterator<Item = (BusLink, &Link)> {
         self.by_id.iter().map(|(id, link)| (*id, link))
     }
+
+    pub fn advertised_host(&self, link: BusLink, header: &Header) -> String {
+        if header.host.is_empty() {
+            self.get(link).map(|link| link.peer_host.clone()).unwrap_or_default()
+        } else {
+            header.host.clone()
+        }
+    }
+
+    /// Replaces the id of the node at the other end.
+    pub fn set_node(&mut self, id: BusLink, node: NodeId) {
+        if let Some(link) = self.by_id.get_mut(&id) {
+            link.node = Some(node);
+        }
+    }
 }
 
 impl Cluster {
     /// A connection to the bus port was accepted.
     pub fn link_accepted(&mut self, peer_host: String, local_host: String, now: Now) -> BusLink {
         self.now = now;
-        self.links.add(Link {
-            direction: Direction::Inbound,
-            node: None,
-            created: now,
-            used: now.mono,
-            is_from_primary: false,
-            peer_host,
-            local_host,
-        })
+        self.links.add(Direction::Inbound, peer_host, local_host, now)
     }
 
     /// A requested connection is open.
     pub fn link_opened(&mut self, id: BusLink, now: Now) {
         self.now = now;
         let Some(node) = self.links.get(id).and_then(|link| link.node) else {
-            return self.seed_link_opened(id);
+            return self.manage(|management, cluster| management.seed_link_opened(cluster, id));
         };
         let Some(node) = self.members.get_mut(node) else { return };
         node.outbound_is_open = true;
@@ -137,7 +147,7 @@ impl Cluster {
         for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default().messages {
             self.transmit(id, kind, bytes);
         }
-        if unanswered.is_some() || !self.is_partial_mesh() {
+        if unanswered.is_some() || !self.members.is_partial_mesh() {
             self.ping(node_id, if meet { wire::GossipKind::Meet } else { wire::GossipKind::Ping });
         }
         // A ping that was lost with an earlier connection still counts: the node has been silent since then.
@@ -209,7 +219,7 @@ impl Cluster {
             Some(node) => node.to_string(),
             None => link.peer_host.clone(),
         };
-        self.log(LogLevel::Warning, format!("Bad message on the cluster bus from {from}: {error}"));
+        self.warning(format!("Bad message on the cluster bus from {from}: {error}"));
         self.close(id);
     }
 
@@ -261,13 +271,6 @@ impl Cluster {
         ids.into_iter().for_each(|id| self.close(id));
     }
 
-    /// Replaces the id of the node at the other end.
-    pub(crate) fn set_link_node(&mut self, id: BusLink, node: NodeId) {
-        if let Some(link) = self.links.by_id.get_mut(&id) {
-            link.node = Some(node);
-        }
-    }
-
     pub(crate) fn dial(&mut self, id: NodeId) {
         let now = self.now;
         let Some(node) = self.members.get_mut(id) else { return };
@@ -287,21 +290,13 @@ impl Cluster {
         }
         let address = Address::new(node.dialled_host(), node.ports.bus);
         let link = self.dial_address(&address);
-        self.set_link_node(link, id);
-        self.members.get_mut(id).expect("looked up above").outbound_link = Some(link);
+        self.links.set_node(link, id);
+        self.members.known_mut(id).outbound_link = Some(link);
         Some(link)
     }
 
     pub(crate) fn dial_address(&mut self, Address { host, port }: &Address) -> BusLink {
-        let link = self.links.add(Link {
-            direction: Direction::Outbound,
-            node: None,
-            created: self.now,
-            used: self.now.mono,
-            is_from_primary: false,
-            peer_host: host.clone(),
-            local_host: String::new(),
-        });
+        let link = self.links.add(Direction::Outbound, host.clone(), String::new(), self.now);
         self.push(Event::Connect { link, host: host.clone(), port: *port });
         link
     }
@@ -353,10 +348,11 @@ impl Cluster {
     fn send_encoded(&mut self, id: NodeId, kind: MessageKind, bytes: Bytes) {
         let Some(node) = self.members.get(id) else { return };
         let is_published = matches!(kind, MessageKind::Publish | MessageKind::PublishSharded);
-        if node.outbound_is_open || !self.is_partial_mesh() && !is_published {
+        if node.outbound_is_open || !self.members.is_partial_mesh() && !is_published {
             return node.any_link().into_iter().for_each(|link| self.transmit(link, kind, bytes.clone()));
         }
-        let may_be_up = if self.is_partial_mesh() { !node.is_failed() } else { node.inbound_link.is_some() };
+        let may_be_up =
+            if self.members.is_partial_mesh() { !node.is_failed() } else { node.inbound_link.is_some() };
         if may_be_up && let Some(link) = self.open_link(id) {
             // The peer takes a light or a long message only when it knows whose link this is.
             let header = self.header().filter(|_| is_published && !self.links.waiting.contains_key(&link));
@@ -380,13 +376,8 @@ impl Cluster {
         self.send_to_members(body.kind(), wanted, encoded);
     }
 
-    /// Sends a published message with the light header to each member for which `wanted` is true.
-    pub(crate) fn broadcast_light(&mut self, published: &Published, wanted: impl Fn(&Member) -> bool) {
-        self.send_to_members(published.kind(), wanted, |_| Some(encode_light(published)));
-    }
-
     /// `encoded` is called only if there is a receiver.
-    fn send_to_members(
+    pub(crate) fn send_to_members(
         &mut self,
         kind: MessageKind,
         wanted: impl Fn(&Member) -> bool,
@@ -412,5 +403,17 @@ impl Cluster {
             .filter(|_| awaits_timeout)
             .map_or(Mono(0), |pong| pong + Nanos(self.options.node_timeout.0 / 2));
         self.now.mono.since(pinged.max(heard).max(ping_due))
+    }
+
+    pub(crate) fn tell(&mut self, node: NodeId, message: &Message) {
+        if let Some(header) = self.header() {
+            self.send_to(node, &header, &message.body());
+        }
+    }
+
+    pub(crate) fn tell_on(&mut self, link: BusLink, message: &Message) {
+        if let Some(header) = self.header() {
+            self.send_on(link, &header, &message.body());
+        }
     }
 }

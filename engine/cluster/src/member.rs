@@ -1,7 +1,7 @@
 //! What is known of one node of the cluster; this node has such an entry, too.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use squall_clock::Mono;
 
@@ -12,25 +12,22 @@ use crate::wire::{Header, NodeFlags, Ports};
 use crate::{BusSecret, Epoch, NodeId, ShardId};
 
 /// Whether a node answers, as seen by this node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Health {
+    #[default]
     Ok,
     /// PFAIL: this node gets no answer from it.
     Suspected,
     /// FAIL: the majority of primaries gets no answer from it.
-    Failed {
-        since: Mono,
-    },
+    Failed { since: Mono },
 }
 
 /// Whether a node belongs to the cluster yet.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum JoinState {
     /// Only its address is known, not its id. `meet`: an operator asked for it with CLUSTER MEET.
-    Handshake {
-        since: Mono,
-        meet: bool,
-    },
+    Handshake { since: Mono, meet: bool },
+    #[default]
     Joined,
 }
 
@@ -77,7 +74,7 @@ impl Dialect {
 }
 
 /// Every node has one for each other node, so what is large and rarely set is behind a pointer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Member {
     pub id: NodeId,
     pub join_state: JoinState,
@@ -146,47 +143,7 @@ pub struct Member {
 
 impl Member {
     pub fn new(id: NodeId, join_state: JoinState) -> Member {
-        static NOTHING_ANNOUNCED: LazyLock<Arc<Announced>> = LazyLock::new(Arc::default);
-        Member {
-            id,
-            join_state,
-            shard: None,
-            primary: None,
-            health: Health::Ok,
-            host: String::new(),
-            ports: Ports::default(),
-            is_dialled_by_name: false,
-            gossiped_address: None,
-            announced: NOTHING_ANNOUNCED.clone(),
-            no_failover: false,
-            migrate_to: false,
-            is_meet_pending: false,
-            config_epoch: Epoch::ZERO,
-            latest_epoch: Epoch::ZERO,
-            repl_offset: 0,
-            offset_reported_at: None,
-            slots: SlotSet::default(),
-            ping_sent: None,
-            pong_received: None,
-            data_received: None,
-            failure_reports: BTreeMap::new(),
-            outbound_link: None,
-            outbound_is_open: false,
-            inbound_link: None,
-            refused_since: None,
-            is_squall: false,
-            is_managed: false,
-            leads_group: false,
-            is_loading: false,
-            suspected_elsewhere: None,
-            secret: None,
-            view_differs_since: None,
-            reads_extensions: false,
-            reads_light: false,
-            last_vote: None,
-            orphaned_since: None,
-            replaced_by: None,
-        }
+        Member { id, join_state, ..Member::default() }
     }
 
     /// Where the next connection goes; empty: nowhere.

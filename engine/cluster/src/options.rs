@@ -73,3 +73,13 @@ impl Default for Options {
         }
     }
 }
+
+impl Options {
+    pub(crate) fn policy(&self) -> &ManagementOptions {
+        self.management.as_ref().expect("only a managed node gets here")
+    }
+
+    pub(crate) fn node_timeouts(&self, count: u64) -> Nanos {
+        Nanos(self.node_timeout.0.saturating_mul(count))
+    }
+}

@@ -3,7 +3,7 @@
 
 use crate::cluster::Cluster;
 
-/// An event; `self.probe(ClusterProbe::...)` stands where it happens.
+/// An event; `self.probes.insert(ClusterProbe::...)` stands where it happens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ClusterProbe {
     /// This node marked another one as PFAIL.
@@ -59,7 +59,7 @@ impl ClusterProbes {
         self.0 >> (probe as u32) & 1 == 1
     }
 
-    fn insert(&mut self, probe: ClusterProbe) {
+    pub(crate) fn insert(&mut self, probe: ClusterProbe) {
         self.0 |= 1 << probe as u32;
     }
 }
@@ -68,9 +68,5 @@ impl Cluster {
     /// The probes reached since this node started.
     pub fn probes(&self) -> ClusterProbes {
         self.probes
-    }
-
-    pub(crate) fn probe(&mut self, probe: ClusterProbe) {
-        self.probes.insert(probe);
     }
 }

@@ -1,9 +1,6 @@
 //! Replica migration: a primary with slots that has lost all healthy replicas gets one from the shard that
 //! has the most, if enough stay there (`cluster-migration-barrier`).
 
-use std::collections::BTreeMap;
-
-use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use crate::NodeId;
@@ -21,12 +18,12 @@ impl Cluster {
             return;
         }
         let now = self.now.mono;
-        let replica_counts = self.healthy_replica_counts();
+        let replica_counts = self.members.healthy_replica_counts();
         let primaries = self.members.owners().filter(|node| node.is_voter() && node.is_healthy());
         let orphaned: Vec<(NodeId, bool)> =
             primaries.map(|node| (node.id, !replica_counts.contains_key(&node.id))).collect();
         for (id, is_orphaned) in orphaned {
-            let node = self.members.get_mut(id).expect("listed above");
+            let node = self.members.known_mut(id);
             match is_orphaned && node.migrate_to {
                 true => _ = node.orphaned_since.get_or_insert(now),
                 false => node.orphaned_since = None,
@@ -41,7 +38,7 @@ impl Cluster {
         if !is_allowed || !self.ticks.is_multiple_of(TICKS_PER_CHECK) || self.manual_failover.is_some() {
             return;
         }
-        let replica_counts = self.healthy_replica_counts();
+        let replica_counts = self.members.healthy_replica_counts();
         let own = replica_counts.get(&mine).copied().unwrap_or(0);
         if own <= self.options.migration_barrier {
             return;
@@ -66,20 +63,9 @@ impl Cluster {
             .map(|node| node.id)
             .min();
         if let Some(orphan) = orphan {
-            self.probe(ClusterProbe::ReplicaMigrated);
-            self.log(LogLevel::Notice, format!("Migrating to orphaned master {orphan}"));
+            self.probes.insert(ClusterProbe::ReplicaMigrated);
+            self.notice(format!("Migrating to orphaned master {orphan}"));
             self.follow(orphan);
         }
-    }
-
-    /// The number of replicas that have not failed, for each primary that has any.
-    fn healthy_replica_counts(&self) -> BTreeMap<NodeId, usize> {
-        let mut counts = BTreeMap::new();
-        for node in self.members.iter().filter(|node| node.has_joined() && !node.is_failed()) {
-            if let Some(primary) = node.primary {
-                *counts.entry(primary).or_default() += 1;
-            }
-        }
-        counts
     }
 }

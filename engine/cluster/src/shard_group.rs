@@ -9,12 +9,10 @@
 //!   without a record that its successor would have, so two of them could otherwise win one epoch with different voters;
 //! - a node that does not lead claims no new epoch, and continues no slot migration.
 
-use squall_base::LogLevel;
 use squall_clock::Now;
 
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::wire::Header;
 use crate::{Epoch, NodeId, ShardId};
 
 /// This node's part in the group that its shard is.
@@ -54,7 +52,7 @@ impl Cluster {
             }
         }
         if self.is_managed() && self.members.me().slots.is_empty() {
-            self.announce_when_durable();
+            self.durability.save_and_announce();
         }
         self.poll_group();
         self.poll_election();
@@ -68,7 +66,7 @@ impl Cluster {
         let is_sibling = |node: &&Member| node.shard == Some(former);
         let siblings: Vec<NodeId> = self.members.peers().filter(is_sibling).map(|node| node.id).collect();
         for id in siblings {
-            self.members.get_mut(id).expect("listed above").shard = None;
+            self.members.known_mut(id).shard = None;
         }
     }
 
@@ -88,15 +86,8 @@ impl Cluster {
 
     /// Whether this node leads a group whose slots still belong to the former primary, and votes in its place.
     pub(crate) fn speaks_for_primary(&self) -> bool {
-        let primary = self.members.me().primary.and_then(|id| self.members.get(id));
+        let primary = self.members.my_primary();
         self.leads_group() && primary.is_some_and(Member::is_voter)
-    }
-
-    /// Whose vote the message carries: the sender's, or that of the former primary of the group that the sender leads.
-    pub(crate) fn voter_of(&self, header: &Header) -> Option<NodeId> {
-        let is_voter = |id: &NodeId| self.members.get(*id).is_some_and(Member::is_voter);
-        let represented = header.primary.filter(|_| header.message_flags.force_vote);
-        Some(header.sender).filter(is_voter).or(represented.filter(is_voter))
     }
 
     /// Puts this node behind the primary that has the shard's slots. If this node leads the group, it replaces that
@@ -108,12 +99,12 @@ impl Cluster {
             self.durability.save_now();
         }
         let me = self.members.me();
-        let owner = self.other_primaries(group.shard, me.id).max_by_key(|node| node.config_epoch);
+        let owner = self.members.other_primaries(group.shard, me.id).max_by_key(|node| node.config_epoch);
         match owner.map(|node| node.id) {
             Some(owner) if me.slots.is_empty() && me.primary != Some(owner) => {
-                self.log(LogLevel::Notice, format!("{owner} is the primary of my group, and I follow it"));
+                self.notice(format!("{owner} is the primary of my group, and I follow it"));
                 self.follow(owner);
-                self.announce_when_durable();
+                self.durability.save_and_announce();
             }
             None if group.leads => self.lead_without_slots(),
             None if self.is_managed() && me.slots.is_empty() => self.follow_leader(group.shard),
@@ -134,7 +125,7 @@ impl Cluster {
         let replaced: Vec<NodeId> =
             self.members.of_shard(shard).filter(is_replaced).map(|node| node.id).collect();
         for id in replaced {
-            self.log(LogLevel::Notice, format!("{id} has returned under another id, and is forgotten"));
+            self.notice(format!("{id} has returned under another id, and is forgotten"));
             self.forget_member(id, self.now.mono + self.options.blacklist_ttl);
         }
     }
@@ -144,17 +135,17 @@ impl Cluster {
         let leads = |node: &Member| {
             node.leads_group && node.is_primary() && node.is_healthy() && node.shard == Some(shard)
         };
-        let is_following = self.members.me().primary.and_then(|id| self.members.get(id)).is_some_and(leads);
+        let is_following = self.members.my_primary().is_some_and(leads);
         let leader = self.members.of_shard(shard).find(|node| leads(node)).map(|node| node.id);
         if let Some(leader) = leader.filter(|_| !is_following) {
             self.follow(leader);
-            self.announce_when_durable();
+            self.durability.save_and_announce();
         }
     }
 
     /// The shard has no slots, so no voter has to agree.
     fn lead_without_slots(&mut self) {
-        let followed = self.members.me().primary.and_then(|id| self.members.get(id));
+        let followed = self.members.my_primary();
         if let Some(primary) = followed.filter(|node| node.slots.is_empty()).map(|node| node.id) {
             self.take_over_primary(primary, self.members.me().config_epoch);
         }

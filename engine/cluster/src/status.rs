@@ -9,7 +9,7 @@ use crate::member::{Health, Member};
 use crate::nodes_conf;
 use crate::slots::Slot;
 use crate::wire::MessageKind;
-use crate::{Epoch, NodeId, ShardId};
+use crate::{Epoch, Members, Membership, NodeId, SlotMigrations};
 
 /// CLUSTER INFO.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -32,14 +32,9 @@ impl Cluster {
         self.members.me()
     }
 
-    /// Whether this node knows no other one, and has no slots.
-    pub fn is_alone(&self) -> bool {
-        self.members.tally().joined == 1 && self.members.me().slots.is_empty()
-    }
-
     /// Whether this node belongs to no cluster, or is about to leave one that has forgotten it.
     pub fn is_outside(&self) -> bool {
-        self.is_alone() || self.is_forgotten() && self.members.me().slots.is_empty()
+        self.members.is_alone() || self.is_forgotten() && self.members.me().slots.is_empty()
     }
 
     pub fn member(&self, id: NodeId) -> Option<&Member> {
@@ -49,10 +44,6 @@ impl Cluster {
     /// All nodes by id, including those in a handshake, which have a temporary id.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter()
-    }
-
-    pub fn replicas_of(&self, primary: NodeId) -> impl Iterator<Item = &Member> {
-        self.members.replicas_of(primary)
     }
 
     pub fn current_epoch(&self) -> Epoch {
@@ -65,11 +56,6 @@ impl Cluster {
 
     pub fn owner(&self, slot: Slot) -> Option<&Member> {
         self.members.owner(slot).and_then(|id| self.members.get(id))
-    }
-
-    /// The node to which this slot is migrating.
-    pub fn migrating_to(&self, slot: Slot) -> Option<&Member> {
-        self.migrating.get(&slot).and_then(|id| self.members.get(*id))
     }
 
     /// The node from which this slot is imported.
@@ -89,21 +75,6 @@ impl Cluster {
     /// `None` if this node has closed the link, or never had it.
     pub fn link(&self, id: BusLink) -> Option<&Link> {
         self.links.get(id)
-    }
-
-    pub fn my_shard(&self) -> Option<ShardId> {
-        self.members.me().shard
-    }
-
-    /// Each shard with its nodes. A node that has not announced its shard belongs to that of its primary.
-    pub fn shards(&self) -> Vec<(ShardId, Vec<&Member>)> {
-        let mut shards: BTreeMap<ShardId, Vec<&Member>> = BTreeMap::new();
-        for node in self.members.iter().filter(|node| node.has_joined()) {
-            let primary = self.members.primary_or_self(node);
-            let shard = primary.shard.or(node.shard).or_else(|| ShardId::parse(&primary.id.text()));
-            shards.entry(shard.expect("a node id is a valid shard id")).or_default().push(node);
-        }
-        shards.into_iter().collect()
     }
 
     /// A line of CLUSTER NODES, with the address at which the asking client reaches the node.
@@ -181,11 +152,16 @@ impl Cluster {
         slots
     }
 
-    /// CLUSTER COUNT-FAILURE-REPORTS.
-    pub fn failure_reports(&self, id: NodeId) -> Option<usize> {
-        let validity = 2 * self.options.node_timeout.0;
-        let now = self.now.mono;
-        let node = self.members.get(id)?;
-        Some(node.failure_reports.values().filter(|reported| now.since(**reported).0 <= validity).count())
+    /// The table of all nodes.
+    pub fn table(&self) -> &Members {
+        &self.members
+    }
+
+    pub fn migrations(&self) -> &SlotMigrations {
+        &self.migrations
+    }
+
+    pub fn membership(&self) -> &Membership {
+        &self.membership
     }
 }

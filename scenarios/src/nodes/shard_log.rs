@@ -32,7 +32,7 @@ impl ShardLog {
         let (log, latest) = (self.clone(), Cell::new(None::<usize>));
         move |server, now| {
             let Some(cluster) = server.cluster().filter(|cluster| cluster.is_managed()) else { return };
-            let Some(shard) = cluster.my_shard() else { return };
+            let Some(shard) = cluster.myself().shard else { return };
             let (me, mut parts) = (cluster.myself(), log.0.borrow_mut());
             let before = latest.get().and_then(|place| parts.get(place));
             let before = before.filter(|part| (part.id, part.shard) == (me.id, shard));

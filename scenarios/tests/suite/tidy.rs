@@ -49,6 +49,9 @@ const FUNCTION_LINES_MAX: usize = 90;
 /// A comment with these words justifies a longer file or function.
 const REASON: &str = "Long because";
 
+/// The types that attract features, each with its folder and the most methods that it may have.
+const METHODS_MAX: &[(&str, &str, usize)] = &[("Cluster", "engine/cluster/src/", 320)];
+
 struct Source {
     path: String,
     text: String,
@@ -158,6 +161,22 @@ fn files_and_functions_are_short() {
         }
     }
     complain(faults);
+}
+
+#[test]
+fn the_largest_types_do_not_grow() {
+    let sources = sources();
+    for (name, folder, max) in METHODS_MAX {
+        let opening = format!("\nimpl {name} {{\n");
+        let files = sources.iter().filter(|source| source.path.starts_with(folder));
+        let blocks = files.flat_map(|source| source.text.split(&opening).skip(1));
+        let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "}"));
+        let count = lines.filter(|line| is_function(line)).count();
+        assert!(
+            (1..=*max).contains(&count),
+            "{name} has {count} methods: give a part of it a type of its own"
+        );
+    }
 }
 
 #[test]

@@ -56,8 +56,7 @@ impl World {
     pub(crate) fn inform_management(&mut self, machine: usize) {
         if let Some(cluster) = self.machines[machine].cluster.as_mut().filter(|cluster| cluster.is_managed())
         {
-            cluster.set_server_facts(Some(ServerFacts::default()));
-            cluster.measure_slots(|_| (0, 0));
+            cluster.set_server_facts(Some(ServerFacts::default()), |_| (0, 0));
         }
     }
 

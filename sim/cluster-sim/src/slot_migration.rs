@@ -358,7 +358,7 @@ impl World {
 /// Whether a node would serve a request for the slot.
 fn serves(cluster: &Cluster, slot: Slot) -> bool {
     let owns = cluster.owner(slot).map(|node| node.id) == Some(cluster.myself().id);
-    owns && cluster.is_ok() && !cluster.is_slot_paused(slot)
+    owns && cluster.is_ok() && !cluster.migrations().is_slot_paused(slot)
 }
 
 /// The machines that hold writes of a slot, for messages of tests.

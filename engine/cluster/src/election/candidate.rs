@@ -9,7 +9,6 @@
 use std::collections::BTreeSet;
 
 use rand_core::Rng;
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::Cluster;
@@ -104,8 +103,8 @@ impl Cluster {
                 };
                 timeouts = election.timeouts + weight * u32::from(was_too_short);
                 splits = election.splits + u32::from(was_too_short && !election.votes.is_empty());
-                self.probe(ClusterProbe::ElectionLost);
-                self.log(LogLevel::Warning, "Failover attempt expired");
+                self.probes.insert(ClusterProbe::ElectionLost);
+                self.warning("Failover attempt expired");
                 self.election = None;
             }
             Some(_) | None => {}
@@ -117,7 +116,7 @@ impl Cluster {
             self.schedule_election(primary, is_manual, timeouts, splits);
         }
         self.update_rank();
-        if self.is_partial_mesh() && !is_manual {
+        if self.members.is_partial_mesh() && !is_manual {
             self.update_turn(primary);
         }
         if self.election.as_ref().is_some_and(|election| election.start() <= now) {
@@ -149,14 +148,14 @@ impl Cluster {
     /// has never synced are better than none.
     pub fn is_last_resort(&self) -> bool {
         let me = self.members.me();
-        let Some(primary) = me.primary.and_then(|id| self.members.get(id)) else { return false };
+        let Some(primary) = self.members.my_primary() else { return false };
         let patience = match &self.options.management {
-            _ if primary.has_vanished() => Nanos(self.options.node_timeout.0.saturating_mul(2)),
+            _ if primary.has_vanished() => self.options.node_timeouts(2),
             Some(policy) => policy.replace_after,
             None => return false,
         };
         let is_gone =
-            self.failed_since(primary.id).is_some_and(|since| self.now.mono.since(since) >= patience);
+            self.members.failed_since(primary.id).is_some_and(|since| self.now.mono.since(since) >= patience);
         let has_copy = |node: &Member| {
             node.id != me.id && !node.no_failover && !node.is_failed() && node.repl_offset > 0
         };
@@ -164,18 +163,6 @@ impl Cluster {
             && primary.is_voter()
             && self.group.is_none()
             && !self.members.replicas_of(primary.id).any(has_copy)
-    }
-
-    /// Whether no other node of the shard can return with keys: each has lost its disk, or says that it has none.
-    pub fn is_shard_without_keys(&self) -> bool {
-        let me = self.members.me();
-        let is_empty = |node: &Member| {
-            node.is_healthy() && node.data_received.is_some() && !node.is_loading && node.repl_offset == 0
-        };
-        me.primary.and_then(|id| self.members.get(id)).is_some_and(|primary| {
-            let mut siblings = self.members.replicas_of(primary.id).filter(|node| node.id != me.id);
-            primary.has_vanished() && siblings.all(|node| node.has_vanished() || is_empty(node))
-        })
     }
 
     fn is_data_too_old(&self) -> bool {
@@ -216,14 +203,11 @@ impl Cluster {
             is_overtaken: false,
         });
         if !is_immediate {
-            self.log(
-                LogLevel::Notice,
-                format!(
-                    "Start of election delayed for at most {} milliseconds (rank #{rank}, offset {}).",
-                    delay.as_millis(),
-                    self.replication.offset
-                ),
-            );
+            self.notice(format!(
+                "Start of election delayed for at most {} milliseconds (rank #{rank}, offset {}).",
+                delay.as_millis(),
+                self.replication.offset
+            ));
             // Tells the other replicas this node's offset; they answer with theirs.
             self.announce_offset();
         }
@@ -238,9 +222,12 @@ impl Cluster {
         if rank > election.rank {
             starts_at = starts_at + Nanos(DELAY_PER_RANK.0 * (rank - election.rank) as u64);
         }
-        if self.is_quick_failover && rank == 0 && self.have_siblings_reported(election.primary) {
-            let turn =
-                if self.is_partial_mesh() { self.now.mono } else { self.turn_of_shard(election.primary) };
+        if self.is_quick_failover && rank == 0 && self.members.have_siblings_reported(election.primary) {
+            let turn = if self.members.is_partial_mesh() {
+                self.now.mono
+            } else {
+                self.turn_of_shard(election.primary)
+            };
             starts_at = starts_at.min(turn);
         }
         let election = self.election.as_mut().expect("looked at above");
@@ -271,28 +258,13 @@ impl Cluster {
         self.members.replicas_of(primary).filter(goes_first).count()
     }
 
-    /// Whether each other replica that may start an election has announced its offset since the primary
-    /// failed. A replica that is only suspected counts as well, and may start at the same moment; then the
-    /// random delay decides.
-    fn have_siblings_reported(&self, primary: NodeId) -> bool {
-        let Some(failed) = self.failed_since(primary) else { return false };
-        let myself = self.my_id();
-        let may_stand = |node: &&Member| {
-            node.id != myself && !node.is_failed() && !node.no_failover && node.repl_offset > 0
-        };
-        self.members
-            .replicas_of(primary)
-            .filter(may_stand)
-            .all(|node| node.is_squall && node.offset_reported_at.is_some_and(|reported| reported >= failed))
-    }
-
     /// When the election of this shard may begin: behind those of failed primaries with smaller ids. Suspected primaries
     /// count, since other nodes may already know that they have failed.
     fn turn_of_shard(&self, primary: NodeId) -> Mono {
         let goes_first = |node: &&Member| !node.is_healthy() && node.id < primary;
         let earlier: Vec<NodeId> = self.members.owners().filter(goes_first).map(|node| node.id).collect();
         // Where such a failure has only just become known, its election has only just begun.
-        let known = earlier.iter().chain([&primary]).filter_map(|id| self.failed_since(*id));
+        let known = earlier.iter().chain([&primary]).filter_map(|id| self.members.failed_since(*id));
         known.max().unwrap_or(self.now.mono) + Nanos(SHARD_STAGGER.0 * earlier.len() as u64)
     }
 
@@ -301,7 +273,9 @@ impl Cluster {
         let timeout = self.options.node_timeout;
         self.current_epoch = self.current_epoch.next();
         let primary = self.election.as_ref().expect("an election was scheduled").primary;
-        if std::mem::take(&mut self.slot_migrations.has_seen_taking) || self.is_taking_slots(primary) {
+        let is_taking_slots = self.migrations.is_about_to_take_slots()
+            || self.unconfirmed_owners.values().any(|unconfirmed| unconfirmed.owner == primary);
+        if std::mem::take(&mut self.migrations.has_seen_taking) || is_taking_slots {
             // The primary may have used the next epoch for these slots without having announced it.
             self.current_epoch = self.current_epoch.next();
         }
@@ -322,8 +296,8 @@ impl Cluster {
             false => Nanos(timeout.0.saturating_mul(2)).max(ELECTION_TIMEOUT_MIN),
         };
         self.next_election_at = now + election_timeout;
-        self.probe(ClusterProbe::ElectionStarted);
-        self.log(LogLevel::Notice, format!("Starting a failover election for epoch {epoch}."));
+        self.probes.insert(ClusterProbe::ElectionStarted);
+        self.notice(format!("Starting a failover election for epoch {epoch}."));
         self.durability.defer(Deferred::RequestVotes { epoch });
     }
 
@@ -339,12 +313,6 @@ impl Cluster {
         }
     }
 
-    /// Whether the replication stream says that the primary is about to take slots from other nodes.
-    fn is_taking_slots(&self, primary: NodeId) -> bool {
-        self.slot_migrations.is_about_to_take_slots()
-            || self.unconfirmed_owners.values().any(|unconfirmed| unconfirmed.owner == primary)
-    }
-
     /// The new epoch is on disk. FAIL is sent before the request on the same links, so that voters know of
     /// the failure.
     pub(crate) fn request_votes(&mut self, epoch: Epoch) {
@@ -352,7 +320,7 @@ impl Cluster {
             return;
         };
         // Any member of a group may speak for its voter.
-        let asks_all = !self.is_partial_mesh() || self.group.is_some();
+        let asks_all = !self.members.is_partial_mesh() || self.group.is_some();
         let is_asked = |node: &Member| asks_all || node.is_voter();
         if self.has_current_failure(election.primary) {
             self.broadcast(&Body::Fail(election.primary), is_asked);
@@ -373,7 +341,7 @@ impl Cluster {
     }
 
     pub(crate) fn count_vote(&mut self, header: &Header) {
-        let voter = self.voter_of(header);
+        let voter = self.members.voter_of(header);
         // Votes after the end of a manual failover do not count: the primary continues.
         self.poll_manual_failover();
         let is_over = self.manual_failover.is_none();
@@ -393,8 +361,8 @@ impl Cluster {
         election.votes.insert(voter);
         let votes = election.votes.len();
         if votes >= self.members.quorum() {
-            self.probe(ClusterProbe::ElectionWon);
-            self.log(LogLevel::Notice, "Failover election won: I'm the new master.");
+            self.probes.insert(ClusterProbe::ElectionWon);
+            self.notice("Failover election won: I'm the new master.");
             let election = self.election.take().expect("looked at above");
             self.take_over_primary(election.primary, election.epoch.expect("the election has started"));
         }
@@ -403,8 +371,8 @@ impl Cluster {
     /// Takes the role and the slots of the primary under `epoch`. It is announced once it is on disk.
     pub(crate) fn take_over_primary(&mut self, primary: NodeId, epoch: Epoch) {
         let myself = self.my_id();
-        let slots = self.members.get(primary).expect("a replica knows its primary").slots.clone();
-        let old = self.members.get_mut(primary).expect("looked up above");
+        let slots = self.members.known(primary).slots.clone();
+        let old = self.members.known_mut(primary);
         old.migrate_to = false;
         let has_siblings = self.members.replicas_of(primary).count() > 1;
         let me = self.members.me_mut();
@@ -425,7 +393,7 @@ impl Cluster {
             return;
         }
         let epoch = self.members.me().config_epoch;
-        self.log(LogLevel::Notice, format!("configEpoch set to {epoch} after successful failover"));
+        self.notice(format!("configEpoch set to {epoch} after successful failover"));
         self.push(Event::Promote);
         // Also in a partial mesh: the manager may be the node that has failed.
         self.broadcast_pong(|_| true);

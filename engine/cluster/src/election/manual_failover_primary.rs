@@ -11,7 +11,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use super::manual_failover_replica::FailoverKind;
@@ -59,12 +58,9 @@ impl Cluster {
         if self.members.me().primary != Some(sender) {
             return self.pause_for_replica(sender);
         }
-        self.log(
-            LogLevel::Notice,
-            format!("Primary {sender} is about to end, and asks for a manual failover."),
-        );
+        self.notice(format!("Primary {sender} is about to end, and asks for a manual failover."));
         if let Err(reason) = self.failover(FailoverKind::Coordinated, self.now) {
-            self.log(LogLevel::Warning, reason);
+            self.warning(reason);
         }
     }
 
@@ -76,7 +72,7 @@ impl Cluster {
         if !is_mine || !self.members.me().is_primary() || is_busy {
             return;
         }
-        self.log(LogLevel::Notice, format!("Manual failover requested by replica {sender}."));
+        self.notice(format!("Manual failover requested by replica {sender}."));
         self.failover_pause = Some(FailoverPause {
             replica: sender,
             deadline: self.now.mono + self.options.manual_failover_timeout,
@@ -111,7 +107,7 @@ impl Cluster {
         }
         // Only the answer to a ping that is sent after the deadline says what holds then.
         let is_unpinged = |node: &&crate::Member| {
-            self.can_ping(node) && node.ping_sent.is_none() && !pause.pinged.contains(&node.id)
+            self.members.can_ping(node) && node.ping_sent.is_none() && !pause.pinged.contains(&node.id)
         };
         let can_decide = |node: &&crate::Member| node.is_voter() || node.id == pause.replica;
         let targets: Vec<NodeId> =
@@ -149,7 +145,7 @@ impl Cluster {
     }
 
     fn expire_failover_pause(&mut self) {
-        self.log(LogLevel::Warning, "Manual failover timed out.");
+        self.warning("Manual failover timed out.");
         self.end_failover_pause();
     }
 }

@@ -2,11 +2,9 @@
 //! writes, applies the stream up to the offset that the primary announces, and then requests votes, so that
 //! no write is lost. FORCE skips the primary's part, TAKEOVER the votes as well.
 
-use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use crate::cluster::Cluster;
-use crate::durability::Deferred;
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
 
@@ -43,19 +41,19 @@ impl Cluster {
         }
         let is_forced = kind == FailoverKind::Force;
         if kind == FailoverKind::Takeover {
-            self.probe(ClusterProbe::ManualFailoverTakeover);
-            self.log(LogLevel::Notice, "Taking over the master (user request).");
+            self.probes.insert(ClusterProbe::ManualFailoverTakeover);
+            self.notice("Taking over the master (user request).");
             self.current_epoch = self.current_epoch.next();
             self.take_over_primary(primary, self.current_epoch);
         } else if let Some(manual_failover) = self.manual_failover.as_mut() {
             manual_failover.can_start |= is_forced;
         } else {
-            self.probe(if is_forced {
+            self.probes.insert(if is_forced {
                 ClusterProbe::ManualFailoverForced
             } else {
                 ClusterProbe::ManualFailoverRequested
             });
-            self.log(LogLevel::Notice, "Manual failover user request accepted.");
+            self.notice("Manual failover user request accepted.");
             self.manual_failover = Some(ManualFailover {
                 deadline: now.mono + self.options.manual_failover_timeout,
                 primary_offset: None,
@@ -81,13 +79,10 @@ impl Cluster {
         };
         if manual_failover.primary_offset.is_none() {
             manual_failover.primary_offset = Some(header.repl_offset);
-            self.log(
-                LogLevel::Notice,
-                format!(
-                    "Received replication offset for paused master manual failover: {}",
-                    header.repl_offset
-                ),
-            );
+            self.notice(format!(
+                "Received replication offset for paused master manual failover: {}",
+                header.repl_offset
+            ));
         }
         self.poll_manual_failover();
         self.poll_election();
@@ -97,20 +92,15 @@ impl Cluster {
         let now = self.now.mono;
         let Some(manual_failover) = &mut self.manual_failover else { return };
         if now >= manual_failover.deadline {
-            self.probe(ClusterProbe::ManualFailoverExpired);
-            self.log(LogLevel::Warning, "Manual failover timed out.");
+            self.probes.insert(ClusterProbe::ManualFailoverExpired);
+            self.warning("Manual failover timed out.");
             self.manual_failover = None;
         } else if !manual_failover.can_start
             && manual_failover.primary_offset.is_some_and(|offset| self.replication.offset >= offset)
         {
             manual_failover.can_start = true;
-            self.probe(ClusterProbe::ManualFailoverReady);
-            self.log(LogLevel::Notice, "All master replication stream processed, manual failover can start.");
+            self.probes.insert(ClusterProbe::ManualFailoverReady);
+            self.notice("All master replication stream processed, manual failover can start.");
         }
-    }
-
-    /// Announces this node's state to all nodes as soon as it is on disk.
-    pub(crate) fn announce_when_durable(&mut self) {
-        self.durability.defer(Deferred::Announce);
     }
 }

@@ -5,7 +5,6 @@
 //! That wait is short, since a cache has to come back without its replicas. But a primary with persistence that finds
 //! no data knows that only a replica can have the keys. In a cluster that runs itself it waits as for any last copy.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::NodeId;
@@ -64,10 +63,9 @@ impl Cluster {
             return;
         }
         if let Some(successor) = self.replica_ahead() {
-            self.log(
-                LogLevel::Notice,
-                format!("Replica {successor} has writes that this primary lacks: it is to take over."),
-            );
+            self.notice(format!(
+                "Replica {successor} has writes that this primary lacks: it is to take over."
+            ));
             self.start_failover(self.now);
         }
     }

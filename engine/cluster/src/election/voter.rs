@@ -1,13 +1,11 @@
 //! How a primary votes. It votes for a replica of a failed primary, if no other node has claimed the slots
 //! with a newer epoch, and if it has not voted in this epoch. The vote is on disk before it is sent.
 
-use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use super::candidate::{DOUBLINGS_MAX, SPLITS_PER_DOUBLING};
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
-use crate::event::epoch_text;
 use crate::member::{Member, Vote};
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
@@ -28,14 +26,14 @@ impl Cluster {
         let candidate = request.sender;
         match self.vote_refusal(request) {
             Some(reason) => {
-                self.probe(ClusterProbe::VoteRefused);
-                self.log(LogLevel::Notice, format!("Failover auth denied to {candidate}: {reason}"));
+                self.probes.insert(ClusterProbe::VoteRefused);
+                self.notice(format!("Failover auth denied to {candidate}: {reason}"));
             }
             None => {
                 let now = self.now.mono;
                 let primary = request.primary.expect("requests without a primary are refused");
                 self.last_vote_epoch = self.current_epoch;
-                let failed = self.failed_since(primary);
+                let failed = self.members.failed_since(primary);
                 if let Some(node) = self.members.get_mut(primary) {
                     let last_vote = node.last_vote.as_deref();
                     let previous = last_vote.filter(|vote| failed.is_some_and(|at| at <= vote.granted_at));
@@ -52,10 +50,7 @@ impl Cluster {
                     }));
                 }
                 let epoch = self.current_epoch;
-                self.log(
-                    LogLevel::Notice,
-                    format!("Failover auth granted to {candidate} for {}", epoch_text(epoch)),
-                );
+                self.notice(format!("Failover auth granted to {candidate} for epoch {epoch}"));
                 self.durability.defer(Deferred::SendVote { candidate, epoch });
             }
         }
@@ -71,7 +66,7 @@ impl Cluster {
             return Some(format!("reqEpoch ({requested}) < curEpoch({current})"));
         }
         if self.last_vote_epoch >= current {
-            return Some(format!("already voted for {}", epoch_text(current)));
+            return Some(format!("already voted for epoch {current}"));
         }
         let Some(primary) = request.primary else { return Some("it is a master node".to_owned()) };
         let Some(primary) = self.members.joined(primary) else {
@@ -112,7 +107,7 @@ impl Cluster {
                 return None;
             }
             let voted = Some(Box::new(Vote { other_candidate: Some((candidate, now)), ..vote }));
-            self.members.get_mut(primary).expect("looked up above").last_vote = voted;
+            self.members.known_mut(primary).last_vote = voted;
             let wait = lease.as_millis() - age.as_millis();
             return Some(format!("can't vote about this master before {wait} milliseconds"));
         }
@@ -125,7 +120,7 @@ impl Cluster {
 
     /// How long a vote excludes other candidates for the same primary.
     pub(crate) fn vote_lease(&self, vote: Vote) -> Nanos {
-        let lease = Nanos(self.options.node_timeout.0.saturating_mul(VOTE_LEASE_NODE_TIMEOUTS));
+        let lease = self.options.node_timeouts(VOTE_LEASE_NODE_TIMEOUTS);
         let doublings = vote.earlier_votes.saturating_sub(SPLITS_PER_DOUBLING).min(DOUBLINGS_MAX);
         let quick = Nanos(QUICK_VOTE_LEASE_MAX.0 << doublings);
         if self.is_quick_failover { lease.min(quick) } else { lease }
@@ -137,7 +132,7 @@ impl Cluster {
         if let Some(header) = self.header().filter(|header| header.current_epoch == epoch) {
             // A link that was opened on demand has not shown which node is at its other end.
             let inbound = self.members.get(candidate).and_then(|node| node.inbound_link);
-            match self.is_partial_mesh() {
+            match self.members.is_partial_mesh() {
                 true => inbound.into_iter().for_each(|link| self.send_on(link, &header, &Body::Vote)),
                 false => self.send_to(candidate, &header, &Body::Vote),
             }

@@ -7,7 +7,7 @@
 //! has to agree.
 
 use squall_base::LogLevel;
-use squall_clock::{Mono, Nanos};
+use squall_clock::Nanos;
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -30,8 +30,7 @@ impl Cluster {
     pub(crate) fn suspect_silent_members(&mut self) {
         let timeout = self.options.node_timeout;
         let refusal_timeout = Nanos(timeout.0 / REFUSAL_TIMEOUT_DIVISOR)
-            .max(REFUSAL_TIMEOUT_MIN)
-            .min(REFUSAL_TIMEOUT_MAX)
+            .clamp(REFUSAL_TIMEOUT_MIN, REFUSAL_TIMEOUT_MAX)
             .min(timeout);
         let now = self.now.mono;
         let is_silent = |node: &&Member| {
@@ -41,16 +40,15 @@ impl Cluster {
         let healthy = self.members.restless_peers().filter(|node| node.has_joined() && node.is_healthy());
         let silent: Vec<NodeId> = healthy.filter(is_silent).map(|node| node.id).collect();
         for id in &silent {
-            self.probe(ClusterProbe::Suspected);
+            self.probes.insert(ClusterProbe::Suspected);
             self.log(LogLevel::Debug, format!("*** NODE {id} possibly failing"));
-            self.members.get_mut(*id).expect("listed above").health = Health::Suspected;
+            self.members.known_mut(*id).health = Health::Suspected;
         }
         if !silent.is_empty() {
             self.update_doubted();
             self.report_suspects();
         }
-        let me = self.members.me();
-        if me.is_voter() && self.members.quorum() == 1 {
+        if self.members.me().is_voter() && self.members.quorum() == 1 {
             // The only voter is a majority.
             silent.iter().for_each(|id| self.mark_failed_if_quorum(*id));
         }
@@ -76,10 +74,10 @@ impl Cluster {
 
     /// Marks a suspected node as failed if enough voters report it, this node included.
     fn mark_failed_if_quorum(&mut self, id: NodeId) {
-        let (now, validity) = (self.now.mono, self.report_validity());
+        let (now, validity) = (self.now.mono, self.options.node_timeouts(REPORT_VALIDITY_NODE_TIMEOUTS));
         let needed = self.members.quorum();
         let my_report = usize::from(self.members.me().is_voter());
-        let is_partial_mesh = self.is_partial_mesh();
+        let is_partial_mesh = self.members.is_partial_mesh();
         let Some(node) = self.members.get_mut(id) else { return };
         // A collector would otherwise read all reports for each one that comes.
         if node.health != Health::Suspected
@@ -92,8 +90,8 @@ impl Cluster {
             return;
         }
         node.health = Health::Failed { since: now };
-        self.probe(ClusterProbe::Failed);
-        self.log(LogLevel::Notice, format!("Marking node {id} as failing (quorum reached)."));
+        self.probes.insert(ClusterProbe::Failed);
+        self.notice(format!("Marking node {id} as failing (quorum reached)."));
         self.durability.save_soon();
         match is_partial_mesh {
             true => self.partial_mesh.collector.failed.push(id),
@@ -113,8 +111,8 @@ impl Cluster {
             return;
         }
         node.health = Health::Failed { since: now };
-        self.probe(ClusterProbe::FailMessageReceived);
-        self.log(LogLevel::Notice, format!("FAIL message received from {teller} about {id}"));
+        self.probes.insert(ClusterProbe::FailMessageReceived);
+        self.notice(format!("FAIL message received from {teller} about {id}"));
         self.durability.save_soon();
         self.update_availability();
     }
@@ -123,16 +121,16 @@ impl Cluster {
     /// only if no replica is going to replace it.
     pub(crate) fn clear_failure(&mut self, id: NodeId) {
         let now = self.now.mono;
-        let undo_timeout = Nanos(self.options.node_timeout.0.saturating_mul(FAIL_UNDO_NODE_TIMEOUTS));
+        let undo_timeout = self.options.node_timeouts(FAIL_UNDO_NODE_TIMEOUTS);
         let Some(node) = self.members.get(id) else { return };
         let Health::Failed { since } = node.health else { return };
         let has_successor = self.members.replicas_of(id).any(|replica| !replica.is_failed());
         if node.is_primary() && !node.slots.is_empty() && has_successor && now.since(since) <= undo_timeout {
             return;
         }
-        self.members.get_mut(id).expect("looked up above").health = Health::Ok;
-        self.probe(ClusterProbe::FailureCleared);
-        self.log(LogLevel::Notice, format!("Clear FAIL state for node {id}: it is reachable again"));
+        self.members.known_mut(id).health = Health::Ok;
+        self.probes.insert(ClusterProbe::FailureCleared);
+        self.notice(format!("Clear FAIL state for node {id}: it is reachable again"));
         self.durability.save_soon();
         self.update_availability();
     }
@@ -157,27 +155,23 @@ impl Cluster {
         failed.into_iter().for_each(|id| self.broadcast(&Body::Fail(id), |_| true));
     }
 
-    fn report_validity(&self) -> Nanos {
-        Nanos(self.options.node_timeout.0.saturating_mul(REPORT_VALIDITY_NODE_TIMEOUTS))
-    }
-
     /// Whether FAIL may be sent again for the node. Other nodes may know that an old failure is over, or one of a node that
     /// has answered since. They would mark the node failed anew, and repeat that in their turn. A failure read from
     /// nodes.conf is old.
     pub(crate) fn has_current_failure(&self, id: NodeId) -> bool {
         let answered = self.members.get(id).and_then(|node| node.pong_received);
-        self.failed_since(id).is_some_and(|since| {
+        self.members.failed_since(id).is_some_and(|since| {
             answered <= Some(since)
                 && since > self.started
-                && self.now.mono.since(since) <= self.report_validity()
+                && self.now.mono.since(since) <= self.options.node_timeouts(REPORT_VALIDITY_NODE_TIMEOUTS)
         })
     }
 
-    /// When the node was found failed.
-    pub(crate) fn failed_since(&self, id: NodeId) -> Option<Mono> {
-        match self.members.get(id)?.health {
-            Health::Failed { since } => Some(since),
-            _ => None,
-        }
+    /// CLUSTER COUNT-FAILURE-REPORTS.
+    pub fn failure_reports(&self, id: NodeId) -> Option<usize> {
+        let validity = self.options.node_timeouts(REPORT_VALIDITY_NODE_TIMEOUTS);
+        let now = self.now.mono;
+        let node = self.members.get(id)?;
+        Some(node.failure_reports.values().filter(|reported| now.since(**reported) <= validity).count())
     }
 }

@@ -57,7 +57,7 @@ impl Cluster {
 
     /// An unknown node sent a MEET. This node dials it, and its answer proves its id.
     pub(crate) fn handshake_back(&mut self, link: BusLink, header: &Header) {
-        let host = self.advertised_host(link, header);
+        let host = self.links.advertised_host(link, header);
         self.start_handshake(host, header.ports, false);
     }
 
@@ -93,14 +93,14 @@ impl Cluster {
         if is_member {
             let theirs = header.sender;
             self.log(LogLevel::Debug, format!("{theirs} answers at the address of {id}: dropping the link"));
-            let node = self.members.get_mut(id).expect("looked up above");
+            let node = self.members.known_mut(id);
             node.host.clear();
             let is_news = node.replaced_by.replace(theirs) != Some(theirs);
             // Like a refused connection, this shows that the process there has ended.
             node.refused_since.get_or_insert(self.now.mono);
             if is_news && self.is_managed() {
                 self.durability.save_soon();
-                self.probe_seeds_soon();
+                self.manage(|management, cluster| management.seeds.probe_soon(cluster.now.mono));
             }
             self.close(link);
             return false;
@@ -110,7 +110,7 @@ impl Cluster {
         }
         if let Some(known) = self.members.get(header.sender) {
             // MEET of a node that is a member already: only its address may have changed.
-            let (host, ports) = (self.members.get(id).expect("looked up above").host.clone(), header.ports);
+            let (host, ports) = (self.members.known(id).host.clone(), header.ports);
             let moved = known.host != host || known.ports != ports;
             self.close_links_of(id);
             self.members.remove(id);
@@ -119,7 +119,8 @@ impl Cluster {
             }
             return false;
         }
-        if self.is_shut_out(header, matches!(node.join_state, JoinState::Handshake { meet: true, .. })) {
+        let is_invited = matches!(node.join_state, JoinState::Handshake { meet: true, .. });
+        if self.membership.is_shut_out(&self.members, header, is_invited) {
             self.close_links_of(id);
             self.members.remove(id);
             return false;
@@ -130,15 +131,15 @@ impl Cluster {
 
     fn complete_handshake(&mut self, link: BusLink, temporary_id: NodeId, header: &Header) {
         self.members.rename(temporary_id, header.sender);
-        self.set_link_node(link, header.sender);
-        let node = self.members.get_mut(header.sender).expect("renamed a line above");
+        self.links.set_node(link, header.sender);
+        let node = self.members.known_mut(header.sender);
         node.is_meet_pending = matches!(node.join_state, JoinState::Handshake { meet: true, .. });
         node.join_state = JoinState::Joined;
         node.primary = header.primary;
         node.ports = header.ports;
         self.forgotten.remove(&header.sender);
         self.durability.save_soon();
-        self.log(LogLevel::Notice, format!("Handshake with node {} completed", header.sender));
+        self.notice(format!("Handshake with node {} completed", header.sender));
     }
 
     /// A member names an unknown node. Its id may be damaged by a flipped bit, and no node would ever answer
@@ -149,12 +150,12 @@ impl Cluster {
         if !usable || self.forgotten.contains_key(&entry.node) || self.members.len() >= MEMBERS_MAX {
             return;
         }
-        if self.is_buried(entry.node) || self.is_partial_mesh() {
+        if self.membership.is_buried(entry.node) || self.members.is_partial_mesh() {
             return;
         }
         if self.unconfirmed_nodes.get(&entry.node).is_none_or(|(first, _)| *first == sender) {
             if self.unconfirmed_nodes.len() < MEMBERS_MAX {
-                self.unconfirmed_nodes.insert(entry.node, (sender, self.now.mono));
+                self.unconfirmed_nodes.insert(entry.node, (sender, self.now.mono + UNCONFIRMED_NODE_TTL));
                 self.start_handshake(entry.host.clone(), entry.ports, false);
             }
             return;
@@ -168,18 +169,12 @@ impl Cluster {
         self.dial(entry.node);
     }
 
-    /// Forgets nodes that no second member has named in time.
-    pub(crate) fn expire_unconfirmed_nodes(&mut self) {
-        let now = self.now.mono;
-        self.unconfirmed_nodes.retain(|_, (_, named_at)| *named_at + UNCONFIRMED_NODE_TTL > now);
-    }
-
     // --- Addresses ---
 
     /// A member's ping tells its current address.
     pub(crate) fn update_address_from_ping(&mut self, link: BusLink, header: &Header) {
         let inbound = self.links.get(link).is_some_and(|link| link.direction == Direction::Inbound);
-        let host = self.advertised_host(link, header);
+        let host = self.links.advertised_host(link, header);
         let Some(node) = self.members.get(header.sender) else { return };
         let moved = node.host != host || node.ports != header.ports;
         if inbound && moved && !host.is_empty() && !self.is_my_address(&host, header.ports) {
@@ -198,9 +193,7 @@ impl Cluster {
             let address = Some(Box::new((entry.host.clone(), entry.ports)));
             match address == node.gossiped_address {
                 true => self.change_address(entry.node, entry.host.clone(), entry.ports),
-                false => {
-                    self.members.get_mut(entry.node).expect("looked up above").gossiped_address = address
-                }
+                false => self.members.known_mut(entry.node).gossiped_address = address,
             }
         }
     }
@@ -213,8 +206,8 @@ impl Cluster {
         node.refused_since = None;
         node.gossiped_address = None;
         let outbound = node.outbound_link;
-        self.probe(ClusterProbe::AddressChanged);
-        self.log(LogLevel::Notice, format!("Address updated for node {id}"));
+        self.probes.insert(ClusterProbe::AddressChanged);
+        self.notice(format!("Address updated for node {id}"));
         self.durability.save_soon();
         if bus_moved {
             if let Some(link) = outbound {
@@ -230,14 +223,6 @@ impl Cluster {
     /// Whether an address is this node's own. Behind a proxy on this host a peer can seem to have it.
     fn is_my_address(&self, host: &str, ports: Ports) -> bool {
         self.options.ports.bus == ports.bus && self.members.me().host == host
-    }
-
-    pub(crate) fn advertised_host(&self, link: BusLink, header: &Header) -> String {
-        if header.host.is_empty() {
-            self.links.get(link).map(|link| link.peer_host.clone()).unwrap_or_default()
-        } else {
-            header.host.clone()
-        }
     }
 
     // --- Forgetting ---

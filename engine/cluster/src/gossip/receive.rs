@@ -24,7 +24,9 @@ impl Cluster {
                 *self.messages_received.entry(published.kind()).or_default() += 1;
                 let now = self.now.mono;
                 // The greeting came before this node knew the sender, and only a new link brings another one.
-                if self.is_partial_mesh() && self.links.get(link).is_some_and(|link| link.node.is_none()) {
+                if self.members.is_partial_mesh()
+                    && self.links.get(link).is_some_and(|link| link.node.is_none())
+                {
                     return self.close(link);
                 }
                 // Later messages may have come over the sender's new link.
@@ -41,7 +43,7 @@ impl Cluster {
         };
         *self.messages_received.entry(body.kind()).or_default() += 1;
         if let Body::Management(bytes) = &body {
-            return self.receive_management(link, &header, bytes);
+            return self.manage(|management, cluster| management.receive(cluster, link, &header, bytes));
         }
         if header.sender == self.my_id() {
             return self.handle_self_connection(link);
@@ -81,13 +83,13 @@ impl Cluster {
     fn apply_header(&mut self, link: BusLink, header: &Header) -> bool {
         let now = self.now.mono;
         self.identify_inbound_link(link, header.sender);
-        if self.has_stale_role(header) || !self.current_epoch.can_lead_to(header.config_epoch) {
+        if self.members.has_stale_role(header) || !self.current_epoch.can_lead_to(header.config_epoch) {
             return false;
         }
-        if !self.agree_on_cluster_id(header) {
+        if !self.manage(|management, cluster| management.agree_on_cluster_id(cluster, header)) {
             return false;
         }
-        let node = self.members.get_mut(header.sender).expect("the sender is a member");
+        let node = self.members.known_mut(header.sender);
         if header.current_epoch < node.latest_epoch {
             return false;
         }
@@ -123,15 +125,6 @@ impl Cluster {
         true
     }
 
-    /// Whether the sender claims to replicate a node that is known to replicate the sender. Roles are not
-    /// swapped without a new configuration epoch, and this node knows its own primary best.
-    fn has_stale_role(&self, header: &Header) -> bool {
-        let primary = header.primary.and_then(|id| self.members.get(id));
-        let follows_it = primary.filter(|node| node.primary == Some(header.sender));
-        let known = self.members.get(header.sender).map(|node| node.config_epoch);
-        follows_it.is_some_and(|node| node.id == self.my_id() || Some(header.config_epoch) <= known)
-    }
-
     fn handle_gossip(
         &mut self,
         link: BusLink,
@@ -145,7 +138,7 @@ impl Cluster {
         }
         let was_member = self.members.joined(header.sender).is_some();
         if !was_member {
-            self.greet_stranger(link, header);
+            self.manage(|management, cluster| management.greet_stranger(cluster, link, header));
         }
         if !was_member && kind == GossipKind::Meet {
             self.handshake_back(link, header);
@@ -221,19 +214,19 @@ impl Cluster {
                 other => announced.apply_extension(other),
             }
         }
-        let node = self.members.get_mut(sender).expect("a member");
+        let node = self.members.known_mut(sender);
         if !extensions.is_empty() {
             node.secret = secret;
         }
         if !extensions.is_empty() && *node.announced != announced {
             let shared = self.members.share(announced.into());
-            self.members.get_mut(sender).expect("a member").announced = shared;
+            self.members.known_mut(sender).announced = shared;
             self.durability.save_soon();
         }
     }
 
     pub(crate) fn set_shard(&mut self, id: NodeId, shard: ShardId) {
-        let node = self.members.get_mut(id).expect("a member");
+        let node = self.members.known_mut(id);
         if node.shard != Some(shard) {
             let is_first = node.shard.replace(shard).is_none();
             self.durability.save_soon();
@@ -243,7 +236,7 @@ impl Cluster {
 
     /// Applies the sender's role, and the primary that it replicates.
     fn apply_role(&mut self, header: &Header) {
-        let node = self.members.get(header.sender).expect("a member");
+        let node = self.members.known(header.sender);
         let (before, named) = (node.primary, node.id);
         if before == header.primary {
             return;
@@ -260,7 +253,7 @@ impl Cluster {
                 outdated.primary = None;
             }
         }
-        let node = self.members.get_mut(named).expect("a member");
+        let node = self.members.known_mut(named);
         node.primary = header.primary;
         node.config_epoch = node.config_epoch.max(header.config_epoch);
         node.migrate_to = false;
@@ -270,7 +263,7 @@ impl Cluster {
             Some(primary) => format!("a replica of {primary}"),
             None => "a primary".to_owned(),
         };
-        self.log(LogLevel::Notice, format!("Node {named} is now {role}"));
+        self.notice(format!("Node {named} is now {role}"));
         self.durability.save_soon();
         // This primary has a replica now, so replicas may move to it when it loses them.
         if let Some(primary) = header.primary.and_then(|id| self.members.get_mut(id)) {
@@ -292,7 +285,7 @@ impl Cluster {
             if self.has_open_slots() {
                 inherited.iter().for_each(|slot| self.update_open_slot(slot, Some(sender), successor));
             }
-            let node = self.members.get_mut(successor).expect("looked up above");
+            let node = self.members.known_mut(successor);
             node.config_epoch = node.config_epoch.max(header.config_epoch);
             self.members.assign(&inherited, Some(successor));
         }
@@ -303,12 +296,12 @@ impl Cluster {
     /// replicates that one, too. Checked with each message, because the other node may have been unknown, or
     /// known as a replica, before.
     fn follow_primary_of_primary(&mut self) {
-        let mine = self.members.me().primary.and_then(|id| self.members.get(id));
+        let mine = self.members.my_primary();
         let next = mine.and_then(|node| node.primary);
         if let Some(next) = next.filter(|next| *next != self.my_id())
             && self.members.joined(next).is_some_and(Member::is_primary)
         {
-            self.log(LogLevel::Notice, format!("My primary follows {next}, and so do I"));
+            self.notice(format!("My primary follows {next}, and so do I"));
             self.follow(next);
         }
     }
@@ -360,7 +353,7 @@ impl Cluster {
             return;
         }
         self.raise_epoch(config_epoch);
-        let node = self.members.get_mut(id).expect("looked up above");
+        let node = self.members.known_mut(id);
         node.config_epoch = config_epoch;
         node.primary = None;
         node.clear_outdated_failure();

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, Now};
 
 use crate::NodeId;
 use crate::cluster::Cluster;
@@ -12,6 +12,7 @@ use crate::event::BusLink;
 use crate::member::{Dialect, Member};
 use crate::wire::{
     Body, Extension, GossipEntry, GossipKind, Header, MessageFlags, NodeFlags, Published, encode,
+    encode_light,
 };
 
 /// How many random nodes are compared for a ping; the one that was heard from longest ago gets it.
@@ -60,19 +61,15 @@ impl Cluster {
             },
             is_squall: true,
             view_digest: self.sparse_gossip.view(),
-            cluster_id: self.announced_cluster_id(),
+            cluster_id: self.membership.announced_cluster_id(),
         })
     }
 
-    pub(crate) fn can_ping(&self, node: &Member) -> bool {
-        node.outbound_is_open || self.is_partial_mesh()
-    }
-
     pub(crate) fn ping(&mut self, to: NodeId, kind: GossipKind) {
-        let Some(node) = self.members.get(to).filter(|node| self.can_ping(node)) else { return };
+        let Some(node) = self.members.get(to).filter(|node| self.members.can_ping(node)) else { return };
         if !node.outbound_is_open {
             // A link that opens begins with the ping that is owed.
-            self.members.get_mut(to).expect("looked up above").ping_sent.get_or_insert(self.now.mono);
+            self.members.known_mut(to).ping_sent.get_or_insert(self.now.mono);
             return self.dial(to);
         }
         let Some(link) = node.outbound_link else { return };
@@ -97,11 +94,11 @@ impl Cluster {
 
     /// Sends this node's state to all nodes at once. In a partial mesh the manager passes it on to other shards.
     pub(crate) fn announce(&mut self) {
-        if !self.is_partial_mesh() {
+        if !self.members.is_partial_mesh() {
             return self.broadcast_pong(|_| true);
         }
-        let mut receivers = self.shard_peers();
-        receivers.extend(self.manager().filter(|id| *id != self.my_id()));
+        let mut receivers = self.members.shard_peers();
+        receivers.extend(self.membership.manager(&self.members).filter(|id| *id != self.my_id()));
         self.multicast(&self.bare_pong(), receivers);
     }
 
@@ -120,7 +117,7 @@ impl Cluster {
     /// Sends a PONG to each member for which `wanted` is true, with the extensions that it can read. Each
     /// message carries all of them, because a receiver forgets what a message does not repeat.
     pub(crate) fn broadcast_pong(&mut self, wanted: impl Fn(&Member) -> bool) {
-        if self.is_partial_mesh() {
+        if self.members.is_partial_mesh() {
             return self.broadcast(&self.bare_pong(), wanted);
         }
         let entries = self.gossip_entries(None);
@@ -133,7 +130,7 @@ impl Cluster {
 
     pub(crate) fn gossip_body(&mut self, to: NodeId, dialect: Dialect, kind: GossipKind) -> Body {
         let entries = self.gossip_entries(Some(to));
-        let dialect = if self.is_partial_mesh() && self.members.joined(to).is_some() {
+        let dialect = if self.members.is_partial_mesh() && self.members.joined(to).is_some() {
             Dialect::Valkey
         } else {
             dialect
@@ -160,7 +157,7 @@ impl Cluster {
 
     fn gossip_entries(&mut self, to: Option<NodeId>) -> Vec<GossipEntry> {
         // The manager tells a partial mesh about its nodes.
-        let (candidates, doubted_max) = match self.is_partial_mesh() {
+        let (candidates, doubted_max) = match self.members.is_partial_mesh() {
             true => (0, DOUBTED_ENTRIES_MAX),
             false => (self.members.len().saturating_sub(2), usize::MAX),
         };
@@ -201,11 +198,7 @@ impl Cluster {
     /// Whether a node may be drawn for gossip. Doubted nodes are in every message anyway.
     fn is_gossip_candidate(&self, node: &Member) -> bool {
         let linked_or_owner = node.outbound_is_open || !node.slots.is_empty();
-        !self.is_doubted(node) && self.can_gossip_about(node) && linked_or_owner
-    }
-
-    fn can_gossip_about(&self, node: &Member) -> bool {
-        node.id != self.my_id() && node.has_joined() && !node.host.is_empty()
+        !self.is_doubted(node) && self.members.can_gossip_about(node) && linked_or_owner
     }
 
     fn gossip_entry(&self, node: &Member) -> GossipEntry {
@@ -233,7 +226,7 @@ impl Cluster {
     pub(crate) fn ping_random_member(&mut self) {
         if !self.ticks.is_multiple_of(TICKS_PER_RANDOM_PING)
             || self.members.len() < 2
-            || self.is_partial_mesh()
+            || self.members.is_partial_mesh()
         {
             return;
         }
@@ -270,7 +263,7 @@ impl Cluster {
         let all = self.members.peers().take(if pings_all { usize::MAX } else { 0 });
         for node in all.chain(concerned.into_iter().filter_map(|id| self.members.get(id))) {
             match node.ping_sent {
-                None if self.can_ping(node) => {
+                None if self.members.can_ping(node) => {
                     let silence = now.since(node.pong_received.unwrap_or(Mono(0)));
                     // Each node that holds a reachable node for failed pings it, because only its answer
                     // clears the failure.
@@ -301,17 +294,21 @@ impl Cluster {
         let Some(created) = self.links.get(link).map(|link| link.created.mono) else { return false };
         let fifths = |span: Nanos| span.0.saturating_mul(5) / self.options.node_timeout.0.max(1);
         let is_first = (2..4).contains(&fifths(created.since(pinged)));
-        self.is_partial_mesh()
+        self.members.is_partial_mesh()
             && !node.outbound_is_open
             && is_first
             && fifths(self.now.mono.since(created)) > 0
     }
 
-    pub(crate) fn broadcast_published(&mut self, sharded: bool, channel: Bytes, message: Bytes) {
+    /// Sends a published message to all other nodes, or to those of this shard.
+    pub fn publish(&mut self, sharded: bool, channel: Bytes, message: Bytes, now: Now) {
+        self.now = now;
         let published = Published { sharded, channel, message };
         let primary = self.members.my_shard_primary();
         let wanted = |node: &Member| !sharded || node.id == primary || node.primary == Some(primary);
-        self.broadcast_light(&published, |node| wanted(node) && node.reads_light);
+        let light = |_: &Cluster| Some(encode_light(&published));
+        self.send_to_members(published.kind(), |node| wanted(node) && node.reads_light, light);
         self.broadcast(&Body::Publish(published), |node| wanted(node) && !node.reads_light);
+        self.save_if_due(false);
     }
 }

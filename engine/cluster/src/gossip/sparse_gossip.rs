@@ -22,6 +22,7 @@ use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::member::{Health, Member};
 use crate::members::Members;
+use crate::partial_mesh::PartialMesh;
 use crate::wire::{GossipEntry, GossipKind, Header, NodeFlags};
 
 /// How many nodes, next in the order of ids, a node watches.
@@ -75,7 +76,7 @@ impl Cluster {
     /// Whether this node pings all members that have been silent for long.
     pub(crate) fn pings_all_members(&self) -> bool {
         let is_full = !self.sparse_gossip.is_active || self.now.mono < self.sparse_gossip.full_gossip_until;
-        is_full && !self.is_partial_mesh()
+        is_full && !self.members.is_partial_mesh()
     }
 
     /// The nodes that this node always pings, and after which silence; no nodes if it pings all members alike.
@@ -89,17 +90,6 @@ impl Cluster {
         let shard_nodes = self.sparse_gossip.shard.iter().filter_map(|id| self.members.get(*id));
         let shard_nodes = shard_nodes.filter(|node| is_watchable(node));
         (next.chain(shard_nodes).map(|node| node.id).collect(), interval)
-    }
-
-    /// The other nodes of this node's shard. In a partial mesh also those that only its shard's id connects with it.
-    pub(crate) fn shard_peers(&self) -> BTreeSet<NodeId> {
-        let (me, primary) = (self.members.me(), self.members.my_shard_primary());
-        let shard = me.shard.filter(|_| self.is_partial_mesh());
-        let nodes = self
-            .members
-            .replicas_of(primary)
-            .chain(shard.into_iter().flat_map(|id| self.members.of_shard(id)));
-        nodes.map(|node| node.id).chain([primary]).filter(|id| *id != me.id).collect()
     }
 
     /// Begins a tick: notes whether anything has happened.
@@ -124,12 +114,12 @@ impl Cluster {
             node.has_joined() && !node.is_failed() && node.data_received.is_some() && !node.is_squall
         };
         self.sparse_gossip.is_active =
-            self.is_partial_mesh() || is_large && !self.members.restless_peers().any(is_foreign);
+            self.members.is_partial_mesh() || is_large && !self.members.restless_peers().any(is_foreign);
         self.update_doubted();
         if self.sparse_gossip.is_active && self.is_table_due() {
-            self.sparse_gossip.shard = self.shard_peers();
+            self.sparse_gossip.shard = self.members.shard_peers();
         }
-        if self.is_partial_mesh() {
+        if self.members.is_partial_mesh() {
             self.sparse_gossip.view = self.members.tally().digest;
         } else if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_table_due()
             || self.sparse_gossip.view == 0
@@ -156,7 +146,7 @@ impl Cluster {
         let limit = Nanos(self.options.node_timeout.0 / DOUBT_DIVISOR);
         match node.health {
             Health::Suspected => true,
-            Health::Ok if self.is_partial_mesh() && node.refused_since.is_some() => node.has_joined(),
+            Health::Ok if self.members.is_partial_mesh() && node.refused_since.is_some() => node.has_joined(),
             Health::Ok => self.sparse_gossip.is_active && node.has_joined() && self.silence_of(node) > limit,
             Health::Failed { .. } => false,
         }
@@ -191,7 +181,7 @@ impl Cluster {
     /// Compares the sender's view of the cluster with this node's.
     pub(crate) fn compare_view(&mut self, header: &Header) {
         let (now, mine) = (self.now.mono, self.sparse_gossip.view);
-        let is_compared = header.is_squall && !self.is_partial_mesh();
+        let is_compared = header.is_squall && !self.members.is_partial_mesh();
         let Some(node) = self.members.get_mut(header.sender) else { return };
         if !is_compared || header.view_digest == mine {
             node.view_differs_since = None;
@@ -207,7 +197,7 @@ impl Cluster {
     /// Tells the nodes that count failure reports which nodes this voter suspects.
     pub(crate) fn report_suspects(&mut self) {
         let is_reporting =
-            (self.sparse_gossip.is_active || self.is_quick_failover) && !self.is_partial_mesh();
+            (self.sparse_gossip.is_active || self.is_quick_failover) && !self.members.is_partial_mesh();
         if !is_reporting || !self.members.me().is_voter() {
             return;
         }
@@ -227,11 +217,18 @@ impl Cluster {
     }
 
     fn start_full_gossip(&mut self) {
-        if self.is_partial_mesh() {
-            return self.doubt_majority();
+        if self.members.is_partial_mesh() {
+            return self.tell_mesh(PartialMesh::doubt_majority);
         }
         self.sparse_gossip.full_gossip_until =
-            self.now.mono + Nanos(self.options.node_timeout.0.saturating_mul(FULL_GOSSIP_NODE_TIMEOUTS));
+            self.now.mono + self.options.node_timeouts(FULL_GOSSIP_NODE_TIMEOUTS);
+    }
+
+    /// Pings a node, also one that has failed.
+    pub(crate) fn reach(&mut self, id: NodeId) {
+        if self.members.get(id).is_some_and(|node| node.outbound_link.is_none() || node.ping_sent.is_none()) {
+            self.ping(id, GossipKind::Ping);
+        }
     }
 }
 

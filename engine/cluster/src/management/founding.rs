@@ -10,9 +10,11 @@
 use std::collections::BTreeMap;
 
 use rand_core::Rng;
-use squall_base::{Address, LogLevel};
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 
+use super::Management;
+use super::membership::introduce;
 use super::message::{Hello, Message};
 use super::seeds::Answer;
 use super::stored::Promise;
@@ -45,60 +47,91 @@ pub(super) struct Founding {
 type Answers = [(Address, Option<Answer>)];
 
 impl Founding {
+    /// A founder that has vanished may have founded the cluster behind a partition, so the promise outlasts that.
+    fn is_binding(&mut self, cluster: &Cluster, promise: Promise, answered: &[(&Address, &Answer)]) -> bool {
+        let (now, patience) = (cluster.now.mono, cluster.options.policy().replace_after);
+        let (place, seen) = self.founder_seen.get_or_insert((None, now));
+        if let Some((address, founder)) = answered.iter().find(|(_, answer)| answer.node == promise.founder) {
+            (*place, *seen) = (Some((*address).clone()), now);
+            return founder.hello.promise == Some(promise);
+        }
+        let is_replaced = answered.iter().any(|(address, _)| Some(*address) == place.as_ref());
+        !is_replaced && now.since(*seen) < patience
+    }
+
     pub fn obstacle(&self) -> &str {
         self.obstacle.as_ref().map_or("this node is starting", |(text, ..)| text)
     }
 }
 
-impl Cluster {
+impl Management {
     /// A node that may still found says only what is on disk.
-    pub(super) fn send_hello(&mut self, link: BusLink, message: fn(Hello) -> Message) {
-        let stored = &self.management.stored;
+    pub(super) fn send_hello(&mut self, cluster: &mut Cluster, link: BusLink, message: fn(Hello) -> Message) {
+        let stored = &cluster.membership;
         let is_unsaved = stored.promise.is_some() || stored.cluster_id.is_none();
-        if self.management.facts.is_none() || is_unsaved && self.durability.pending_generation().is_some() {
+        if self.facts.is_none() || is_unsaved && cluster.durability.pending_generation().is_some() {
             return;
         }
-        let may_found = self.policy().founding_nodes > 0 && !self.has_own_data() && !stored.is_draining;
+        let may_found =
+            cluster.options.policy().founding_nodes > 0 && !self.has_own_data(cluster) && !stored.is_draining;
         let is_drained = stored.is_drained && stored.cluster_id.is_none();
-        self.tell_on(link, &message(Hello { promise: stored.promise, may_found, is_drained }));
+        cluster.tell_on(link, &message(Hello { promise: stored.promise, may_found, is_drained }));
     }
 
-    pub(super) fn answer_probe(&mut self, link: BusLink, header: &Header, hello: &Hello) {
-        let (own, followers) = (self.management.stored.promise, &mut self.management.founding.followers);
+    pub(super) fn answer_probe(
+        &mut self,
+        cluster: &mut Cluster,
+        link: BusLink,
+        header: &Header,
+        hello: &Hello,
+    ) {
+        let (own, followers) = (cluster.membership.promise, &mut self.founding.followers);
         if own.is_some() && hello.promise == own && followers.len() < MEMBERS_MAX {
-            followers.insert(header.sender, self.now.mono);
+            followers.insert(header.sender, cluster.now.mono);
         }
-        self.send_hello(link, Message::Hello);
-        if self.cluster_id() == Some(header.cluster_id) {
-            self.introduce(link, header);
-        } else if self.cluster_id().is_none() && header.cluster_id.if_any().is_some() {
-            self.note_probing_member(Address::new(self.advertised_host(link, header), header.ports.bus));
+        self.send_hello(cluster, link, Message::Hello);
+        if cluster.membership.cluster_id() == Some(header.cluster_id) {
+            introduce(cluster, link, header);
+        } else if cluster.membership.cluster_id().is_none() && header.cluster_id.if_any().is_some() {
+            self.seeds.note_probing_member(Address::new(
+                cluster.links.advertised_host(link, header),
+                header.ports.bus,
+            ));
         }
     }
 
-    fn has_own_data(&self) -> bool {
-        !self.members.me().slots.is_empty()
-            || self.management.facts.as_ref().is_none_or(|facts| facts.has_keys)
+    fn has_own_data(&self, cluster: &Cluster) -> bool {
+        !cluster.members.me().slots.is_empty() || self.facts.as_ref().is_none_or(|facts| facts.has_keys)
     }
 
     /// `unknown`: a name of the seeds that has no address.
-    pub(super) fn found_or_join(&mut self, answers: &Answers, unknown: Option<String>) {
-        let now = self.now.mono;
-        let Err(text) = self.try_to_belong(answers, unknown) else { return };
-        match &mut self.management.founding.obstacle {
+    pub(super) fn found_or_join(
+        &mut self,
+        cluster: &mut Cluster,
+        answers: &Answers,
+        unknown: Option<String>,
+    ) {
+        let now = cluster.now.mono;
+        let Err(text) = self.try_to_belong(cluster, answers, unknown) else { return };
+        match &mut self.founding.obstacle {
             Some((known, since, is_logged)) if *known == text => {
                 if now.since(*since) >= PATIENCE && !std::mem::replace(is_logged, true) {
-                    self.log(LogLevel::Warning, format!("This node has no cluster yet: {text}"));
+                    cluster.warning(format!("This node has no cluster yet: {text}"));
                 }
             }
             other => *other = Some((text, now, false)),
         }
     }
 
-    fn try_to_belong(&mut self, answers: &Answers, unknown: Option<String>) -> Result<(), String> {
-        let now = self.now.mono;
-        let is_patient = now.since(*self.management.founding.since.get_or_insert(now)) < PATIENCE;
-        if self.has_own_data() {
+    fn try_to_belong(
+        &mut self,
+        cluster: &mut Cluster,
+        answers: &Answers,
+        unknown: Option<String>,
+    ) -> Result<(), String> {
+        let now = cluster.now.mono;
+        let is_patient = now.since(*self.founding.since.get_or_insert(now)) < PATIENCE;
+        if self.has_own_data(cluster) {
             return Err(
                 "it has data of its own. To join, empty it with FLUSHALL and CLUSTER RESET. To make it the \
                         beginning of the cluster, give it all slots with CLUSTER ADDSLOTSRANGE"
@@ -116,9 +149,9 @@ impl Cluster {
             return Err(format!("the seeds {} and {} belong to different clusters", members[0].0, other.0));
         }
         if !members.is_empty() && (missing.is_none() || !is_patient) {
-            let (address, answer) = members[self.rng.next_u32() as usize % members.len()];
-            if self.members.len() == 1 {
-                self.start_handshake(address.host.clone(), answer.ports, true);
+            let (address, answer) = members[cluster.rng.next_u32() as usize % members.len()];
+            if cluster.members.len() == 1 {
+                cluster.start_handshake(address.host.clone(), answer.ports, true);
             }
             return Err("it is joining the cluster of its seeds".to_owned());
         }
@@ -128,59 +161,52 @@ impl Cluster {
         if let Some((address, _)) = answered.iter().find(|(_, answer)| answer.hello.is_drained) {
             return Err(format!("the seed {address} was drained from a cluster that does not answer"));
         }
-        if self.management.founding.called_at.is_some_and(|at| now.since(at) < CALL_AGE_MAX) {
+        if self.founding.called_at.is_some_and(|at| now.since(at) < CALL_AGE_MAX) {
             return Err("a member of a cluster knows its address, and may name it as a seed".to_owned());
         }
-        self.promise_or_found(&answered)
+        self.promise_or_found(cluster, &answered)
     }
 
-    fn promise_or_found(&mut self, answered: &[(&Address, &Answer)]) -> Result<(), String> {
-        let (now, myself) = (self.now.mono, self.my_id());
+    fn promise_or_found(
+        &mut self,
+        cluster: &mut Cluster,
+        answered: &[(&Address, &Answer)],
+    ) -> Result<(), String> {
+        let (now, myself) = (cluster.now.mono, cluster.my_id());
         let candidates = answered.iter().filter(|(_, answer)| answer.hello.may_found);
         let (address, first) = candidates.min_by_key(|(_, answer)| answer.node).ok_or(
             "no seed belongs to a cluster, and none can found one: that takes cluster-expect and an empty node",
         )?;
-        let before = self.management.stored.promise;
+        let before = cluster.membership.promise;
         let promise = match before {
             Some(promise) if promise.founder == myself && first.node == myself => Some(promise),
-            Some(promise) if promise.founder != myself && self.is_binding(promise, answered) => Some(promise),
+            Some(promise)
+                if promise.founder != myself && self.founding.is_binding(cluster, promise, answered) =>
+            {
+                Some(promise)
+            }
             _ if first.node == myself => {
-                Some(Promise { founder: myself, cluster: ClusterId::founded(&mut self.rng) })
+                Some(Promise { founder: myself, cluster: ClusterId::founded(&mut cluster.rng) })
             }
             _ => first.hello.promise.filter(|promise| promise.founder == first.node),
         };
         if promise != before {
-            self.management.stored.promise = promise;
-            self.management.founding.followers.clear();
-            self.management.founding.founder_seen = None;
-            self.durability.save_now();
+            cluster.membership.promise = promise;
+            self.founding.followers.clear();
+            self.founding.founder_seen = None;
+            cluster.durability.save_now();
         }
         let Some(promise) = promise.filter(|promise| promise.founder == myself) else {
             return Err(format!("it waits until the seed {address} has found cluster-expect nodes"));
         };
-        let followers = &mut self.management.founding.followers;
+        let followers = &mut self.founding.followers;
         followers.retain(|node, at| *node != myself && now.since(*at) <= PROMISE_AGE_MAX);
-        let (found, expected) = (followers.len() + 1, self.policy().founding_nodes);
+        let (found, expected) = (followers.len() + 1, cluster.options.policy().founding_nodes);
         if found < expected {
             return Err(format!("{found} of the {expected} nodes of cluster-expect are there"));
         }
-        self.log(
-            LogLevel::Notice,
-            format!("This node founds the cluster {} with {found} nodes", promise.cluster),
-        );
-        self.belong_to(promise.cluster);
+        cluster.notice(format!("This node founds the cluster {} with {found} nodes", promise.cluster));
+        self.belong_to(cluster, promise.cluster);
         Ok(())
-    }
-
-    /// A founder that has vanished may have founded the cluster behind a partition, so the promise outlasts that.
-    fn is_binding(&mut self, promise: Promise, answered: &[(&Address, &Answer)]) -> bool {
-        let (now, patience) = (self.now.mono, self.policy().replace_after);
-        let (place, seen) = self.management.founding.founder_seen.get_or_insert((None, now));
-        if let Some((address, founder)) = answered.iter().find(|(_, answer)| answer.node == promise.founder) {
-            (*place, *seen) = (Some((*address).clone()), now);
-            return founder.hello.promise == Some(promise);
-        }
-        let is_replaced = answered.iter().any(|(address, _)| Some(*address) == place.as_ref());
-        !is_replaced && now.since(*seen) < patience
     }
 }

@@ -1,13 +1,12 @@
 //! The messages of management, as postcard encodes them. Variants and fields are added at the end only.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::ServerFacts;
 use super::stored::Promise;
 use super::table::{Row, Table};
 use crate::slots::{Slot, SlotSet};
-use crate::wire::Ports;
+use crate::wire::{Body, Ports};
 use crate::{Epoch, NodeId, ShardId};
 
 #[derive(Serialize, Deserialize)]
@@ -144,8 +143,8 @@ impl Ranges {
 }
 
 impl Message {
-    pub fn encode(&self) -> Bytes {
-        postcard::to_allocvec(self).expect("all lengths are known").into()
+    pub fn body(&self) -> Body {
+        Body::Management(postcard::to_allocvec(self).expect("all lengths are known").into())
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Message> {

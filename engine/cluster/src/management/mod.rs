@@ -24,14 +24,19 @@ mod view;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use squall_base::Address;
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, Now};
 
+pub(crate) use self::membership::bury;
+use self::membership::{add_members, hand_over_stuck_drain, merge_tombstones};
 pub(crate) use self::message::Message;
-pub(crate) use self::stored::Stored;
-use crate::NodeId;
+use self::seeds::PROBES_OF_MEMBER;
+pub use self::stored::Membership;
+pub(crate) use self::survey::rest_period;
+use self::table::take_rows;
 use crate::cluster::Cluster;
 use crate::event::{BusLink, Event};
-use crate::wire::{Body, Header};
+use crate::wire::Header;
+use crate::{NodeId, OrderResult, Slot};
 
 /// The parameters of a cluster that runs itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,12 +107,13 @@ pub enum ManagementOrder {
     Retire,
 }
 
+/// A layer above the protocol. Its inputs come through [`Cluster::manage`]. It acts on the cluster that it is given, much
+/// as an operator does, and asks the server by [`ManagementOrder`]s.
 #[derive(Default)]
 pub(crate) struct Management {
-    pub stored: Stored,
     /// None until the dataset is loaded.
     facts: Option<ServerFacts>,
-    seeds: seeds::Seeds,
+    pub seeds: seeds::Seeds,
     founding: founding::Founding,
     sizes: report::SlotSizes,
     duties: orders::Duties,
@@ -123,20 +129,9 @@ pub(crate) struct Management {
     next_roll_call_tick: u64,
 }
 
-impl Cluster {
-    /// Whether this node has `cluster-seeds`.
-    pub fn is_managed(&self) -> bool {
-        self.options.management.is_some()
-    }
-
-    /// To call before each `timeout` of a managed node. None while the dataset is being loaded.
-    pub fn set_server_facts(&mut self, facts: Option<ServerFacts>) {
-        self.management.facts = facts;
-    }
-
-    /// CLUSTER PLAN. Each line begins with its kind: `settled`, `step`, `wait`, `warning` or `drained`.
-    pub fn plan(&self) -> Vec<String> {
-        let Management { stored, plan, founding, seeds, .. } = &self.management;
+impl Management {
+    fn plan(&self, cluster: &Cluster) -> Vec<String> {
+        let (Management { plan, founding, seeds, .. }, stored) = (self, &cluster.membership);
         let mut lines = match (stored.cluster_id, plan) {
             (None, _) if stored.is_draining => {
                 return vec![
@@ -144,9 +139,11 @@ impl Cluster {
                 ];
             }
             (None, _) => vec![format!("wait: {}", founding.obstacle())],
-            _ if self.is_forgotten() => vec!["wait: this node was forgotten, and gives up its data".into()],
-            (_, Some((lines, _))) if self.hears_manager() => lines.clone(),
-            _ if self.lacks_majority() => vec![format!("wait: {}", takeover::ADVICE)],
+            _ if cluster.is_forgotten() => {
+                vec!["wait: this node was forgotten, and gives up its data".into()]
+            }
+            (_, Some((lines, _))) if self.hears_manager(cluster) => lines.clone(),
+            _ if lacks_majority(cluster) => vec![format!("wait: {}", takeover::ADVICE)],
             _ => vec!["wait: this node has not heard from a manager".into()],
         };
         if stored.is_draining {
@@ -159,81 +156,148 @@ impl Cluster {
         lines
     }
 
-    /// Whether most primaries are silent, and it takes their votes to replace one. Groups vote for their own.
-    fn lacks_majority(&self) -> bool {
-        let tally = self.members.tally();
-        tally.voters > 0 && tally.healthy_voters < self.members.quorum() && self.group.is_none()
-    }
-
-    pub(crate) fn poll_management(&mut self) {
-        if !self.is_managed() || self.management.facts.is_none() {
-            return self.management.survey = None;
+    pub(crate) fn tick(&mut self, cluster: &mut Cluster) {
+        if !cluster.is_managed() || self.facts.is_none() {
+            return self.survey = None;
         }
-        self.poll_membership();
-        self.hand_over_stuck_drain();
-        self.poll_seeds();
-        self.poll_duties();
-        self.poll_takeover();
-        self.recall_members();
-        self.send_owed_report();
-        self.poll_survey();
+        self.poll_membership(cluster);
+        hand_over_stuck_drain(cluster);
+        self.poll_seeds(cluster);
+        self.poll_duties(cluster);
+        self.poll_takeover(cluster);
+        self.recall_members(cluster);
+        self.send_owed_report(cluster);
+        self.poll_survey(cluster);
     }
 
-    pub(crate) fn receive_management(&mut self, link: BusLink, header: &Header, bytes: &Bytes) {
+    pub(crate) fn receive(&mut self, cluster: &mut Cluster, link: BusLink, header: &Header, bytes: &Bytes) {
         // A later release may send messages that this one does not know.
-        let Some(message) = Message::decode(bytes).filter(|_| self.is_managed()) else { return };
-        let is_ours = self.cluster_id() == Some(header.cluster_id);
-        if is_ours && self.is_partial_mesh() && self.members.joined(header.sender).is_some() {
+        let Some(message) = Message::decode(bytes).filter(|_| cluster.is_managed()) else { return };
+        let is_ours = cluster.membership.cluster_id() == Some(header.cluster_id);
+        if is_ours && cluster.members.is_partial_mesh() && cluster.members.joined(header.sender).is_some() {
             // There may be no other message on this link, and none that tells the epoch in time for an order. A probe
             // has a link of its own, which does not replace the member's.
             if !matches!(message, Message::Probe(_)) {
-                self.identify_inbound_link(link, header.sender);
+                cluster.identify_inbound_link(link, header.sender);
             }
-            self.raise_epoch(header.current_epoch);
+            cluster.raise_epoch(header.current_epoch);
         }
         match message {
-            Message::Probe(hello) => self.answer_probe(link, header, &hello),
-            Message::Hello(hello) => self.seed_answered(link, header, hello),
+            Message::Probe(hello) => self.answer_probe(cluster, link, header, &hello),
+            Message::Hello(hello) => self.seeds.seed_answered(cluster, link, header, hello),
             _ if !is_ours => {}
-            Message::Tombstones(tombstones) => self.merge_tombstones(tombstones),
+            Message::Tombstones(tombstones) => merge_tombstones(cluster, tombstones),
             // A new node learns from it who the manager is.
-            Message::Table(table) => self.take_table(link, header.sender, table),
-            _ if self.members.joined(header.sender).is_none() => {}
+            Message::Table(table) => self.take_table(cluster, link, header.sender, table),
+            _ if cluster.members.joined(header.sender).is_none() => {}
             Message::Survey { round, plan, tombstones } => {
-                self.answer_survey(header.sender, round, plan, tombstones)
+                self.answer_survey(cluster, header.sender, round, plan, tombstones)
             }
-            Message::Report { round, report } => self.take_report(header.sender, round, *report),
-            Message::Members(members) => self.add_members(members),
-            Message::Order(ticket, order) => self.take_order(header.sender, ticket, order),
-            Message::Owners(_) if !self.is_forgotten() => {}
-            Message::Owners(rows) => self.take_rows(header.sender, &rows),
-            Message::Introduced => self.introduction.finish(),
-            Message::RejoinGroup(addresses) => self.rejoin_group(header.sender, addresses),
+            Message::Report { round, report } => self.take_report(cluster, header.sender, round, *report),
+            Message::Members(members) => add_members(cluster, members),
+            Message::Order(ticket, order) => self.take_order(cluster, header.sender, ticket, order),
+            Message::Owners(_) if !cluster.is_forgotten() => {}
+            Message::Owners(rows) => take_rows(cluster, header.sender, &rows),
+            Message::Introduced => cluster.introduction.finish(),
+            Message::RejoinGroup(addresses) => self.rejoin_group(cluster, header.sender, addresses),
             Message::TableWanted => self.note_table_wanted(header.sender),
-            Message::Doubts { doubted, suspected } => self.collect_doubts(header.sender, &doubted, suspected),
-            Message::Doubted(nodes) => self.probe_doubted(&nodes),
-            Message::Failed(_) if self.links.is_replaced(link) => {}
-            Message::Failed(nodes) => nodes.into_iter().for_each(|id| self.handle_fail(header.sender, id)),
+            Message::Doubts { doubted, suspected } => cluster
+                .tell_mesh(|mesh, cluster| mesh.collect_doubts(cluster, header.sender, &doubted, suspected)),
+            Message::Doubted(nodes) => cluster.tell_mesh(|mesh, cluster| mesh.probe_doubted(cluster, &nodes)),
+            Message::Failed(_) if cluster.links.is_replaced(link) => {}
+            Message::Failed(nodes) => nodes.into_iter().for_each(|id| cluster.handle_fail(header.sender, id)),
         }
     }
+}
 
-    fn policy(&self) -> &ManagementOptions {
-        self.options.management.as_ref().expect("only a managed node gets here")
+/// Whether most primaries are silent, and it takes their votes to replace one. Groups vote for their own.
+fn lacks_majority(cluster: &Cluster) -> bool {
+    let tally = cluster.members.tally();
+    tally.voters > 0 && tally.healthy_voters < cluster.members.quorum() && cluster.group.is_none()
+}
+
+impl Cluster {
+    /// Gives management an input. Nothing that it does to the cluster leads to another one.
+    pub(crate) fn manage<R>(&mut self, input: impl FnOnce(&mut Management, &mut Cluster) -> R) -> R {
+        let mut management = self.management.take().expect("inputs do not nest");
+        let outcome = input(&mut management, self);
+        self.management = Some(management);
+        outcome
+    }
+
+    pub(crate) fn management(&self) -> &Management {
+        self.management.as_ref().expect("no input is being handled")
+    }
+
+    /// To call before each `timeout` of a managed node. `facts` is None while the dataset is being loaded. `measure`
+    /// returns the bytes of a slot, and at how many keys it has looked.
+    pub fn set_server_facts(
+        &mut self,
+        facts: Option<ServerFacts>,
+        measure: impl FnMut(Slot) -> (u64, usize),
+    ) {
+        self.manage(|management, cluster| {
+            if let Some(facts) = &facts {
+                management.sizes.measure(cluster, facts.memory_bytes, measure);
+            }
+            management.facts = facts;
+        });
+    }
+
+    /// The addresses that a name of `cluster-seeds` stands for; none if it could not be looked up.
+    pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
+        self.now = now;
+        self.manage(|management, _| management.seeds.resolved(name, hosts, now));
+    }
+
+    /// CLUSTER PLAN. Each line begins with its kind: `settled`, `step`, `wait`, `warning` or `drained`.
+    pub fn plan(&self) -> Vec<String> {
+        self.management().plan(self)
+    }
+
+    /// Whether this node has `cluster-seeds`.
+    pub fn is_managed(&self) -> bool {
+        self.options.management.is_some()
+    }
+
+    /// Whether the cluster goes on without this node. It then changes none of its keys until they are set aside.
+    pub fn is_forgotten(&self) -> bool {
+        self.membership.is_buried(self.my_id())
+    }
+
+    /// CLUSTER DRAIN, and its CANCEL.
+    pub fn drain(&mut self, is_draining: bool, now: Now) -> OrderResult {
+        self.now = now;
+        if !self.is_managed() {
+            return Err("ERR Only a cluster that runs itself drains nodes: set cluster-seeds".into());
+        }
+        let (myself, stored) = (self.my_id(), &mut self.membership);
+        stored.is_draining = is_draining;
+        stored.is_drained &= is_draining;
+        if is_draining && stored.cluster_id.is_none() {
+            // It founds no cluster now, which frees those that have promised themselves to it.
+            stored.promise.take_if(|promise| promise.founder == myself);
+        }
+        self.finish_command()
+    }
+
+    /// The data of this forgotten node is gone. It joins again under another id, unless it was drained.
+    pub fn retired(&mut self, now: Now) {
+        let is_draining = self.membership.is_draining;
+        let peers = self.members.peers().filter(|node| node.outbound_is_open && !node.host.is_empty());
+        let known =
+            peers.take(PROBES_OF_MEMBER).map(|node| Address::new(&node.host, node.ports.bus)).collect();
+        self.manage(|management, _| management.seeds.known_members = known);
+        self.reset(true, true, now).expect("an empty node can be reset");
+        let text = if is_draining {
+            "was drained, and can be stopped"
+        } else {
+            "was forgotten, and joins as a new one"
+        };
+        self.warning(format!("This node {text}"));
     }
 
     fn ask_server(&mut self, order: ManagementOrder) {
         self.push(Event::Management(order));
-    }
-
-    fn tell(&mut self, node: NodeId, message: &Message) {
-        if let Some(header) = self.header() {
-            self.send_to(node, &header, &Body::Management(message.encode()));
-        }
-    }
-
-    fn tell_on(&mut self, link: BusLink, message: &Message) {
-        if let Some(header) = self.header() {
-            self.send_on(link, &header, &Body::Management(message.encode()));
-        }
     }
 }

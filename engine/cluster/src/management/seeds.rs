@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rand_core::Rng;
-use squall_base::{Address, LogLevel};
+use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 
-use super::ManagementOrder;
 use super::message::{Hello, Message};
+use super::{Management, ManagementOrder};
 use crate::cluster::Cluster;
 use crate::event::BusLink;
 use crate::wire::{Header, Ports};
@@ -22,7 +22,7 @@ const LOOKUP_PERIOD: Nanos = Nanos::from_secs(1);
 pub(super) const PROBES_OF_MEMBER: usize = 3;
 
 #[derive(Default)]
-pub(super) struct Seeds {
+pub(crate) struct Seeds {
     names: BTreeMap<String, Lookup>,
     asked: BTreeMap<Address, Seed>,
     next_probe: Mono,
@@ -55,56 +55,18 @@ pub(super) struct Answer {
     pub hello: Hello,
 }
 
-impl Cluster {
-    /// The addresses that a name of `cluster-seeds` stands for; none if it could not be looked up.
+impl Seeds {
     pub fn resolved(&mut self, name: &str, mut hosts: Vec<String>, now: Now) {
-        self.now = now;
         // A node with both kinds of address may listen on one only.
         if hosts.iter().any(|host| !host.contains(':')) {
             hosts.retain(|host| !host.contains(':'));
         }
-        self.management.seeds.names.insert(name.to_owned(), Lookup { hosts, answered: Some(now.mono) });
-    }
-
-    pub(super) fn poll_seeds(&mut self) {
-        let now = self.now.mono;
-        if now < self.management.seeds.next_probe {
-            return;
-        }
-        let is_member = self.cluster_id().is_some();
-        // The stranger at a member's address may be a seed, which has nobody to ask.
-        let is_stranger = |id| self.members.joined(id).is_none();
-        let misses_node = self
-            .members
-            .restless_peers()
-            .any(|node| node.host.is_empty() && node.replaced_by.is_some_and(is_stranger));
-        let is_lost = is_member && (self.management.survey.is_some() || !self.hears_manager() || misses_node);
-        let is_seeking = !is_member && !self.management.stored.is_draining;
-        let addresses = if is_lost || is_seeking { self.seed_addresses() } else { Ok(Vec::new()) };
-        let period = match (is_lost, misses_node) {
-            (false, _) => PROBE_PERIOD,
-            (true, true) => LOOKUP_PERIOD,
-            (true, false) => self.options.node_timeout.max(LOOKUP_PERIOD),
-        };
-        self.management.seeds.next_probe = now + period;
-        let mut wanted = addresses.clone().unwrap_or_else(|(_, known)| known);
-        while is_member && wanted.len() > PROBES_OF_MEMBER {
-            wanted.swap_remove(self.rng.next_u32() as usize % wanted.len());
-        }
-        self.ask_seeds(&wanted);
-        if is_seeking {
-            let answer = |address: Address| {
-                let answer = self.management.seeds.asked.get(&address).and_then(|seed| seed.answer.clone());
-                (address, answer)
-            };
-            let answers: Vec<(Address, Option<Answer>)> = wanted.into_iter().map(answer).collect();
-            self.found_or_join(&answers, addresses.err().map(|(name, _)| name));
-        }
+        self.names.insert(name.to_owned(), Lookup { hosts, answered: Some(now.mono) });
     }
 
     /// A member has probed this node, which has no cluster. Only seeds are probed, so that is this node's cluster.
     pub(super) fn note_probing_member(&mut self, address: Address) {
-        let known = &mut self.management.seeds.known_members;
+        let known = &mut self.known_members;
         if !known.contains(&address) {
             known.insert(0, address);
             known.truncate(PROBES_OF_MEMBER);
@@ -112,31 +74,96 @@ impl Cluster {
     }
 
     /// Another node has answered at a member's address.
-    pub(crate) fn probe_seeds_soon(&mut self) {
-        let seeds = &mut self.management.seeds;
-        seeds.next_probe = seeds.next_probe.min(self.now.mono + PROBE_PERIOD);
+    pub(crate) fn probe_soon(&mut self, now: Mono) {
+        self.next_probe = self.next_probe.min(now + PROBE_PERIOD);
+    }
+
+    pub(super) fn seed_answered(
+        &mut self,
+        cluster: &mut Cluster,
+        link: BusLink,
+        header: &Header,
+        hello: Hello,
+    ) {
+        let own = cluster.membership.cluster_id();
+        let Seeds { asked, foreign, .. } = self;
+        let Some((address, seed)) = asked.iter_mut().find(|(_, seed)| seed.link == link) else { return };
+        let (node, theirs, ports) = (header.sender, header.cluster_id.if_any(), header.ports);
+        (seed.heard, seed.answer) = (cluster.now.mono, Some(Answer { node, cluster: theirs, ports, hello }));
+        let (address, member) = (address.clone(), cluster.members.joined(node));
+        if own.is_none() {
+            return;
+        }
+        if theirs.is_some() && theirs != own && member.is_none() {
+            if foreign.replace(address.clone()).is_none() {
+                cluster.warning(format!("The seed {address} belongs to another cluster"));
+            }
+            return;
+        }
+        foreign.take_if(|foreign| *foreign == address);
+        if theirs == own && node != cluster.my_id() && member.is_none_or(|member| !member.is_healthy()) {
+            cluster.start_handshake(address.host, ports, true);
+        }
+    }
+}
+
+impl Management {
+    pub(super) fn poll_seeds(&mut self, cluster: &mut Cluster) {
+        let now = cluster.now.mono;
+        if now < self.seeds.next_probe {
+            return;
+        }
+        let is_member = cluster.membership.cluster_id().is_some();
+        // The stranger at a member's address may be a seed, which has nobody to ask.
+        let is_stranger = |id| cluster.members.joined(id).is_none();
+        let misses_node = cluster
+            .members
+            .restless_peers()
+            .any(|node| node.host.is_empty() && node.replaced_by.is_some_and(is_stranger));
+        let is_lost = is_member && (self.survey.is_some() || !self.hears_manager(cluster) || misses_node);
+        let is_seeking = !is_member && !cluster.membership.is_draining;
+        let addresses = if is_lost || is_seeking { self.seed_addresses(cluster) } else { Ok(Vec::new()) };
+        let period = match (is_lost, misses_node) {
+            (false, _) => PROBE_PERIOD,
+            (true, true) => LOOKUP_PERIOD,
+            (true, false) => cluster.options.node_timeout.max(LOOKUP_PERIOD),
+        };
+        self.seeds.next_probe = now + period;
+        let mut wanted = addresses.clone().unwrap_or_else(|(_, known)| known);
+        while is_member && wanted.len() > PROBES_OF_MEMBER {
+            wanted.swap_remove(cluster.rng.next_u32() as usize % wanted.len());
+        }
+        self.ask_seeds(cluster, &wanted);
+        if is_seeking {
+            let answer = |address: Address| {
+                let answer = self.seeds.asked.get(&address).and_then(|seed| seed.answer.clone());
+                (address, answer)
+            };
+            let answers: Vec<(Address, Option<Answer>)> = wanted.into_iter().map(answer).collect();
+            self.found_or_join(cluster, &answers, addresses.err().map(|(name, _)| name));
+        }
     }
 
     /// Sorted. The error has a name without an address, and the addresses of the others.
-    fn seed_addresses(&mut self) -> Result<Vec<Address>, (String, Vec<Address>)> {
-        let (mut addresses, mut unknown) = (self.management.seeds.known_members.clone(), None);
+    fn seed_addresses(&mut self, cluster: &mut Cluster) -> Result<Vec<Address>, (String, Vec<Address>)> {
+        let (mut addresses, mut unknown) = (self.seeds.known_members.clone(), None);
         // Without a manager, nobody tells a partial mesh of the members that have returned empty.
-        let ports = self.members.me().ports;
-        let listed = self.stranded_group().into_iter().flat_map(|group| &group.listed);
+        let ports = cluster.members.me().ports;
+        let listed = self.stranded_group(cluster).into_iter().flat_map(|group| &group.listed);
         let members = listed.filter_map(|(address, _)| address.parse::<Address>().ok());
         let members = members.map(|it| Address::new(&it.host, ports.bus_port_for(it.port)));
-        for seed in self.policy().seeds.iter().cloned().chain(members).collect::<Vec<_>>() {
+        for seed in cluster.options.policy().seeds.iter().cloned().chain(members).collect::<Vec<_>>() {
             if seed.host.parse::<IpAddr>().is_ok() {
                 addresses.push(seed);
                 continue;
             }
             let never = Lookup { hosts: Vec::new(), answered: Some(Mono(0)) };
-            let lookup = self.management.seeds.names.entry(seed.host.clone()).or_insert(never);
+            let lookup = self.seeds.names.entry(seed.host.clone()).or_insert(never);
             addresses.extend(lookup.hosts.iter().map(|host| Address::new(host, seed.port)));
             unknown = unknown.or(lookup.hosts.is_empty().then(|| seed.host.clone()));
-            let is_due = |at: &mut Mono| *at == Mono(0) || self.now.mono.since(*at) >= LOOKUP_PERIOD;
+            let is_due = |at: &mut Mono| *at == Mono(0) || cluster.now.mono.since(*at) >= LOOKUP_PERIOD;
             if lookup.answered.take_if(is_due).is_some() {
-                self.ask_server(ManagementOrder::Resolve(seed.host));
+                cluster.ask_server(ManagementOrder::Resolve(seed.host));
             }
         }
         addresses.sort();
@@ -148,51 +175,31 @@ impl Cluster {
     }
 
     /// Keeps a link to each of these addresses, and to no other.
-    fn ask_seeds(&mut self, wanted: &[Address]) {
-        let (now, timeout) = (self.now.mono, self.options.node_timeout.max(LOOKUP_PERIOD));
-        let mut asked = std::mem::take(&mut self.management.seeds.asked);
+    fn ask_seeds(&mut self, cluster: &mut Cluster, wanted: &[Address]) {
+        let (now, timeout) = (cluster.now.mono, cluster.options.node_timeout.max(LOOKUP_PERIOD));
+        let mut asked = std::mem::take(&mut self.seeds.asked);
         for address in wanted {
             let is_alive =
-                |seed: &Seed| self.links.get(seed.link).is_some() && now.since(seed.heard) < timeout;
+                |seed: &Seed| cluster.links.get(seed.link).is_some() && now.since(seed.heard) < timeout;
             let seed = match asked.get(address).is_some_and(is_alive) {
                 true => asked.remove(address).expect("looked up above"),
-                false => Seed { link: self.dial_address(address), is_open: false, heard: now, answer: None },
+                false => {
+                    Seed { link: cluster.dial_address(address), is_open: false, heard: now, answer: None }
+                }
             };
             if seed.is_open {
-                self.send_hello(seed.link, Message::Probe);
+                self.send_hello(cluster, seed.link, Message::Probe);
             }
-            self.management.seeds.asked.insert(address.clone(), seed);
+            self.seeds.asked.insert(address.clone(), seed);
         }
-        asked.into_values().for_each(|seed| self.close(seed.link));
+        asked.into_values().for_each(|seed| cluster.close(seed.link));
     }
 
     /// A link that belongs to no member is open.
-    pub(crate) fn seed_link_opened(&mut self, link: BusLink) {
-        if let Some(seed) = self.management.seeds.asked.values_mut().find(|seed| seed.link == link) {
+    pub(crate) fn seed_link_opened(&mut self, cluster: &mut Cluster, link: BusLink) {
+        if let Some(seed) = self.seeds.asked.values_mut().find(|seed| seed.link == link) {
             seed.is_open = true;
-            self.send_hello(link, Message::Probe);
-        }
-    }
-
-    pub(super) fn seed_answered(&mut self, link: BusLink, header: &Header, hello: Hello) {
-        let own = self.cluster_id();
-        let Seeds { asked, foreign, .. } = &mut self.management.seeds;
-        let Some((address, seed)) = asked.iter_mut().find(|(_, seed)| seed.link == link) else { return };
-        let (node, cluster, ports) = (header.sender, header.cluster_id.if_any(), header.ports);
-        (seed.heard, seed.answer) = (self.now.mono, Some(Answer { node, cluster, ports, hello }));
-        let (address, member) = (address.clone(), self.members.joined(node));
-        if own.is_none() {
-            return;
-        }
-        if cluster.is_some() && cluster != own && member.is_none() {
-            if foreign.replace(address.clone()).is_none() {
-                self.log(LogLevel::Warning, format!("The seed {address} belongs to another cluster"));
-            }
-            return;
-        }
-        foreign.take_if(|foreign| *foreign == address);
-        if cluster == own && node != self.my_id() && member.is_none_or(|member| !member.is_healthy()) {
-            self.start_handshake(address.host, ports, true);
+            self.send_hello(cluster, link, Message::Probe);
         }
     }
 }

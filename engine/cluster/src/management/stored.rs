@@ -1,14 +1,20 @@
-//! What a managed node must not forget. It is kept as fields of its own line in nodes.conf:
+//! [`Membership`]: the part of management that the rest of the protocol reads. It is kept as fields of its own line in nodes.conf:
 //! `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes` or `done`, `forgotten=NODE/SECONDS/NODE/SECONDS...`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterId, NodeId};
+use super::Message;
+use crate::wire::Header;
+use crate::{ClusterId, Member, Members, NodeId};
 
 #[derive(Default)]
-pub(crate) struct Stored {
+pub struct Membership {
+    /// Without `cluster-seeds` the rest is kept, and counts for nothing.
+    pub(crate) is_managed: bool,
+    /// The manager whose table this node has taken last. It is not stored.
+    pub(super) table_sender: Option<NodeId>,
     pub(super) cluster_id: Option<ClusterId>,
     /// A founder keeps its promise to itself until it has taken the slots.
     pub(super) promise: Option<Promise>,
@@ -26,9 +32,9 @@ pub(crate) struct Promise {
     pub cluster: ClusterId,
 }
 
-impl Stored {
+impl Membership {
     /// Appends the fields, each after a comma.
-    pub fn write_fields(&self, line: &mut String) {
+    pub(crate) fn write_fields(&self, line: &mut String) {
         let tombstones: Vec<String> =
             self.tombstones.iter().map(|(node, at)| format!("{node}/{at}")).collect();
         let fields = [
@@ -41,8 +47,8 @@ impl Stored {
     }
 
     /// Reads the fields behind an address. None if one of them is damaged.
-    pub fn parse(address: &str) -> Option<Stored> {
-        let mut stored = Stored::default();
+    pub(crate) fn parse(address: &str) -> Option<Membership> {
+        let mut stored = Membership::default();
         for (name, value) in address.split(',').filter_map(|field| field.split_once('=')) {
             let mut parts = value.split('/');
             match name {
@@ -66,5 +72,64 @@ impl Stored {
             }
         }
         Some(stored)
+    }
+
+    /// The id of the cluster, if this node is managed and belongs to one.
+    pub fn cluster_id(&self) -> Option<ClusterId> {
+        self.cluster_id.filter(|_| self.is_managed)
+    }
+
+    /// The same, unless the nodes have made the id up, and may still change it.
+    pub fn founded_id(&self) -> Option<ClusterId> {
+        self.cluster_id().filter(|id| !id.is_made_up())
+    }
+
+    /// Whether this node stays out of any cluster, until CLUSTER DRAIN CANCEL.
+    pub fn is_drained(&self) -> bool {
+        self.is_managed && self.is_draining && self.cluster_id.is_none()
+    }
+
+    pub(crate) fn announced_cluster_id(&self) -> ClusterId {
+        self.cluster_id().unwrap_or(if self.is_managed { ClusterId::NONE_YET } else { ClusterId::UNMANAGED })
+    }
+
+    pub(crate) fn is_founder(&self) -> bool {
+        self.cluster_id().is_some() && self.promise.is_some()
+    }
+
+    /// A founder drains only after it has taken the slots, which no other node may do.
+    pub(crate) fn gives_work_away(&self) -> bool {
+        self.is_draining && !self.is_founder()
+    }
+
+    /// Before there are slots, only a partial mesh knows it.
+    pub(crate) fn manager(&self, members: &Members) -> Option<NodeId> {
+        let manages = |node: &Member| !node.is_failed() && (node.is_managed || node.data_received.is_none());
+        members.first_owner(manages).or(self.table_sender)
+    }
+
+    /// Whether the sender may not become a member. `is_invited`: this node has asked for it with a MEET.
+    pub(crate) fn is_shut_out(&self, members: &Members, header: &Header, is_invited: bool) -> bool {
+        // Two nodes without an id would make one up, and be a second cluster. A seed may just have lost its id.
+        let Some(own) = self.cluster_id() else {
+            return self.is_managed && header.cluster_id == ClusterId::NONE_YET;
+        };
+        // Without an id it may be about to join another cluster.
+        let is_undecided = header.cluster_id == ClusterId::NONE_YET && !is_invited;
+        let is_foreign = header.cluster_id.if_any().is_some_and(|theirs| theirs != own);
+        is_undecided || is_foreign || self.is_buried(header.sender) && !members.has_winning_claim(header)
+    }
+
+    pub(crate) fn is_buried(&self, id: NodeId) -> bool {
+        self.is_managed && self.tombstones.contains_key(&id)
+    }
+
+    pub(crate) fn tombstones(&self) -> Message {
+        Message::Tombstones(self.tombstones.iter().map(|(id, at)| (*id, *at)).collect())
+    }
+
+    pub(crate) fn tombstone_digest(&self) -> u64 {
+        let tombstones = self.tombstones.iter();
+        tombstones.fold(0, |digest, (id, at)| digest ^ id.prefix().wrapping_add(*at))
     }
 }

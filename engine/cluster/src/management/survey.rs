@@ -8,6 +8,8 @@ use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 use squall_planner::{Plan, Step};
 
+use super::Management;
+use super::membership::bury;
 use super::message::{Message, Order, Ranges, Report, Ticket};
 use super::table::Sent;
 use super::view::Census;
@@ -15,7 +17,7 @@ use crate::NodeId;
 use crate::cluster::{Cluster, TICK};
 use crate::member::Member;
 use crate::slots::SLOT_COUNT;
-use crate::wire::{Body, GossipKind};
+use crate::wire::GossipKind;
 
 /// Rounds take a tick longer for so many nodes.
 const NODES_PER_TICK: u64 = 200;
@@ -53,187 +55,169 @@ pub(super) struct Survey {
     paced: VecDeque<(NodeId, Ticket, Order)>,
 }
 
-impl Cluster {
-    fn work_period(&self) -> Nanos {
-        Nanos(TICK.0 * (1 + self.members.len() as u64 / NODES_PER_TICK))
-    }
-
-    pub(crate) fn rest_period(&self) -> Nanos {
-        Nanos(self.options.node_timeout.0 / 4).clamp(REST_MIN, REST_MAX).max(Nanos(self.work_period().0 * 4))
-    }
-
-    pub(super) fn hears_manager(&self) -> bool {
-        let patience = self.options.node_timeout + self.rest_period();
-        self.management.plan.as_ref().is_some_and(|(_, at)| self.now.mono.since(*at) <= patience)
-    }
-
-    fn is_manager(&self) -> bool {
-        let me = self.members.me();
-        if self.members.assigned_slots() == 0 {
-            // Without the founder, somebody has to say so.
-            let stands_in = self.management.survey.is_some() || !self.hears_manager();
-            let is_first =
-                || self.members.iter().find(|node| node.is_healthy()).is_some_and(|node| node.id == me.id);
-            return self.is_founder() || stands_in && self.members.len() > 1 && is_first();
-        }
-        me.is_voter() && self.manager() == Some(me.id)
-    }
-
-    /// Before there are slots, only a partial mesh knows it.
-    pub(crate) fn manager(&self) -> Option<NodeId> {
-        let manages = |node: &Member| !node.is_failed() && (node.is_managed || node.data_received.is_none());
-        self.members.first_owner(manages).or(self.management.table.sender)
-    }
-
-    pub(crate) fn is_surveying(&self) -> bool {
-        self.management.survey.is_some()
-    }
-
-    pub(super) fn poll_survey(&mut self) {
-        if self.cluster_id().is_none() || self.is_forgotten() || !self.is_manager() {
-            return self.management.survey = None;
-        }
-        let (now, work_period) = (self.now.mono, self.work_period());
-        let survey = self.management.survey.get_or_insert_default();
-        if let Some((node, ticket, order)) = survey.paced.pop_front() {
-            return self.send_order(node, ticket, order);
-        }
-        let has_news = survey.version != self.durability.version && now.since(survey.began) >= work_period;
-        match survey.awaited {
-            Some(_) if now.since(survey.began).0 > self.options.node_timeout.0 / 2 => self.end_round(),
-            None if now >= survey.next_round || has_news => self.begin_round(),
-            _ => {}
-        }
-    }
-
-    fn begin_round(&mut self) {
-        let is_asked = |node: &Member| node.is_managed && node.is_healthy() && node.any_link().is_some();
-        if self.is_partial_mesh() {
-            self.send_table(is_asked);
-        }
-        let asked = self.members.peers().filter(|node| node.has_joined() && is_asked(node)).count();
-        let plan = match &self.management.plan {
-            Some((lines, _)) => lines.clone(),
-            None => vec!["wait: the manager has just begun".to_owned()],
-        };
-        let (now, tombstones) = (self.now.mono, self.tombstone_digest());
-        let survey = self.management.survey.as_mut().expect("this node is the manager");
-        (survey.round, survey.began, survey.awaited) = (now.0, now, Some(asked));
-        self.broadcast(
-            &Body::Management(Message::Survey { round: now.0, plan, tombstones }.encode()),
-            is_asked,
-        );
-        if asked == 0 {
-            self.end_round();
-        }
-    }
-
-    pub(super) fn take_report(&mut self, sender: NodeId, round: u64, report: Report) {
-        let (known_nodes, tombstones) = (report.known_nodes, report.tombstones);
-        let Some(survey) = self.management.survey.as_mut().filter(|survey| survey.round == round) else {
-            return;
-        };
-        let Some(awaited) = survey.awaited else { return };
-        survey.reports.insert(sender, report);
-        let is_complete = survey.reports.len() >= awaited;
-        if tombstones != self.tombstone_digest() {
-            self.tell(sender, &self.tombstones());
-        }
-        if known_nodes < self.members.tally().joined && !self.is_partial_mesh() {
-            let joined = self.members.iter().filter(|node| node.has_joined());
-            let members = joined.map(|node| (node.id, node.host.clone(), node.ports)).collect();
-            self.tell(sender, &Message::Members(members));
-        }
-        if is_complete {
-            self.end_round();
-        }
-    }
-
-    fn end_round(&mut self) {
-        let (now, own) = (self.now.mono, self.report());
-        let mut survey = self.management.survey.take().expect("this node is the manager");
-        survey.reports.extend(own.map(|report| (self.my_id(), report)));
-        survey.reports.retain(|id, _| self.members.joined(*id).is_some());
-        survey.since.get_or_insert(now);
-        let has_unowned = self.members.assigned_slots() < SLOT_COUNT;
-        survey.unowned_since = survey.unowned_since.or(Some(now)).filter(|_| has_unowned);
-        if survey.reports.values().any(|report| report.has_open_slots) {
-            survey.open_slots_at = Some(now);
-        }
-        self.introduce_nodes(&mut survey);
-        let outdated = self.outdated_members(&survey.reports);
-        let (lines, is_working) = match self.obstacle(&survey, &outdated) {
-            Some(reason) => (vec![format!("wait: {reason}")], false),
-            None => {
-                let census = self.census(&survey);
-                let plan = squall_planner::plan(&census.view);
-                self.note_durations(&mut survey, &plan, &census);
-                plan.steps.iter().for_each(|step| self.order_step(step, &census, &mut survey));
-                (lines_of(&plan, &census, &survey.reports), !plan.steps.is_empty())
-            }
-        };
-        outdated.iter().for_each(|id| self.ping(*id, GossipKind::Ping));
-        let before = self.management.plan.take().map(|(lines, _)| lines).unwrap_or_default();
-        for line in lines.iter().filter(|line| !before.contains(line)) {
-            let level = if line.starts_with("warning") { LogLevel::Warning } else { LogLevel::Notice };
-            self.log(if outdated.is_empty() { level } else { LogLevel::Verbose }, format!("Manager: {line}"));
-        }
-        let period = match lines[0].starts_with("settled") {
-            _ if is_working || lines != before => self.work_period(),
-            true => self.rest_period(),
-            false => Nanos(self.rest_period().0 / 2),
-        };
-        (survey.awaited, survey.next_round, survey.version) =
-            (None, survey.began + period, self.durability.version);
-        survey.table.reported = std::mem::take(&mut survey.reports).into_keys().collect();
-        (self.management.plan, self.management.survey) = (Some((lines, now)), Some(survey));
-    }
-
+impl Survey {
     /// Tells new nodes when all reports show the whole table. They never learn of a member without an address.
-    fn introduce_nodes(&mut self, survey: &mut Survey) {
-        let Survey { reports, introduced, .. } = survey;
-        introduced.retain(|id| self.members.joined(*id).is_some());
+    fn introduce_nodes(&mut self, cluster: &mut Cluster) {
+        let Survey { reports, introduced, .. } = self;
+        introduced.retain(|id| cluster.members.joined(*id).is_some());
         let new: Vec<NodeId> = reports.keys().filter(|id| !introduced.contains(id)).copied().collect();
-        if new.is_empty() || self.is_alone() {
+        if new.is_empty() || cluster.members.is_alone() {
             return;
         }
         let with_address =
-            self.members.iter().filter(|node| node.has_joined() && !node.host.is_empty()).count();
-        let wanted = |id| if introduced.contains(id) { self.members.tally().joined } else { with_address };
+            cluster.members.iter().filter(|node| node.has_joined() && !node.host.is_empty()).count();
+        let wanted = |id| if introduced.contains(id) { cluster.members.tally().joined } else { with_address };
         if reports.iter().all(|(id, report)| report.known_nodes >= wanted(id)) {
             for id in new {
                 introduced.insert(id);
-                match id == self.my_id() {
-                    true => self.introduction.finish(),
-                    false => self.tell(id, &Message::Introduced),
+                match id == cluster.my_id() {
+                    true => cluster.introduction.finish(),
+                    false => cluster.tell(id, &Message::Introduced),
                 }
             }
         }
     }
 
-    fn note_durations(&self, survey: &mut Survey, plan: &Plan, census: &Census) {
-        let now = self.now.mono;
+    fn note_durations(&mut self, cluster: &Cluster, plan: &Plan, census: &Census) {
+        let now = cluster.now.mono;
         if plan.is_outage {
-            survey.outage_at = Some(now);
+            self.outage_at = Some(now);
         }
-        survey.gives_up_failovers_since =
-            survey.gives_up_failovers_since.or(Some(now)).filter(|_| plan.gives_up_failovers);
+        self.gives_up_failovers_since =
+            self.gives_up_failovers_since.or(Some(now)).filter(|_| plan.gives_up_failovers);
         if census.view.shards.iter().any(|shard| shard.delays_moves) {
             return;
         }
-        survey.uneven_since = survey.uneven_since.or(Some(now)).filter(|_| plan.is_uneven);
-        survey.is_rebalancing = plan.steps.iter().any(|step| matches!(step, Step::Move { .. }))
-            || self.has_lasted(survey.uneven_since)
-            || survey.is_rebalancing && !plan.is_settled();
+        self.uneven_since = self.uneven_since.or(Some(now)).filter(|_| plan.is_uneven);
+        self.is_rebalancing = plan.steps.iter().any(|step| matches!(step, Step::Move { .. }))
+            || has_lasted(cluster, self.uneven_since)
+            || self.is_rebalancing && !plan.is_settled();
+    }
+}
+
+impl Management {
+    pub(super) fn hears_manager(&self, cluster: &Cluster) -> bool {
+        let patience = cluster.options.node_timeout + rest_period(cluster);
+        self.plan.as_ref().is_some_and(|(_, at)| cluster.now.mono.since(*at) <= patience)
     }
 
-    pub(super) fn has_lasted(&self, since: Option<Mono>) -> bool {
-        since.is_some_and(|at| {
-            self.now.mono.since(at).0 / PATIENCE_NODE_TIMEOUTS >= self.options.node_timeout.0
-        })
+    fn is_manager(&self, cluster: &Cluster) -> bool {
+        let me = cluster.members.me();
+        if cluster.members.assigned_slots() == 0 {
+            // Without the founder, somebody has to say so.
+            let stands_in = self.survey.is_some() || !self.hears_manager(cluster);
+            let is_first =
+                || cluster.members.iter().find(|node| node.is_healthy()).is_some_and(|node| node.id == me.id);
+            return cluster.membership.is_founder() || stands_in && cluster.members.len() > 1 && is_first();
+        }
+        me.is_voter() && cluster.membership.manager(&cluster.members) == Some(me.id)
     }
 
-    fn order_step(&mut self, step: &Step, census: &Census, survey: &mut Survey) {
+    pub(crate) fn is_surveying(&self) -> bool {
+        self.survey.is_some()
+    }
+
+    pub(super) fn poll_survey(&mut self, cluster: &mut Cluster) {
+        if cluster.membership.cluster_id().is_none() || cluster.is_forgotten() || !self.is_manager(cluster) {
+            return self.survey = None;
+        }
+        let (now, work_period) = (cluster.now.mono, work_period(cluster));
+        let survey = self.survey.get_or_insert_default();
+        if let Some((node, ticket, order)) = survey.paced.pop_front() {
+            return self.send_order(cluster, node, ticket, order);
+        }
+        let has_news = survey.version != cluster.durability.version && now.since(survey.began) >= work_period;
+        match survey.awaited {
+            Some(_) if now.since(survey.began).0 > cluster.options.node_timeout.0 / 2 => {
+                self.end_round(cluster)
+            }
+            None if now >= survey.next_round || has_news => self.begin_round(cluster),
+            _ => {}
+        }
+    }
+
+    fn begin_round(&mut self, cluster: &mut Cluster) {
+        let is_asked = |node: &Member| node.is_managed && node.is_healthy() && node.any_link().is_some();
+        let survey = self.survey.as_mut().expect("this node is the manager");
+        if cluster.members.is_partial_mesh() {
+            survey.send_table(cluster, is_asked);
+        }
+        let asked = cluster.members.peers().filter(|node| node.has_joined() && is_asked(node)).count();
+        let plan = match &self.plan {
+            Some((lines, _)) => lines.clone(),
+            None => vec!["wait: the manager has just begun".to_owned()],
+        };
+        let (now, tombstones) = (cluster.now.mono, cluster.membership.tombstone_digest());
+        (survey.round, survey.began, survey.awaited) = (now.0, now, Some(asked));
+        cluster.broadcast(&Message::Survey { round: now.0, plan, tombstones }.body(), is_asked);
+        if asked == 0 {
+            self.end_round(cluster);
+        }
+    }
+
+    pub(super) fn take_report(&mut self, cluster: &mut Cluster, sender: NodeId, round: u64, report: Report) {
+        let (known_nodes, tombstones) = (report.known_nodes, report.tombstones);
+        let Some(survey) = self.survey.as_mut().filter(|survey| survey.round == round) else {
+            return;
+        };
+        let Some(awaited) = survey.awaited else { return };
+        survey.reports.insert(sender, report);
+        let is_complete = survey.reports.len() >= awaited;
+        if tombstones != cluster.membership.tombstone_digest() {
+            cluster.tell(sender, &cluster.membership.tombstones());
+        }
+        if known_nodes < cluster.members.tally().joined && !cluster.members.is_partial_mesh() {
+            let joined = cluster.members.iter().filter(|node| node.has_joined());
+            let members = joined.map(|node| (node.id, node.host.clone(), node.ports)).collect();
+            cluster.tell(sender, &Message::Members(members));
+        }
+        if is_complete {
+            self.end_round(cluster);
+        }
+    }
+
+    fn end_round(&mut self, cluster: &mut Cluster) {
+        let (now, own) = (cluster.now.mono, self.report(cluster));
+        let mut survey = self.survey.take().expect("this node is the manager");
+        survey.reports.extend(own.map(|report| (cluster.my_id(), report)));
+        survey.reports.retain(|id, _| cluster.members.joined(*id).is_some());
+        survey.since.get_or_insert(now);
+        let has_unowned = cluster.members.assigned_slots() < SLOT_COUNT;
+        survey.unowned_since = survey.unowned_since.or(Some(now)).filter(|_| has_unowned);
+        if survey.reports.values().any(|report| report.has_open_slots) {
+            survey.open_slots_at = Some(now);
+        }
+        survey.introduce_nodes(cluster);
+        let outdated = survey.outdated_members(cluster);
+        let (lines, is_working) = match survey.obstacle(cluster, &outdated) {
+            Some(reason) => (vec![format!("wait: {reason}")], false),
+            None => {
+                let census = survey.census(cluster);
+                let plan = squall_planner::plan(&census.view);
+                survey.note_durations(cluster, &plan, &census);
+                plan.steps.iter().for_each(|step| self.order_step(cluster, step, &census, &mut survey));
+                (lines_of(&plan, &census, &survey.reports), !plan.steps.is_empty())
+            }
+        };
+        outdated.iter().for_each(|id| cluster.ping(*id, GossipKind::Ping));
+        let before = self.plan.take().map(|(lines, _)| lines).unwrap_or_default();
+        for line in lines.iter().filter(|line| !before.contains(line)) {
+            let level = if line.starts_with("warning") { LogLevel::Warning } else { LogLevel::Notice };
+            cluster
+                .log(if outdated.is_empty() { level } else { LogLevel::Verbose }, format!("Manager: {line}"));
+        }
+        let period = match lines[0].starts_with("settled") {
+            _ if is_working || lines != before => work_period(cluster),
+            true => rest_period(cluster),
+            false => Nanos(rest_period(cluster).0 / 2),
+        };
+        (survey.awaited, survey.next_round, survey.version) =
+            (None, survey.began + period, cluster.durability.version);
+        survey.table.reported = std::mem::take(&mut survey.reports).into_keys().collect();
+        (self.plan, self.survey) = (Some((lines, now)), Some(survey));
+    }
+
+    fn order_step(&mut self, cluster: &mut Cluster, step: &Step, census: &Census, survey: &mut Survey) {
         let Survey { reports, paced, .. } = survey;
         let (view, address) = (&census.view, |node: usize| census.addresses[node].clone());
         let primary = |shard: &usize| view.shards[*shard].primary;
@@ -274,26 +258,41 @@ impl Cluster {
                 let (source, copies) = (census.ids[primary(from)], copies.min(view.policy.copies));
                 vec![(primary(to), Order::Import { source, slots: Ranges::of(slots), bytes: *bytes, copies })]
             }
-            Step::Forget { node } => return self.bury(census.ids[*node]),
+            Step::Forget { node } => return bury(cluster, census.ids[*node]),
         };
         for (node, order) in orders {
             let id = census.ids[node];
             let Some(ticket) = reports.get(&id).map(|report| report.ticket) else { continue };
-            if !self.is_partial_mesh() || !matches!(order, Order::Import { .. } | Order::TakeOver) {
-                self.send_order(id, ticket, order);
-            } else if paced.len() as u64 * TICK.0 < self.options.node_timeout.0 / 2 {
+            if !cluster.members.is_partial_mesh() || !matches!(order, Order::Import { .. } | Order::TakeOver)
+            {
+                self.send_order(cluster, id, ticket, order);
+            } else if paced.len() as u64 * TICK.0 < cluster.options.node_timeout.0 / 2 {
                 // Later ones would come with an expired ticket. The next plan has them again.
                 paced.push_back((id, ticket, order));
             }
         }
     }
 
-    fn send_order(&mut self, node: NodeId, ticket: Ticket, order: Order) {
-        match node == self.my_id() {
-            true => self.take_order(node, ticket, order),
-            false => self.tell(node, &Message::Order(ticket, order)),
+    fn send_order(&mut self, cluster: &mut Cluster, node: NodeId, ticket: Ticket, order: Order) {
+        match node == cluster.my_id() {
+            true => self.take_order(cluster, node, ticket, order),
+            false => cluster.tell(node, &Message::Order(ticket, order)),
         }
     }
+}
+
+fn work_period(cluster: &Cluster) -> Nanos {
+    Nanos(TICK.0 * (1 + cluster.members.len() as u64 / NODES_PER_TICK))
+}
+
+pub(crate) fn rest_period(cluster: &Cluster) -> Nanos {
+    Nanos(cluster.options.node_timeout.0 / 4).clamp(REST_MIN, REST_MAX).max(Nanos(work_period(cluster).0 * 4))
+}
+
+pub(super) fn has_lasted(cluster: &Cluster, since: Option<Mono>) -> bool {
+    since.is_some_and(|at| {
+        cluster.now.mono.since(at).0 / PATIENCE_NODE_TIMEOUTS >= cluster.options.node_timeout.0
+    })
 }
 
 fn lines_of(plan: &Plan, census: &Census, reports: &BTreeMap<NodeId, Report>) -> Vec<String> {

@@ -8,8 +8,9 @@ use squall_clock::{Mono, Nanos};
 use squall_planner::{Node, Policy, Presence, Shard, View};
 
 use super::GroupFacts;
+use super::lacks_majority;
 use super::message::Report;
-use super::survey::Survey;
+use super::survey::{Survey, has_lasted};
 use crate::cluster::Cluster;
 use crate::member::{Health, Member};
 use crate::slots::{SLOT_COUNT, Slot};
@@ -49,44 +50,47 @@ fn group_of(reports: &Reports, id: NodeId) -> Option<&GroupFacts> {
     reports.get(&id)?.facts.group.as_ref()
 }
 
-impl Cluster {
+impl Survey {
     /// The nodes whose reports differ from this node's table.
-    pub(super) fn outdated_members(&self, reports: &Reports) -> Vec<NodeId> {
+    pub(super) fn outdated_members(&self, cluster: &Cluster) -> Vec<NodeId> {
         let differs = |(id, report): &(&NodeId, &Report)| {
-            let node = self.members.get(**id).expect("only members report");
+            let node = cluster.members.known(**id);
             (node.primary, node.shard, node.slots.len())
                 != (report.ticket.primary, report.shard, report.slot_count)
         };
-        reports.iter().filter(differs).map(|(id, _)| *id).collect()
+        self.reports.iter().filter(differs).map(|(id, _)| *id).collect()
     }
 
     /// Why no plan is made.
-    pub(super) fn obstacle(&self, survey: &Survey, outdated: &[NodeId]) -> Option<String> {
-        let (reports, has_groups) = (&survey.reports, self.policy().has_groups);
+    pub(super) fn obstacle(&self, cluster: &Cluster, outdated: &[NodeId]) -> Option<String> {
+        let (reports, has_groups) = (&self.reports, cluster.options.policy().has_groups);
         let named = |is_so: &dyn Fn(&Member, Option<&Report>) -> bool| {
-            self.members
+            cluster
+                .members
                 .iter()
                 .find(|node| node.has_joined() && is_so(node, reports.get(&node.id)))
                 .map(name_of)
         };
         let reporting = |is_so: &dyn Fn(&Report) -> bool| named(&|_, report| report.is_some_and(is_so));
-        let voters = self.members.owners().filter(|node| reports.contains_key(&node.id)).count();
+        let voters = cluster.members.owners().filter(|node| reports.contains_key(&node.id)).count();
         if let Some(name) = reporting(&|report| report.is_paused) {
             Some(format!("{name} has cluster-manager-paused"))
         } else if let Some(name) =
             named(&|node, _| !node.is_managed && node.data_received.is_some() && node.is_healthy())
         {
             Some(format!("{name} has no cluster-seeds, or is another server or an older release"))
-        } else if survey.open_slots_at.is_some_and(|at| self.now.mono.since(at) <= self.options.node_timeout)
+        } else if self
+            .open_slots_at
+            .is_some_and(|at| cluster.now.mono.since(at) <= cluster.options.node_timeout)
         {
             Some("an operator moves slots with CLUSTER SETSLOT".to_owned())
         } else if let Some(name) =
             reporting(&|report| report.slot_count > 0 && report.facts.group.is_some() != has_groups)
         {
             Some(format!("the shard of {name} is not what cluster-groups says"))
-        } else if self.lacks_majority() {
+        } else if lacks_majority(cluster) {
             Some(super::takeover::ADVICE.to_owned())
-        } else if self.members.assigned_slots() > 0 && voters < self.members.quorum() {
+        } else if cluster.members.assigned_slots() > 0 && voters < cluster.members.quorum() {
             Some(
                 "the manager does not reach a majority of the primaries, so only failovers happen".to_owned(),
             )
@@ -95,13 +99,14 @@ impl Cluster {
         {
             Some(format!("{name} looks for its group"))
         } else {
-            let is_changing = !outdated.is_empty() || self.members.pending_successors() > 0;
-            let is_founding = !self.is_founder() && reports.values().any(|report| report.is_founder);
+            let is_changing = !outdated.is_empty() || cluster.members.pending_successors() > 0;
+            let is_founding =
+                !cluster.membership.is_founder() && reports.values().any(|report| report.is_founder);
             // The founder may serve behind a partition, or be the only one that can take the first slots.
-            let lacks_founder = self.members.assigned_slots() == 0 && !self.is_founder();
+            let lacks_founder = cluster.members.assigned_slots() == 0 && !cluster.membership.is_founder();
             let reason = match is_changing || is_founding {
                 true => Some("roles or slots are changing"),
-                false => (lacks_founder && !self.policy().discards_lost_slots).then_some(
+                false => (lacks_founder && !cluster.options.policy().discards_lost_slots).then_some(
                     "no node answers that has slots or has founded the cluster. Start it, or set \
                      cluster-discard-lost-slots yes at all nodes",
                 ),
@@ -110,20 +115,20 @@ impl Cluster {
         }
     }
 
-    pub(super) fn census(&self, survey: &Survey) -> Census {
-        let (options, reports) = (self.policy(), &survey.reports);
-        let members: Vec<&Member> = self.members.iter().filter(|node| node.has_joined()).collect();
+    pub(super) fn census(&self, cluster: &Cluster) -> Census {
+        let (options, reports) = (cluster.options.policy(), &self.reports);
+        let members: Vec<&Member> = cluster.members.iter().filter(|node| node.has_joined()).collect();
         let address = |node: &&Member| {
             group_of(reports, node.id)
                 .and_then(|group| group.address.clone())
                 .unwrap_or_else(|| name_of(node))
         };
-        let has_founder = self.members.assigned_slots() == 0 && self.is_founder();
+        let has_founder = cluster.members.assigned_slots() == 0 && cluster.membership.is_founder();
         let is_overdue =
-            survey.unowned_since.is_some_and(|since| self.now.mono.since(since) >= options.replace_after);
+            self.unowned_since.is_some_and(|since| cluster.now.mono.since(since) >= options.replace_after);
         let slots = (0..if is_overdue && !has_founder { SLOT_COUNT } else { 0 }).map(Slot::at);
         // A node that has promised may never come.
-        let is_young = survey.since.is_none_or(|since| self.now.mono.since(since) < options.replace_after);
+        let is_young = self.since.is_none_or(|since| cluster.now.mono.since(since) < options.replace_after);
         let view = View {
             policy: Policy {
                 founding_nodes: if is_young { options.founding_nodes } else { 0 },
@@ -133,15 +138,15 @@ impl Cluster {
                 discards_lost_slots: options.discards_lost_slots,
                 move_bytes_max: options.bytes_per_second.saturating_mul(SECONDS_PER_MOVE),
             },
-            nodes: members.iter().map(|node| self.node_in_view(node, survey)).collect(),
-            shards: self.shards_in_view(&members, reports),
-            founder: members.iter().position(|node| has_founder && node.id == self.my_id()),
+            nodes: members.iter().map(|node| self.node_in_view(cluster, node)).collect(),
+            shards: self.shards_in_view(cluster, &members),
+            founder: members.iter().position(|node| has_founder && node.id == cluster.my_id()),
             unowned_slots: slots
-                .filter(|slot| self.members.owner(*slot).is_none())
+                .filter(|slot| cluster.members.owner(*slot).is_none())
                 .map(Slot::number)
                 .collect(),
-            is_rebalancing: survey.is_rebalancing,
-            delays_giving_up_failovers: !self.has_lasted(survey.gives_up_failovers_since),
+            is_rebalancing: self.is_rebalancing,
+            delays_giving_up_failovers: !has_lasted(cluster, self.gives_up_failovers_since),
         };
         let ids = members.iter().map(|node| node.id).collect();
         let mut census = Census { view, ids, addresses: members.iter().map(address).collect() };
@@ -151,12 +156,12 @@ impl Cluster {
         census
     }
 
-    fn node_in_view(&self, node: &Member, survey: &Survey) -> Node {
+    fn node_in_view(&self, cluster: &Cluster, node: &Member) -> Node {
         let is_zone_named = !node.announced.zone.is_empty();
         let zone = if is_zone_named { &node.announced.zone } else { &node.host };
         let known = Node { name: name_of(node), zone: zone.clone(), is_zone_named, ..Node::default() };
-        let Some(report) = survey.reports.get(&node.id) else {
-            return Node { presence: self.presence_of(node, survey), ..known };
+        let Some(report) = self.reports.get(&node.id) else {
+            return Node { presence: self.presence_of(cluster, node), ..known };
         };
         Node {
             is_draining: report.is_draining,
@@ -171,35 +176,38 @@ impl Cluster {
     }
 
     /// Of a node without a report. Only a majority can make it more than silent.
-    fn presence_of(&self, node: &Member, survey: &Survey) -> Presence {
+    fn presence_of(&self, cluster: &Cluster, node: &Member) -> Presence {
         let silence = match node.health {
-            Health::Failed { since } => self.now.mono.since(since),
-            _ if self.members.assigned_slots() == 0 => self.silence_of(node),
+            Health::Failed { since } => cluster.now.mono.since(since),
+            _ if cluster.members.assigned_slots() == 0 => cluster.silence_of(node),
             _ => Nanos::ZERO,
         };
-        let heir =
-            node.replaced_by.filter(|id| survey.reports.contains_key(id)).and_then(|id| self.members.get(id));
+        let heir = node
+            .replaced_by
+            .filter(|id| self.reports.contains_key(id))
+            .and_then(|id| cluster.members.get(id));
         let is_replaced = heir.is_some_and(|heir| heir.announced.hostname == node.announced.hostname);
-        let since_outage = survey.outage_at.map_or(silence, |at: Mono| self.now.mono.since(at));
+        let since_outage = self.outage_at.map_or(silence, |at: Mono| cluster.now.mono.since(at));
         // A new manager may not have reached the node again since it has failed.
         let has_tried =
-            survey.since.is_some_and(|since| self.now.mono.since(since) >= self.options.node_timeout);
+            self.since.is_some_and(|since| cluster.now.mono.since(since) >= cluster.options.node_timeout);
         if is_replaced && node.host.is_empty() && silence > Nanos::ZERO {
             Presence::Superseded
-        } else if has_tried && silence.min(since_outage) >= self.policy().replace_after {
+        } else if has_tried && silence.min(since_outage) >= cluster.options.policy().replace_after {
             Presence::Overdue
         } else {
             Presence::Silent
         }
     }
 
-    fn shards_in_view(&self, members: &[&Member], reports: &Reports) -> Vec<Shard> {
+    fn shards_in_view(&self, cluster: &Cluster, members: &[&Member]) -> Vec<Shard> {
+        let reports = &self.reports;
         let owners: BTreeMap<ShardId, NodeId> =
-            self.members.owners().filter_map(|node| Some((node.shard?, node.id))).collect();
+            cluster.members.owners().filter_map(|node| Some((node.shard?, node.id))).collect();
         let key = |node: &Member| {
-            let head = self.members.primary_or_self(self.members.primary_or_self(node));
+            let head = cluster.members.primary_or_self(cluster.members.primary_or_self(node));
             match (node.shard, head.shard.and_then(|shard| owners.get(&shard))) {
-                (Some(shard), _) if self.policy().has_groups => ShardKey::Group(shard),
+                (Some(shard), _) if cluster.options.policy().has_groups => ShardKey::Group(shard),
                 // A primary that was replaced, and has not returned yet.
                 (_, Some(owner)) if !head.is_voter() && !reports.contains_key(&head.id) => {
                     ShardKey::Primary(*owner)

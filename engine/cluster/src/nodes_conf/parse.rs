@@ -7,7 +7,7 @@ use std::sync::Arc;
 use squall_clock::Now;
 
 use super::NodesConfError;
-use crate::management::Stored;
+use crate::management::Membership;
 use crate::member::{Health, JoinState, Member};
 use crate::members::Members;
 use crate::slots::{Slot, SlotRange, SlotSet};
@@ -21,7 +21,7 @@ pub struct ParsedConf {
     pub last_vote_epoch: Epoch,
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
-    pub(crate) management: Stored,
+    pub(crate) management: Membership,
 }
 
 pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
@@ -50,7 +50,7 @@ pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
         last_vote_epoch,
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
-        management: Stored::default(),
+        management: Membership::default(),
     };
     for (number, line) in &lines {
         if !line.is_myself && saved.nodes.get(line.node.id).is_some() {
@@ -100,7 +100,7 @@ struct Line {
     node: Member,
     is_myself: bool,
     /// In the node's own line.
-    management: Option<Stored>,
+    management: Option<Membership>,
     ranges: Vec<SlotRange>,
     /// The slot, the node at the other end, and whether the slot is migrating (else importing).
     open_slots: Vec<(Slot, NodeId, bool)>,
@@ -151,7 +151,7 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
             None => ranges.push(parse_range(word)?),
         }
     }
-    let management = is_myself.then(|| Stored::parse(address).ok_or("a field of the cluster is damaged"));
+    let management = is_myself.then(|| Membership::parse(address).ok_or("a field of the cluster is damaged"));
     Ok(Line { node, is_myself, management: management.transpose()?, ranges, open_slots })
 }
 

@@ -50,7 +50,7 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
             write_id(text, ",replaced-by=", heir.text());
         }
         if is_me {
-            cluster.management.stored.write_fields(text);
+            cluster.membership.write_fields(text);
         }
     }
     write_flags(text, node, is_me);
@@ -81,7 +81,7 @@ fn write_slots(text: &mut String, cluster: &Cluster, node: &Member, for_file: bo
         put(format_args!(" {slots}"));
     }
     if is_me && for_file {
-        for (slot, to) in cluster.granted_slots() {
+        for (slot, to) in cluster.migrations.granted_slots() {
             put(format_args!(" [{slot}->-{to}]"));
         }
     }

@@ -15,11 +15,11 @@ mod collectors;
 use squall_clock::{Mono, Nanos};
 
 use self::collectors::{Collector, Reporter};
-use crate::NodeId;
 use crate::cluster::{Cluster, TICK};
 use crate::event::BusLink;
 use crate::links::{Direction, Link};
-use crate::wire::GossipKind;
+use crate::management::{Message, rest_period};
+use crate::{Member, Members, NodeId};
 
 /// The nodes that owe an answer are looked at one tick later for so many of them, and once a second at least.
 const RESTLESS_PER_TICK: u64 = 50;
@@ -40,112 +40,139 @@ pub(crate) struct PartialMesh {
     /// The voters that this node is about to ping, and when it may ping all of them again.
     unpinged_voters: Vec<NodeId>,
     next_roll_call: Mono,
+    events: Vec<MeshEvent>,
 }
 
-impl Cluster {
-    pub(crate) fn is_partial_mesh(&self) -> bool {
-        self.members.is_partial_mesh()
-    }
+/// The mesh only reads the cluster, and asks for these changes.
+enum MeshEvent {
+    Probe(NodeId),
+    Reach(NodeId),
+    Send(Message, Vec<NodeId>),
+    Broadcast(Message, fn(&Member) -> bool),
+    /// What a voter says of a node.
+    Suspects(NodeId, NodeId),
+    Trusts(NodeId, NodeId),
+    CloseIdle(BusLink, Option<NodeId>),
+}
 
+impl PartialMesh {
     /// A node without `cluster-seeds` pings all others, so all return to the full mesh that it needs.
-    pub(crate) fn choose_mesh(&mut self) {
-        let founding = self.options.management.as_ref().filter(|_| self.members.assigned_slots() == 0);
-        let nodes = self.members.len().max(founding.map_or(0, |options| options.founding_nodes));
-        let is_large = nodes > self.options.full_mesh_nodes_max && self.cluster_id().is_some();
-        self.members.set_partial_mesh(is_large && self.members.tally().unmanaged == 0);
+    pub fn applies_to(cluster: &Cluster) -> bool {
+        let founding = cluster.options.management.as_ref().filter(|_| cluster.members.assigned_slots() == 0);
+        let nodes = cluster.members.len().max(founding.map_or(0, |options| options.founding_nodes));
+        let is_large =
+            nodes > cluster.options.full_mesh_nodes_max && cluster.membership.cluster_id().is_some();
+        is_large && cluster.members.tally().unmanaged == 0
     }
 
     /// Whether this tick looks at other nodes. A partial mesh passes over some: at rest, where there is nothing to do
     /// but to ping now and then, and while many nodes owe an answer, where a tick is long.
-    pub(crate) fn is_watch_due(&mut self) -> bool {
-        let mesh = &mut self.partial_mesh;
-        let pause = match self.members.restless_len() as u64 {
-            0 => self.options.node_timeout.0 / TICK.0 / RESTING_TICKS_PER_NODE_TIMEOUT,
+    pub fn is_watch_due(&mut self, members: &Members, node_timeout: Nanos, tick: u64) -> bool {
+        let pause = match members.restless_len() as u64 {
+            0 => node_timeout.0 / TICK.0 / RESTING_TICKS_PER_NODE_TIMEOUT,
             restless => 1 + restless / RESTLESS_PER_TICK,
         };
-        let is_due = self.ticks - mesh.last_watch >= pause.min(TICKS_PER_SECOND);
+        let is_due = tick - self.last_watch >= pause.min(TICKS_PER_SECOND);
         if is_due {
-            mesh.last_watch = self.ticks;
+            self.last_watch = tick;
         }
-        is_due || !self.members.is_partial_mesh()
+        is_due || !members.is_partial_mesh()
     }
 
-    pub(crate) fn poll_partial_mesh(&mut self) {
-        if self.members.me().is_primary() && self.availability.majority_since().is_none() {
-            self.call_roll();
-        }
-        self.ping_voters();
-        if self.ticks.is_multiple_of(TICKS_PER_SECOND) {
-            self.close_idle_links();
-            for id in self.sparse_gossip.shard().clone() {
-                if self.failed_since(id).is_some() {
-                    self.reach(id);
-                }
+    pub fn tick(&mut self, cluster: &Cluster) {
+        self.publish_findings(cluster);
+        if cluster.members.is_partial_mesh() {
+            if cluster.members.me().is_primary() && cluster.availability.majority_since().is_none() {
+                self.call_roll(cluster);
             }
-        }
-    }
-
-    /// Pings a node, also one that has failed.
-    pub(crate) fn reach(&mut self, id: NodeId) {
-        if self.members.get(id).is_some_and(|node| node.outbound_link.is_none() || node.ping_sent.is_none()) {
-            self.ping(id, GossipKind::Ping);
+            self.ping_voters(cluster);
         }
     }
 
     /// Nodes are silent, so this node may be in a minority. It matters only to an owner of slots.
-    pub(crate) fn doubt_majority(&mut self) {
-        if self.members.me().is_voter() {
-            self.call_roll();
+    pub fn doubt_majority(&mut self, cluster: &Cluster) {
+        if cluster.members.me().is_voter() {
+            self.call_roll(cluster);
         }
     }
 
     /// Begins to ping all voters, at most once in a node timeout.
-    fn call_roll(&mut self) {
-        if self.now.mono >= self.partial_mesh.next_roll_call && self.members.voter_count() > 0 {
-            self.partial_mesh.next_roll_call = self.now.mono + self.options.node_timeout;
+    fn call_roll(&mut self, cluster: &Cluster) {
+        if cluster.now.mono >= self.next_roll_call && cluster.members.voter_count() > 0 {
+            self.next_roll_call = cluster.now.mono + cluster.options.node_timeout;
             // Each node begins with other voters.
-            let voters = self.members.ring_before(self.my_id()).filter(|node| node.is_voter());
-            self.partial_mesh.unpinged_voters = voters.map(|node| node.id).collect();
+            let voters = cluster.members.ring_before(cluster.my_id()).filter(|node| node.is_voter());
+            self.unpinged_voters = voters.map(|node| node.id).collect();
         }
     }
 
-    fn ping_voters(&mut self) {
-        if !self.members.me().is_primary() {
-            self.partial_mesh.unpinged_voters.clear();
+    fn ping_voters(&mut self, cluster: &Cluster) {
+        if !cluster.members.me().is_primary() {
+            self.unpinged_voters.clear();
         }
         // A voter that has spoken since the roll call began needs no ping.
-        let began = Mono(self.partial_mesh.next_roll_call.0.saturating_sub(self.options.node_timeout.0));
+        let began = Mono(self.next_roll_call.0.saturating_sub(cluster.options.node_timeout.0));
         for _ in 0..PINGS_PER_TICK {
-            let Some(id) = self.partial_mesh.unpinged_voters.pop() else { return };
-            if self.members.get(id).is_some_and(|node| node.data_received < Some(began) && !node.is_failed())
+            let Some(id) = self.unpinged_voters.pop() else { return };
+            if cluster
+                .members
+                .get(id)
+                .is_some_and(|node| node.data_received < Some(began) && !node.is_failed())
             {
-                self.probe_member(id);
+                self.events.push(MeshEvent::Probe(id));
             }
         }
     }
 
-    fn close_idle_links(&mut self) {
-        let (now, timeout, manages) = (self.now.mono, self.options.node_timeout, self.is_surveying());
+    /// Once a second: closes idle links, and tries the failed nodes of this shard again.
+    pub fn review_links(&mut self, cluster: &Cluster) {
+        if !cluster.ticks.is_multiple_of(TICKS_PER_SECOND) {
+            return;
+        }
+        let (now, timeout) = (cluster.now.mono, cluster.options.node_timeout);
+        let manages = cluster.management().is_surveying();
         let is_idle = |link: &Link| match link.direction {
             Direction::Inbound => {
-                now.since(link.used).0 / INBOUND_IDLE_NODE_TIMEOUTS > timeout.max(self.rest_period()).0
+                now.since(link.used).0 / INBOUND_IDLE_NODE_TIMEOUTS > timeout.max(rest_period(cluster)).0
             }
             Direction::Outbound if now.since(link.used) <= Nanos(timeout.0 / 2) => false,
             // The link to a node that owes an answer is renewed by the rules for pings.
             Direction::Outbound => link
                 .node
-                .and_then(|id| self.members.get(id))
+                .and_then(|id| cluster.members.get(id))
                 .is_some_and(|node| node.is_failed() || node.ping_sent.is_none() && !manages),
         };
-        let idle: Vec<(BusLink, Option<NodeId>)> =
-            self.links.iter().filter(|(_, link)| is_idle(link)).map(|(id, link)| (id, link.node)).collect();
-        for (link, node) in idle {
-            let node = node.and_then(|id| self.members.get(id)).filter(|node| !node.is_failed());
-            let way = node.map(|node| (node.id, node.is_dialled_by_name));
-            self.close(link);
-            // Being idle says nothing against the address.
-            if let Some((id, by_name)) = way {
-                self.members.get_mut(id).expect("looked up above").is_dialled_by_name = by_name;
+        let idle = cluster.links.iter().filter(|(_, link)| is_idle(link));
+        self.events.extend(idle.map(|(id, link)| MeshEvent::CloseIdle(id, link.node)));
+        let has_failed = |id: &NodeId| cluster.members.failed_since(*id).is_some();
+        self.events
+            .extend(cluster.sparse_gossip.shard().iter().copied().filter(has_failed).map(MeshEvent::Reach));
+    }
+}
+
+impl Cluster {
+    /// Gives the mesh an input, and carries out its events.
+    pub(crate) fn tell_mesh(&mut self, input: impl FnOnce(&mut PartialMesh, &Cluster)) {
+        let mut mesh = std::mem::take(&mut self.partial_mesh);
+        input(&mut mesh, self);
+        self.partial_mesh = mesh;
+        for event in std::mem::take(&mut self.partial_mesh.events) {
+            match event {
+                MeshEvent::Probe(id) => self.probe_member(id),
+                MeshEvent::Reach(id) => self.reach(id),
+                MeshEvent::Send(message, to) => self.multicast(&message.body(), to),
+                MeshEvent::Broadcast(message, wanted) => self.broadcast(&message.body(), wanted),
+                MeshEvent::Suspects(voter, id) => self.record_failure_report(voter, id, true),
+                MeshEvent::Trusts(voter, id) => self.record_failure_report(voter, id, false),
+                MeshEvent::CloseIdle(link, node) => {
+                    let node = node.and_then(|id| self.members.get(id)).filter(|node| !node.is_failed());
+                    let way = node.map(|node| (node.id, node.is_dialled_by_name));
+                    self.close(link);
+                    // Being idle says nothing against the address.
+                    if let Some((id, by_name)) = way {
+                        self.members.known_mut(id).is_dialled_by_name = by_name;
+                    }
+                }
             }
         }
     }

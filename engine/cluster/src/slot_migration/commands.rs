@@ -4,7 +4,7 @@
 use squall_clock::Now;
 
 use super::import::AfterDeletion;
-use super::job::{JobState, JobStatus};
+use super::job::JobState;
 use super::{MigrationLink, MigrationMessage, MigrationProtocol};
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
@@ -18,7 +18,7 @@ impl Cluster {
         let mut all = SlotSet::default();
         for (slots, target) in &requests {
             self.check_export(slots, *target)?;
-            if matches!(self.migration_protocol(*target), MigrationProtocol::Redis(_)) {
+            if matches!(self.members.migration_protocol(*target), MigrationProtocol::Redis(_)) {
                 return Err("ERR The target node is Redis: send CLUSTER MIGRATION IMPORT to it".into());
             }
             if slots.iter().any(|slot| !all.insert(slot)) {
@@ -46,10 +46,10 @@ impl Cluster {
         if !node.is_primary() {
             return Err("ERR Target node is not a primary".into());
         }
-        if self.migration_protocol(target) == MigrationProtocol::Unknown {
+        if self.members.migration_protocol(target) == MigrationProtocol::Unknown {
             return Err("ERR Target node does not know how to take slots over from this one".into());
         }
-        if self.common_owner(slots) != Some(self.my_id()) {
+        if self.members.common_owner(slots) != Some(self.my_id()) {
             return Err("ERR Slots are not served by this node".into());
         }
         self.check_not_moving(slots)
@@ -60,7 +60,7 @@ impl Cluster {
         if slots.iter().any(is_open) {
             return Err("ERR I am already migrating or importing slots by CLUSTER SETSLOT".into());
         }
-        match self.slot_migrations.is_busy_with(slots, None) {
+        match self.migrations.is_busy_with(slots, None) {
             true => Err("ERR I am already migrating or importing one of these slots".into()),
             false => Ok(()),
         }
@@ -76,13 +76,13 @@ impl Cluster {
         if !self.members.me().is_primary() {
             return Err("ERR Slot migration can only be used on master nodes.".into());
         }
-        let Some(source) = self.common_owner(&slots) else {
+        let Some(source) = self.members.common_owner(&slots) else {
             return Err("ERR Slots belong to different source nodes, or to none".into());
         };
         if source == self.my_id() {
             return Err("ERR This node is already the owner of the slots".into());
         }
-        match self.migration_protocol(source) {
+        match self.members.migration_protocol(source) {
             MigrationProtocol::Squall | MigrationProtocol::Redis(_) => {}
             MigrationProtocol::Valkey => {
                 return Err("ERR The source node is Valkey: send CLUSTER MIGRATESLOTS to it".into());
@@ -102,7 +102,7 @@ impl Cluster {
     /// their number.
     pub fn cancel_exports(&mut self, now: Now) -> usize {
         self.now = now;
-        let jobs: Vec<JobId> = self.slot_migrations.exports.keys().copied().collect();
+        let jobs: Vec<JobId> = self.migrations.exports.keys().copied().collect();
         let cancelled = jobs.into_iter().filter(|job| self.cancel_export(*job)).count();
         self.save_if_due(false);
         cancelled
@@ -112,11 +112,11 @@ impl Cluster {
     pub fn cancel_migrations(&mut self, only: Option<JobId>, now: Now) -> usize {
         self.now = now;
         let is_wanted = |job: &JobId| only.is_none_or(|only| only == *job);
-        let exports: Vec<JobId> = self.slot_migrations.exports.keys().copied().filter(is_wanted).collect();
-        let imports: Vec<JobId> = self.slot_migrations.imports.keys().copied().filter(is_wanted).collect();
+        let exports: Vec<JobId> = self.migrations.exports.keys().copied().filter(is_wanted).collect();
+        let imports: Vec<JobId> = self.migrations.imports.keys().copied().filter(is_wanted).collect();
         let mut cancelled = exports.into_iter().filter(|job| self.cancel_export(*job)).count();
         for job in imports {
-            if !self.slot_migrations.imports[&job].pauses_requests() {
+            if !self.migrations.imports[&job].pauses_requests() {
                 self.drop_copy(job, AfterDeletion::End(JobState::Cancelled), "");
                 cancelled += 1;
             }
@@ -126,22 +126,12 @@ impl Cluster {
     }
 
     fn cancel_export(&mut self, job: JobId) -> bool {
-        if self.slot_migrations.exports[&job].may_be_taken() {
+        if self.migrations.exports[&job].may_be_taken() {
             return false;
         }
         self.end_attempt(job, "");
         self.end_export(job, JobState::Cancelled, "");
         true
-    }
-
-    /// All running migrations, and at most `over_max` finished ones.
-    pub fn slot_migration_status(&self, over_max: usize) -> Vec<JobStatus> {
-        let exports = self.slot_migrations.exports.values().map(|export| &export.status);
-        let imports = self.slot_migrations.imports.values().map(|import| &import.status);
-        let mut jobs: Vec<JobStatus> =
-            self.slot_migrations.history.newest(over_max).chain(exports).chain(imports).cloned().collect();
-        jobs.sort_by_key(|job| (job.created.mono, job.id));
-        jobs
     }
 
     /// REQUEST: a target wants slots that this node owns.
@@ -152,7 +142,7 @@ impl Cluster {
         target: NodeId,
         slots: SlotSet,
     ) {
-        let is_known = self.slot_migrations.exports.get(&job).is_some_and(|export| export.slots == slots);
+        let is_known = self.migrations.exports.get(&job).is_some_and(|export| export.slots == slots);
         let checked = if is_known { Ok(()) } else { self.check_export(&slots, target) };
         match checked {
             Ok(()) => {

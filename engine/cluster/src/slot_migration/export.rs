@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, Now};
 
 use super::job::{JobState, JobStatus, Operation};
-use super::{Job, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RETRY_DELAY, RecordKind};
+use super::{MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RETRY_DELAY, RecordKind};
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::probes::ClusterProbe;
@@ -127,9 +126,9 @@ impl Cluster {
         let state = if link.is_some() { State::Establishing } else { State::Waiting { until: now.mono } };
         let shard = self.members.get(target).and_then(|node| node.shard).filter(|_| self.is_managed());
         let export = Export { slots, target, shard, link, status, state, last_progress: now.mono };
-        self.probe(ClusterProbe::SlotMigrationStarted);
-        self.log(LogLevel::Notice, format!("Slot migration {name}: {} to {target}", export.slots));
-        self.slot_migrations.exports.insert(name, export);
+        self.probes.insert(ClusterProbe::SlotMigrationStarted);
+        self.notice(format!("Slot migration {name}: {} to {target}", export.slots));
+        self.migrations.exports.insert(name, export);
         self.poll_exports();
     }
 
@@ -139,7 +138,7 @@ impl Cluster {
         // Granted slots are claimed by no node. If the former primary had inherited the grant itself, they
         // have no owner here.
         let is_unsettled = |slot| self.members.owner(slot).is_none_or(|owner| owner == myself);
-        if !record.slots.iter().all(is_unsettled) || self.slot_migrations.is_busy_with(&record.slots, None) {
+        if !record.slots.iter().all(is_unsettled) || self.migrations.is_busy_with(&record.slots, None) {
             // The grant is settled, or was never made.
             return self.delete_granted_keys(name, &record.slots);
         }
@@ -149,7 +148,7 @@ impl Cluster {
         let state = State::Asking { since: now.mono, next: now.mono };
         let export =
             Export { slots, target, shard: None, link: None, status, state, last_progress: now.mono };
-        self.slot_migrations.exports.insert(name, export);
+        self.migrations.exports.insert(name, export);
         self.durability.save_now();
     }
 
@@ -178,7 +177,7 @@ impl Cluster {
 
     pub(super) fn export_link_opened(&mut self, name: JobId, link: MigrationLink) {
         let (myself, now) = (self.my_id(), self.now);
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         let slots = export.slots.clone();
         match export.state {
             State::Connecting => {
@@ -197,9 +196,9 @@ impl Cluster {
 
     pub(super) fn export_link_lost(&mut self, name: JobId, link: MigrationLink) {
         let now = self.now;
-        self.slot_migrations.links.remove(&link);
-        let is_foreign = self.is_foreign(self.slot_migrations.exports[&name].target);
-        let export = self.export_mut(name);
+        self.migrations.links.remove(&link);
+        let is_foreign = self.members.is_foreign(self.migrations.exports[&name].target);
+        let export = self.migrations.export_mut(name);
         export.link = None;
         match export.state {
             // Such a target closes the connection when it has taken the slots.
@@ -216,7 +215,7 @@ impl Cluster {
 
     pub(super) fn export_copied(&mut self, name: JobId, link: MigrationLink) {
         let now = self.now;
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         if export.state == State::Copying {
             export.enter(State::Paused { since: now.mono }, now);
             self.durability.bump_version();
@@ -232,7 +231,7 @@ impl Cluster {
         message: MigrationMessage,
     ) {
         let now = self.now;
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         export.status.heard = now;
         export.last_progress = now.mono;
         match (export.state, message) {
@@ -258,7 +257,7 @@ impl Cluster {
             // node is its primary.
             (State::Asking { .. }, MigrationMessage::NotMine | MigrationMessage::Yours) => {
                 self.close_migration_link(link);
-                self.export_mut(name).link = None;
+                self.migrations.export_mut(name).link = None;
                 self.attempt_failed(name, "the target did not take the slots");
             }
             (State::Asking { .. }, _) => {
@@ -283,7 +282,7 @@ impl Cluster {
 
     /// nodes.conf no longer lists the slots as this node's.
     pub(crate) fn grant_is_durable(&mut self, name: JobId) {
-        let Some(export) = self.slot_migrations.exports.get_mut(&name) else { return };
+        let Some(export) = self.migrations.exports.get_mut(&name) else { return };
         if let State::Releasing { durable, .. } = &mut export.state {
             *durable = true;
             self.grant_if_safe(name);
@@ -291,7 +290,7 @@ impl Cluster {
     }
 
     pub(super) fn export_recorded(&mut self, name: JobId) {
-        let Some(export) = self.slot_migrations.exports.get_mut(&name) else { return };
+        let Some(export) = self.migrations.exports.get_mut(&name) else { return };
         if let State::Releasing { recorded, .. } = &mut export.state {
             *recorded = true;
             self.grant_if_safe(name);
@@ -302,7 +301,7 @@ impl Cluster {
     /// not this node's to grant.
     fn grant_if_safe(&mut self, name: JobId) {
         let (now, is_replaced) = (self.now, self.may_have_been_replaced());
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         if let (State::Releasing { since, durable: true, recorded: true }, Some(link)) =
             (export.state, export.link)
         {
@@ -321,12 +320,12 @@ impl Cluster {
             return;
         }
         self.raise_epoch(epoch);
-        let node = self.members.get_mut(owner).expect("looked up above");
+        let node = self.members.known_mut(owner);
         node.config_epoch = node.config_epoch.max(epoch);
-        let slots = self.slot_migrations.exports[&name].slots.clone();
+        let slots = self.migrations.exports[&name].slots.clone();
         self.members.assign(&self.members.slots_owned_by(&slots, myself), Some(owner));
         self.durability.save_now();
-        self.slot_migrations.exports.get_mut(&name).expect("looked at above").status.target = owner;
+        self.migrations.export_mut(name).status.target = owner;
         self.end_export(name, JobState::Success, "");
         self.delete_granted_keys(name, &slots);
         self.follow_if_without_slots(owner);
@@ -337,8 +336,7 @@ impl Cluster {
     /// them are deleted, so that a successor of this node would continue. Slots that are already being
     /// imported again are left out, since their keys belong to the import.
     fn delete_granted_keys(&mut self, name: JobId, slots: &SlotSet) {
-        let records =
-            self.slot_migrations.records.values().filter(|record| record.kind != RecordKind::Granted);
+        let records = self.migrations.records.values().filter(|record| record.kind != RecordKind::Granted);
         let importing: SlotSet = records.flat_map(|record| record.slots.iter()).collect();
         let is_lost = |slot: &crate::Slot| {
             let owner = self.members.owner(*slot);
@@ -350,9 +348,9 @@ impl Cluster {
 
     /// The keys of granted slots are deleted.
     pub(super) fn export_keys_deleted(&mut self, name: JobId) {
-        let record = self.slot_migrations.records.get(&name);
+        let record = self.migrations.records.get(&name);
         let is_settled = record.is_some_and(|record| record.kind == RecordKind::Granted)
-            && !self.slot_migrations.exports.contains_key(&name);
+            && !self.migrations.exports.contains_key(&name);
         if is_settled {
             self.push_migration_order(MigrationOrder::Record { job: name, record: None });
         }
@@ -362,9 +360,9 @@ impl Cluster {
     /// is another kind of server.
     fn attempt_failed(&mut self, name: JobId, reason: &str) {
         self.end_attempt(name, reason);
-        let export = &self.slot_migrations.exports[&name];
+        let export = &self.migrations.exports[&name];
         if self.now.mono.since(export.last_progress) > self.progress_timeout()
-            || self.is_foreign(export.target)
+            || self.members.is_foreign(export.target)
         {
             self.end_export(name, JobState::Failed, reason);
         }
@@ -373,7 +371,7 @@ impl Cluster {
     pub(super) fn end_attempt(&mut self, name: JobId, reason: &str) {
         let now = self.now;
         self.reclaim_slots(name);
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         if export.state == State::Copying {
             // The target took keys until now.
             export.last_progress = now.mono;
@@ -381,26 +379,26 @@ impl Cluster {
         export.status.message = reason.to_owned();
         export.status.retries += 1;
         export.enter(State::Waiting { until: now.mono + RETRY_DELAY }, now);
-        self.probe(ClusterProbe::SlotMigrationRetried);
-        self.log(LogLevel::Notice, format!("Slot migration {name}: {reason}"));
+        self.probes.insert(ClusterProbe::SlotMigrationRetried);
+        self.notice(format!("Slot migration {name}: {reason}"));
     }
 
     /// Ends an attempt in which nothing was granted, or whose grant is void: this node claims the slots again.
     fn reclaim_slots(&mut self, name: JobId) {
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         let (was_released, link) = (export.is_released(), export.link.take());
         if let Some(link) = link {
             self.close_migration_link(link);
         }
         if was_released {
             self.push_migration_order(MigrationOrder::Record { job: name, record: None });
-            self.durability.defer(Deferred::Announce);
+            self.durability.save_and_announce();
         }
         self.durability.bump_version();
     }
 
     pub(super) fn end_export(&mut self, name: JobId, state: JobState, message: &str) {
-        let Some(mut export) = self.slot_migrations.exports.remove(&name) else { return };
+        let Some(mut export) = self.migrations.exports.remove(&name) else { return };
         if let Some(since) = export.paused_since() {
             export.status.add_pause(since, self.now);
         }
@@ -412,39 +410,39 @@ impl Cluster {
             export.status.message = message.to_owned();
         }
         match state {
-            JobState::Success => self.probe(ClusterProbe::SlotMigrationDone),
-            JobState::Cancelled => self.probe(ClusterProbe::SlotMigrationCancelled),
-            _ => self.probe(ClusterProbe::SlotMigrationFailed),
+            JobState::Success => self.probes.insert(ClusterProbe::SlotMigrationDone),
+            JobState::Cancelled => self.probes.insert(ClusterProbe::SlotMigrationCancelled),
+            _ => self.probes.insert(ClusterProbe::SlotMigrationFailed),
         }
-        self.log(LogLevel::Notice, format!("Slot migration {name}: {} {message}", state.name()));
-        self.slot_migrations.history.keep(export.status);
+        self.notice(format!("Slot migration {name}: {} {message}", state.name()));
+        self.migrations.history.keep(export.status);
         self.durability.bump_version();
     }
 
     /// Ends the current attempt, unless the slots may be taken already.
     pub(super) fn abort_attempt(&mut self, name: JobId, reason: &str) {
-        if !self.slot_migrations.exports[&name].may_be_taken() {
+        if !self.migrations.exports[&name].may_be_taken() {
             self.attempt_failed(name, reason);
         }
     }
 
     pub(super) fn restart_exports(&mut self, reason: &str) {
-        for name in self.slot_migrations.exports.keys().copied().collect::<Vec<_>>() {
-            if !matches!(self.slot_migrations.exports[&name].state, State::Waiting { .. }) {
+        for name in self.migrations.exports.keys().copied().collect::<Vec<_>>() {
+            if !matches!(self.migrations.exports[&name].state, State::Waiting { .. }) {
                 self.abort_attempt(name, reason);
             }
         }
     }
 
-    pub(super) fn poll_exports(&mut self) {
-        for name in self.slot_migrations.exports.keys().copied().collect::<Vec<_>>() {
+    pub(crate) fn poll_exports(&mut self) {
+        for name in self.migrations.exports.keys().copied().collect::<Vec<_>>() {
             self.poll_export(name);
         }
     }
 
     fn poll_export(&mut self, name: JobId) {
         let (myself, now) = (self.my_id(), self.now);
-        let export = &self.slot_migrations.exports[&name];
+        let export = &self.migrations.exports[&name];
         let (state, may_be_taken) = (export.state, export.may_be_taken());
         let owners: Vec<_> = export.slots.iter().map(|slot| self.members.owner(slot)).collect();
         if may_be_taken && owners.iter().all(|owner| *owner != Some(myself)) {
@@ -465,7 +463,7 @@ impl Cluster {
                 self.attempt_failed(name, "the target did not become ready in time");
             }
             State::Asking { next, .. }
-                if next <= now.mono && self.slot_migrations.exports[&name].link.is_none() =>
+                if next <= now.mono && self.migrations.exports[&name].link.is_none() =>
             {
                 self.ask_for_outcome(name);
             }
@@ -475,13 +473,13 @@ impl Cluster {
 
     fn start_attempt(&mut self, name: JobId) {
         let now = self.now;
-        let Export { target, shard, .. } = self.slot_migrations.exports[&name];
+        let Export { target, shard, .. } = self.migrations.exports[&name];
         if shard.is_some() && self.members.get(target).is_some_and(|node| node.shard != shard) {
             return self.end_export(name, JobState::Failed, "the target has left its shard");
         }
         match self.connect_to_shard(target, name) {
             Some((link, primary)) => {
-                let export = self.export_mut(name);
+                let export = self.migrations.export_mut(name);
                 (export.link, export.target, export.status.target) = (Some(link), primary, primary);
                 export.enter(State::Connecting, now);
             }
@@ -491,9 +489,9 @@ impl Cluster {
 
     fn ask_for_outcome(&mut self, name: JobId) {
         let now = self.now;
-        let target = self.slot_migrations.exports[&name].target;
+        let target = self.migrations.exports[&name].target;
         let connection = self.connect_to_shard(target, name);
-        let export = self.export_mut(name);
+        let export = self.migrations.export_mut(name);
         match connection {
             Some((link, primary)) => (export.link, export.target) = (Some(link), primary),
             None => {
@@ -501,21 +499,5 @@ impl Cluster {
                 export.enter(State::Asking { since, next: now.mono + RETRY_DELAY }, now);
             }
         }
-    }
-
-    fn export_mut(&mut self, name: JobId) -> &mut Export {
-        self.slot_migrations.exports.get_mut(&name).expect("the caller has looked it up")
-    }
-
-    pub(super) fn migration_answered(&mut self, link: MigrationLink, message: MigrationMessage) {
-        match self.slot_migrations.job_of(link) {
-            Some(Job::Export(name)) => self.handle_export_reply(name, link, message),
-            Some(Job::Import(name)) => self.handle_import_reply(name, link, message),
-            None => self.close_migration_link(link),
-        }
-    }
-
-    pub(super) fn migration_refused(&mut self, link: MigrationLink, reason: &str) {
-        self.migration_answered(link, MigrationMessage::Refused(reason.to_owned()));
     }
 }

@@ -26,26 +26,6 @@ pub enum MigrationProtocol {
 }
 
 impl Cluster {
-    pub fn migration_protocol(&self, node: NodeId) -> MigrationProtocol {
-        match self.members.joined(node) {
-            Some(node) if node.is_squall => MigrationProtocol::Squall,
-            Some(node) if let Some(secret) = node.secret => MigrationProtocol::Redis(secret),
-            Some(node) if node.reads_light => MigrationProtocol::Valkey,
-            _ => MigrationProtocol::Unknown,
-        }
-    }
-
-    /// Whether a member has told this secret. Nodes of Redis agree on one, so this node needs none of its own.
-    pub fn knows_secret(&self, secret: BusSecret) -> bool {
-        self.members.iter().any(|node| node.has_joined() && node.secret == Some(secret))
-    }
-
-    /// This node and the others of its shard.
-    pub fn nodes_of_my_shard(&self) -> Vec<NodeId> {
-        let nodes = self.members.iter().map(|node| node.id);
-        nodes.filter(|node| self.members.same_shard(*node, self.my_id())).collect()
-    }
-
     /// A target wants slots over its own connection. Its ACCEPTED has to follow.
     pub fn export_over(
         &mut self,
@@ -57,12 +37,12 @@ impl Cluster {
     ) -> OrderResult {
         self.now = now;
         self.check_export(&slots, target)?;
-        let migrations = &self.slot_migrations;
+        let migrations = &self.migrations;
         if migrations.exports.contains_key(&job) || migrations.imports.contains_key(&job) {
             return Err("ERR Another migration has this id".into());
         }
-        self.slot_migrations.history.forget(job);
-        self.slot_migrations.links.insert(link, Some(job));
+        self.migrations.history.forget(job);
+        self.migrations.links.insert(link, Some(job));
         self.begin_export(job, slots, target, Some(link));
         Ok(())
     }
@@ -70,10 +50,10 @@ impl Cluster {
     /// The connection has ended for this reason. `is_final`: another attempt would fail, too.
     pub fn migration_failed(&mut self, link: MigrationLink, reason: &str, is_final: bool, now: Now) {
         self.now = now;
-        match self.slot_migrations.job_of(link) {
+        match self.migrations.job_of(link) {
             Some(Job::Export(name)) => self.abort_attempt(name, reason),
             Some(Job::Import(name)) => {
-                let import = &self.slot_migrations.imports[&name];
+                let import = &self.migrations.imports[&name];
                 if !import.has_keys() {
                     self.handle_import_reply(name, link, MigrationMessage::Refused(reason.to_owned()));
                 } else if !import.pauses_requests() {
@@ -85,9 +65,5 @@ impl Cluster {
             None => {}
         }
         self.migration_closed(link, now);
-    }
-
-    pub fn is_foreign(&self, node: NodeId) -> bool {
-        matches!(self.migration_protocol(node), MigrationProtocol::Redis(_) | MigrationProtocol::Valkey)
     }
 }

@@ -1,7 +1,6 @@
 //! The target's side of a migration: it receives a copy of the keys, and takes the slots when they are
 //! granted; or it deletes the copy.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Now};
 
 use super::job::{JobState, JobStatus, Operation};
@@ -9,7 +8,7 @@ use super::{Job, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecor
 use crate::cluster::Cluster;
 use crate::durability::Deferred;
 use crate::slots::SlotSet;
-use crate::{JobId, NodeId};
+use crate::{JobId, ManagementOptions, NodeId};
 
 pub(crate) struct Import {
     pub slots: SlotSet,
@@ -96,7 +95,7 @@ impl Cluster {
     pub(super) fn begin_import(&mut self, name: JobId, slots: SlotSet, source: NodeId) {
         let state = State::Requesting { next: self.now.mono };
         self.insert_import(name, slots, source, state);
-        self.slot_migrations.imports.get_mut(&name).expect("inserted above").ordered_here = true;
+        self.migrations.import_mut(name).ordered_here = true;
         self.poll_imports();
     }
 
@@ -106,14 +105,14 @@ impl Cluster {
         let mut import =
             Import { slots, source, link: None, status, ordered_here: false, state, last_progress: now.mono };
         import.enter(state, now);
-        self.slot_migrations.imports.insert(name, import);
+        self.migrations.imports.insert(name, import);
         self.durability.bump_version();
     }
 
     /// This node became the primary of a shard that was importing slots: it has to finish or delete the copy.
     pub(super) fn resume_import(&mut self, name: JobId, record: MigrationRecord) {
         let now = self.now;
-        if self.common_owner(&record.slots) == Some(self.my_id()) {
+        if self.members.common_owner(&record.slots) == Some(self.my_id()) {
             return self.push_migration_order(MigrationOrder::Record { job: name, record: None });
         }
         let MigrationRecord { kind, peer, mut slots } = record;
@@ -140,7 +139,7 @@ impl Cluster {
         slots: SlotSet,
     ) {
         // A source has one migration for a slot. So it has cancelled an earlier one for which this node still waits.
-        let given_up = self.slot_migrations.imports.iter().filter(|(other, import)| {
+        let given_up = self.migrations.imports.iter().filter(|(other, import)| {
             **other != name
                 && import.source == source
                 && matches!(import.state, State::AwaitingSource { .. })
@@ -153,10 +152,10 @@ impl Cluster {
             return self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
         }
         let now = self.now;
-        if !self.slot_migrations.imports.contains_key(&name) {
+        if !self.migrations.imports.contains_key(&name) {
             self.insert_import(name, slots.clone(), source, State::Receiving);
         }
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         (import.source, import.status.source, import.status.heard) = (source, source, now);
         import.slots = slots.clone();
         import.enter(State::DeletingKeys { then: AfterDeletion::Receive }, now);
@@ -164,7 +163,7 @@ impl Cluster {
         if let Some(previous) = previous.filter(|previous| *previous != link) {
             self.close_migration_link(previous);
         }
-        self.slot_migrations.links.insert(link, Some(name));
+        self.migrations.links.insert(link, Some(name));
         let record = MigrationRecord { kind: RecordKind::Importing, peer: source, slots: slots.clone() };
         self.push_migration_order(MigrationOrder::Record { job: name, record: Some(record) });
         self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots });
@@ -173,7 +172,7 @@ impl Cluster {
 
     /// Why the slots cannot be imported from this source.
     fn refusal_reason(&self, name: JobId, source: NodeId, slots: &SlotSet) -> Option<&'static str> {
-        let import = self.slot_migrations.imports.get(&name);
+        let import = self.migrations.imports.get(&name);
         if !self.members.me().is_primary() || self.follows_in_group() && self.members.me().slots.is_empty() {
             return Some("I am no primary");
         }
@@ -184,7 +183,7 @@ impl Cluster {
         if self.members.joined(source).is_none() {
             return Some("I don't know the source");
         }
-        if self.common_owner(slots) != Some(source) {
+        if self.members.common_owner(slots) != Some(source) {
             return Some("The slots are not the source's, as I see it");
         }
         if import.is_some_and(|import| import.pauses_requests() || import.slots != *slots) {
@@ -193,14 +192,12 @@ impl Cluster {
         if self.has_replica_out_of_step() {
             return Some("A replica of mine is out of step");
         }
-        self.slot_migrations
-            .is_busy_with(slots, Some(name))
-            .then_some("Another migration has some of these slots")
+        self.migrations.is_busy_with(slots, Some(name)).then_some("Another migration has some of these slots")
     }
 
     pub(super) fn import_keys_deleted(&mut self, name: JobId) {
         let now = self.now;
-        let Some(import) = self.slot_migrations.imports.get_mut(&name) else { return };
+        let Some(import) = self.migrations.imports.get_mut(&name) else { return };
         let State::DeletingKeys { then } = import.state else { return };
         match (then, import.link) {
             (AfterDeletion::Receive, Some(link)) => {
@@ -209,7 +206,7 @@ impl Cluster {
             }
             (AfterDeletion::End(state), _) => {
                 self.push_migration_order(MigrationOrder::Record { job: name, record: None });
-                let message = self.import_mut(name).status.message.clone();
+                let message = self.migrations.import_mut(name).status.message.clone();
                 self.end_import(name, state, &message);
             }
             (AfterDeletion::Retry | AfterDeletion::Receive, _) => {
@@ -222,13 +219,13 @@ impl Cluster {
     /// Waits until the source connects again; if this node ordered the migration, it asks the source or its
     /// successor.
     fn await_source(&mut self, name: JobId) {
-        let import = &self.slot_migrations.imports[&name];
-        if !import.ordered_here && self.is_foreign(import.source) {
+        let import = &self.migrations.imports[&name];
+        if !import.ordered_here && self.members.is_foreign(import.source) {
             let message = import.status.message.clone();
             return self.end_import(name, JobState::Failed, &message);
         }
         let (now, timeout) = (self.now, self.progress_timeout());
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         // The source was connected until now.
         import.last_progress = now.mono;
         let state = match import.ordered_here {
@@ -242,7 +239,7 @@ impl Cluster {
     pub(super) fn import_complete(&mut self, link: MigrationLink) {
         let now = self.now;
         let Some(name) = self.import_in_state(link, State::Receiving) else { return };
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         import.enter(State::Recording, now);
         let record =
             MigrationRecord { kind: RecordKind::Taking, peer: import.source, slots: import.slots.clone() };
@@ -252,7 +249,7 @@ impl Cluster {
     pub(super) fn import_recorded(&mut self, name: JobId) {
         let now = self.now;
         let lacks_replica = self.has_replica_out_of_step();
-        let Some(import) = self.slot_migrations.imports.get_mut(&name) else { return };
+        let Some(import) = self.migrations.imports.get_mut(&name) else { return };
         if let (State::Recording, Some(link)) = (import.state, import.link) {
             if lacks_replica {
                 return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
@@ -271,16 +268,10 @@ impl Cluster {
         successors > self.replication.replicas_online
     }
 
-    pub(super) fn import_granted(&mut self, link: MigrationLink) {
-        if let Some(name) = self.import_in_state(link, State::Ready) {
-            self.claim_slots(name);
-        }
-    }
-
     /// The import that uses this connection, if it is in that state. Otherwise the other end gets an error.
-    fn import_in_state(&mut self, link: MigrationLink, state: State) -> Option<JobId> {
-        let found = match self.slot_migrations.job_of(link) {
-            Some(Job::Import(name)) => (self.slot_migrations.imports[&name].state == state).then_some(name),
+    pub(super) fn import_in_state(&mut self, link: MigrationLink, state: State) -> Option<JobId> {
+        let found = match self.migrations.job_of(link) {
+            Some(Job::Import(name)) => (self.migrations.imports[&name].state == state).then_some(name),
             _ => None,
         };
         if found.is_none() {
@@ -297,14 +288,14 @@ impl Cluster {
     pub(super) fn claim_slots(&mut self, name: JobId) {
         let (myself, now) = (self.my_id(), self.now);
         if self.may_have_been_replaced() {
-            let import = self.import_mut(name);
+            let import = self.migrations.import_mut(name);
             import.enter(State::Asking { next: now.mono + RETRY_DELAY }, now);
             if let Some(link) = import.link.take() {
                 self.close_migration_link(link);
             }
             return;
         }
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         import.enter(State::Claiming, now);
         let slots = import.slots.clone();
         self.members.assign(&slots, Some(myself));
@@ -314,7 +305,7 @@ impl Cluster {
 
     /// nodes.conf lists the slots as this node's.
     pub(crate) fn claim_is_durable(&mut self, name: JobId) {
-        let Some(import) = self.slot_migrations.imports.get(&name) else { return };
+        let Some(import) = self.migrations.imports.get(&name) else { return };
         if import.state != State::Claiming {
             return;
         }
@@ -322,16 +313,16 @@ impl Cluster {
             let (owner, epoch) = (self.my_id(), self.members.me().config_epoch);
             self.send_migration_message(link, MigrationMessage::Owned { owner, epoch });
         }
-        self.slot_migrations.imports.get_mut(&name).expect("looked up above").link = None;
+        self.migrations.import_mut(name).link = None;
         self.push_migration_order(MigrationOrder::Record { job: name, record: None });
         self.end_import(name, JobState::Success, "");
         self.update_availability();
     }
 
     pub(super) fn import_link_lost(&mut self, name: JobId, link: MigrationLink) {
-        self.slot_migrations.links.remove(&link);
+        self.migrations.links.remove(&link);
         let now = self.now;
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         import.link = None;
         match import.state {
             State::Requesting { .. } => import.enter(State::Requesting { next: now.mono + RETRY_DELAY }, now),
@@ -350,7 +341,7 @@ impl Cluster {
     /// Deletes the keys of an import whose slots this node does not get.
     pub(super) fn drop_copy(&mut self, name: JobId, then: AfterDeletion, reason: &str) {
         let now = self.now;
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         import.status.message = reason.to_owned();
         import.status.retries += 1;
         let (had_keys, slots, link) = (import.has_keys(), import.slots.clone(), import.link.take());
@@ -358,7 +349,7 @@ impl Cluster {
         if let Some(link) = link {
             self.close_migration_link(link);
         }
-        self.log(LogLevel::Notice, format!("Slot migration {name}: {reason}"));
+        self.notice(format!("Slot migration {name}: {reason}"));
         match had_keys {
             true => self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots }),
             false => self.import_keys_deleted(name),
@@ -367,8 +358,8 @@ impl Cluster {
 
     /// Deletes the copies of all imports whose slots cannot have been granted yet.
     pub(super) fn drop_imports(&mut self, reason: &str) {
-        for name in self.slot_migrations.imports.keys().copied().collect::<Vec<_>>() {
-            let import = &self.slot_migrations.imports[&name];
+        for name in self.migrations.imports.keys().copied().collect::<Vec<_>>() {
+            let import = &self.migrations.imports[&name];
             if import.has_keys() && !import.pauses_requests() {
                 self.drop_copy(name, AfterDeletion::Retry, reason);
             }
@@ -376,21 +367,21 @@ impl Cluster {
     }
 
     pub(super) fn end_import(&mut self, name: JobId, state: JobState, message: &str) {
-        let Some(mut import) = self.slot_migrations.imports.remove(&name) else { return };
+        let Some(mut import) = self.migrations.imports.remove(&name) else { return };
         if let Some(link) = import.link {
             self.close_migration_link(link);
         }
         import.status.enter(state, self.now);
         import.status.message = message.to_owned();
-        self.log(LogLevel::Notice, format!("Slot migration {name}: {} {message}", state.name()));
-        self.slot_migrations.history.keep(import.status);
+        self.notice(format!("Slot migration {name}: {} {message}", state.name()));
+        self.migrations.history.keep(import.status);
         self.durability.bump_version();
     }
 
     /// The connection to the source is open: sends REQUEST or OUTCOME.
     pub(super) fn import_link_opened(&mut self, name: JobId, link: MigrationLink) {
         let myself = self.my_id();
-        let import = &self.slot_migrations.imports[&name];
+        let import = &self.migrations.imports[&name];
         let slots = import.slots.clone();
         match import.state {
             State::Requesting { .. } => self
@@ -410,7 +401,7 @@ impl Cluster {
     ) {
         let (now, timeout) = (self.now, self.progress_timeout());
         self.close_migration_link(link);
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         import.link = None;
         import.status.heard = now;
         match (import.state, message) {
@@ -431,16 +422,16 @@ impl Cluster {
         }
     }
 
-    pub(super) fn poll_imports(&mut self) {
-        for name in self.slot_migrations.imports.keys().copied().collect::<Vec<_>>() {
+    pub(crate) fn poll_imports(&mut self) {
+        for name in self.migrations.imports.keys().copied().collect::<Vec<_>>() {
             self.poll_import(name);
         }
     }
 
     fn poll_import(&mut self, name: JobId) {
         let now = self.now;
-        let import = &self.slot_migrations.imports[&name];
-        let owner = self.common_owner(&import.slots);
+        let import = &self.migrations.imports[&name];
+        let owner = self.members.common_owner(&import.slots);
         let new_owner = owner.filter(|owner| *owner != import.source && *owner != self.my_id());
         match import.state {
             State::Requesting { .. } | State::AwaitingSource { .. } if owner == Some(self.my_id()) => {
@@ -454,7 +445,7 @@ impl Cluster {
             }
             State::AwaitingSource { .. } if new_owner.is_some() => {
                 // Another node has replaced the source, and does not know of this migration.
-                let import = self.import_mut(name);
+                let import = self.migrations.import_mut(name);
                 import.source = new_owner.expect("checked above");
                 import.enter(State::Requesting { next: now.mono }, now);
             }
@@ -471,7 +462,7 @@ impl Cluster {
     fn connect_to_source(&mut self, name: JobId, source: NodeId) {
         let now = self.now;
         let connection = self.connect_to_shard(source, name);
-        let import = self.import_mut(name);
+        let import = self.migrations.import_mut(name);
         match (connection, import.state) {
             (Some((link, primary)), _) => {
                 (import.link, import.source, import.status.source) = (Some(link), primary, primary);
@@ -483,7 +474,11 @@ impl Cluster {
         }
     }
 
-    fn import_mut(&mut self, name: JobId) -> &mut Import {
-        self.slot_migrations.imports.get_mut(&name).expect("the caller has looked it up")
+    /// Whether the manager has yet to give this node a shard. Slots that it took would have a single copy.
+    fn awaits_work(&self) -> bool {
+        let me = self.members.me();
+        let is_alone = self.group.is_none() && self.members.replicas_of(me.id).next().is_none();
+        let wants_copies = |policy: &ManagementOptions| policy.replicas > 0 && !policy.is_paused;
+        me.slots.is_empty() && is_alone && self.options.management.as_ref().is_some_and(wants_copies)
     }
 }

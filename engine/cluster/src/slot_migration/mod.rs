@@ -41,7 +41,7 @@ mod protocol;
 
 use std::collections::BTreeMap;
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, Now};
 
 pub use foreign::MigrationProtocol;
 pub use job::{JobState, JobStatus, MigrationLink, MigrationOrder, MigrationRecord, Operation, RecordKind};
@@ -50,7 +50,7 @@ pub use protocol::{MigrationMessage, parse_slots};
 use crate::cluster::Cluster;
 use crate::event::Event;
 use crate::slots::SlotSet;
-use crate::{JobId, NodeId};
+use crate::{JobId, Members, NodeId};
 
 use self::export::Export;
 use self::import::Import;
@@ -65,7 +65,7 @@ const PROGRESS_TIMEOUT_MIN: Nanos = Nanos::from_secs(30);
 
 /// All migrations that this node takes part in.
 #[derive(Default)]
-pub(crate) struct SlotMigrations {
+pub struct SlotMigrations {
     exports: BTreeMap<JobId, Export>,
     imports: BTreeMap<JobId, Import>,
     /// The records in this shard's replication stream, for the case that this node becomes its primary.
@@ -82,12 +82,12 @@ impl Cluster {
 
     /// A source or target has connected to this node.
     pub fn migration_accepted(&mut self) -> MigrationLink {
-        self.slot_migrations.add_link(None)
+        self.migrations.add_link(None)
     }
 
-    pub fn migration_opened(&mut self, link: MigrationLink, now: squall_clock::Now) {
+    pub fn migration_opened(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
-        match self.slot_migrations.job_of(link) {
+        match self.migrations.job_of(link) {
             Some(Job::Export(name)) => self.export_link_opened(name, link),
             Some(Job::Import(name)) => self.import_link_opened(name, link),
             None => self.close_migration_link(link),
@@ -95,63 +95,59 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    pub fn migration_closed(&mut self, link: MigrationLink, now: squall_clock::Now) {
+    pub fn migration_closed(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
-        match self.slot_migrations.job_of(link) {
+        match self.migrations.job_of(link) {
             Some(Job::Export(name)) => self.export_link_lost(name, link),
             Some(Job::Import(name)) => self.import_link_lost(name, link),
             None => {}
         }
-        self.slot_migrations.links.remove(&link);
+        self.migrations.links.remove(&link);
         self.save_if_due(false);
     }
 
-    pub fn migration_message(
-        &mut self,
-        link: MigrationLink,
-        message: MigrationMessage,
-        now: squall_clock::Now,
-    ) {
+    pub fn migration_message(&mut self, link: MigrationLink, message: MigrationMessage, now: Now) {
         self.now = now;
         match message {
             MigrationMessage::Establish { job, source, slots } => {
                 self.import_established(link, job, source, slots)
             }
             MigrationMessage::Complete => self.import_complete(link),
-            MigrationMessage::Grant => self.import_granted(link),
+            MigrationMessage::Grant => {
+                if let Some(name) = self.import_in_state(link, import::State::Ready) {
+                    self.claim_slots(name);
+                }
+            }
             MigrationMessage::Request { job, target, slots } => {
                 self.export_requested(link, job, target, slots)
             }
             MigrationMessage::Outcome { asker, slots } => self.answer_outcome(link, asker, &slots),
-            MigrationMessage::Accepted
-            | MigrationMessage::Ready
-            | MigrationMessage::Owned { .. }
-            | MigrationMessage::Yours
-            | MigrationMessage::NotMine => {
-                self.migration_answered(link, message);
-            }
-            MigrationMessage::Refused(reason) => self.migration_refused(link, &reason),
+            reply => match self.migrations.job_of(link) {
+                Some(Job::Export(name)) => self.handle_export_reply(name, link, reply),
+                Some(Job::Import(name)) => self.handle_import_reply(name, link, reply),
+                None => self.close_migration_link(link),
+            },
         }
         self.save_if_due(false);
     }
 
     /// All keys were sent, and few writes are still waiting to be sent.
-    pub fn migration_copied(&mut self, link: MigrationLink, now: squall_clock::Now) {
+    pub fn migration_copied(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
-        if let Some(Job::Export(name)) = self.slot_migrations.job_of(link) {
+        if let Some(Job::Export(name)) = self.migrations.job_of(link) {
             self.export_copied(name, link);
         }
         self.save_if_due(false);
     }
 
-    pub fn migration_keys_deleted(&mut self, job: JobId, now: squall_clock::Now) {
+    pub fn migration_keys_deleted(&mut self, job: JobId, now: Now) {
         self.now = now;
         self.import_keys_deleted(job);
         self.export_keys_deleted(job);
         self.save_if_due(false);
     }
 
-    pub fn migration_recorded(&mut self, job: JobId, now: squall_clock::Now) {
+    pub fn migration_recorded(&mut self, job: JobId, now: Now) {
         self.now = now;
         self.export_recorded(job);
         self.import_recorded(job);
@@ -159,7 +155,7 @@ impl Cluster {
     }
 
     /// The whole dataset was deleted or replaced, so what was copied does not match it.
-    pub fn dataset_replaced(&mut self, now: squall_clock::Now) {
+    pub fn dataset_replaced(&mut self, now: Now) {
         self.now = now;
         self.restart_exports("the dataset was replaced");
         self.drop_imports("the dataset was replaced");
@@ -171,29 +167,13 @@ impl Cluster {
         // A slot in an atomic migration had an owner before: an earlier SETSLOT is settled.
         let is_moving = |slot: &crate::Slot| records.values().any(|record| record.slots.contains(*slot));
         self.unconfirmed_owners.retain(|slot, _| !is_moving(slot));
-        self.slot_migrations.has_seen_taking |= self.slot_migrations.is_about_to_take_slots();
-        self.slot_migrations.records = records;
+        self.migrations.has_seen_taking |= self.migrations.is_about_to_take_slots();
+        self.migrations.records = records;
         self.durability.bump_version();
     }
 
-    /// The slots of all records. Their keys must not be deleted as keys of foreign slots: the migration
-    /// deletes them.
-    pub fn recorded_slots(&self) -> SlotSet {
-        self.slot_migrations.records.values().flat_map(|record| record.slots.iter()).collect()
-    }
-
-    /// Whether a record leaves open that its slots end up at this node's shard. A primary that has died leaves other records
-    /// behind, too.
-    pub(crate) fn may_get_recorded_slots(&self) -> bool {
-        self.slot_migrations.records.values().any(|record| match record.kind {
-            RecordKind::Importing => false,
-            RecordKind::Taking => true,
-            RecordKind::Granted => record.slots.iter().any(|slot| self.members.owner(slot).is_none()),
-        })
-    }
-
     /// The dataset is loaded, and this node has the role that nodes.conf says.
-    pub fn dataset_loaded(&mut self, now: squall_clock::Now) {
+    pub fn dataset_loaded(&mut self, now: Now) {
         self.now = now;
         if self.members.me().is_primary() {
             self.resume_slot_migrations();
@@ -201,31 +181,12 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// Slots whose requests are paused until their owner is known.
-    pub fn paused_slots(&self) -> SlotSet {
-        let exports = self.slot_migrations.exports.values().filter(|export| export.pauses_requests());
-        let imports = self.slot_migrations.imports.values().filter(|import| import.pauses_requests());
-        let slots = exports.map(|export| &export.slots).chain(imports.map(|import| &import.slots));
-        slots.flat_map(SlotSet::iter).collect()
-    }
-
-    /// Whether requests for the slot are paused.
-    pub fn is_slot_paused(&self, slot: crate::Slot) -> bool {
-        let migrations = &self.slot_migrations;
-        migrations.exports.values().any(|export| export.pauses_requests() && export.slots.contains(slot))
-            || migrations
-                .imports
-                .values()
-                .any(|import| import.pauses_requests() && import.slots.contains(slot))
-    }
-
     /// Slots of which this node may have an incomplete copy, which clients must not see.
     pub fn hidden_slots(&self) -> SlotSet {
-        let imports = self.slot_migrations.imports.values().filter(|import| import.has_keys());
+        let imports = self.migrations.imports.values().filter(|import| import.has_keys());
         let imported = imports.flat_map(|import| import.slots.iter());
         let primary = self.members.my_shard_primary();
-        let recorded =
-            self.slot_migrations.records.values().filter(|record| record.kind != RecordKind::Granted);
+        let recorded = self.migrations.records.values().filter(|record| record.kind != RecordKind::Granted);
         let recorded = recorded.flat_map(|record| record.slots.iter());
         imported.chain(recorded.filter(|slot| self.members.owner(*slot) != Some(primary))).collect()
     }
@@ -235,35 +196,15 @@ impl Cluster {
     /// The slots that this node claims: its own without those that it has granted to another shard.
     pub(crate) fn claimed_slots(&self) -> SlotSet {
         let mut slots = self.members.me().slots.clone();
-        for slot in self.granted_slots().map(|(slot, _)| slot) {
+        for slot in self.migrations.granted_slots().map(|(slot, _)| slot) {
             slots.remove(slot);
         }
         slots
     }
 
-    /// Slots that another shard may have taken, each with the target.
-    pub(crate) fn granted_slots(&self) -> impl Iterator<Item = (crate::Slot, NodeId)> + '_ {
-        let exports = self.slot_migrations.exports.values().filter(|export| export.is_released());
-        exports.flat_map(|export| export.slots.iter().map(|slot| (slot, export.target)))
-    }
-
-    pub(crate) fn poll_slot_migrations(&mut self) {
-        self.poll_exports();
-        self.poll_imports();
-    }
-
-    pub(crate) fn slot_migrations_deadline(&self) -> Option<Mono> {
-        let exports = self
-            .slot_migrations
-            .exports
-            .values()
-            .filter_map(|export| export.deadline(self.handover_timeout()));
-        exports.chain(self.slot_migrations.imports.values().filter_map(Import::deadline)).min()
-    }
-
     /// This node became a primary, or restarted as one: continues the migrations of the records.
     pub(crate) fn resume_slot_migrations(&mut self) {
-        for (job, record) in self.slot_migrations.records.clone() {
+        for (job, record) in self.migrations.records.clone() {
             match record.kind {
                 RecordKind::Granted => self.resume_grant(job, record),
                 RecordKind::Importing | RecordKind::Taking => self.resume_import(job, record),
@@ -273,17 +214,17 @@ impl Cluster {
 
     /// This node became a replica: its primary continues the migrations.
     pub(crate) fn abandon_slot_migrations(&mut self) {
-        let links: Vec<MigrationLink> = self.slot_migrations.links.keys().copied().collect();
+        let links: Vec<MigrationLink> = self.migrations.links.keys().copied().collect();
         links.into_iter().for_each(|link| self.close_migration_link(link));
-        for name in self.slot_migrations.exports.keys().copied().collect::<Vec<_>>() {
-            let export = &self.slot_migrations.exports[&name];
+        for name in self.migrations.exports.keys().copied().collect::<Vec<_>>() {
+            let export = &self.migrations.exports[&name];
             // A primary that has given its last slots away follows their new owner.
-            match export.may_be_taken() && self.common_owner(&export.slots) == Some(export.target) {
+            match export.may_be_taken() && self.members.common_owner(&export.slots) == Some(export.target) {
                 true => self.end_export(name, JobState::Success, ""),
                 false => self.end_export(name, JobState::Failed, "this node is no primary any more"),
             }
         }
-        for name in self.slot_migrations.imports.keys().copied().collect::<Vec<_>>() {
+        for name in self.migrations.imports.keys().copied().collect::<Vec<_>>() {
             self.end_import(name, JobState::Failed, "this node is no primary any more");
         }
     }
@@ -297,46 +238,23 @@ impl Cluster {
     }
 
     fn close_migration_link(&mut self, link: MigrationLink) {
-        if self.slot_migrations.links.remove(&link).is_some() {
+        if self.migrations.links.remove(&link).is_some() {
             self.push_migration_order(MigrationOrder::Close { link });
         }
     }
 
     /// Dials the primary of a node's shard; `None` if that shard has no healthy primary.
     fn connect_to_shard(&mut self, node: NodeId, job: JobId) -> Option<(MigrationLink, NodeId)> {
-        let primary = self.shard_primary_of(node)?;
+        let primary = self.members.shard_primary_of(node)?;
         let node = self.members.get(primary).filter(|node| !node.host.is_empty())?;
         let (host, port) = (node.host.clone(), node.ports.client);
-        let link = self.slot_migrations.add_link(Some(job));
+        let link = self.migrations.add_link(Some(job));
         self.push_migration_order(MigrationOrder::Connect { link, node: primary, host, port });
         Some((link, primary))
     }
 
-    /// The current primary of a node's shard: the node itself, its primary, or its successor.
-    pub(crate) fn shard_primary_of(&self, node: NodeId) -> Option<NodeId> {
-        let known = self.members.joined(node)?;
-        let successor = || {
-            let primaries =
-                self.members.of_shard(known.shard?).filter(|it| it.has_joined() && it.is_primary());
-            primaries.max_by_key(|other| (other.is_healthy(), other.config_epoch))
-        };
-        let primary = match known.primary {
-            Some(primary) => self.members.joined(primary)?,
-            None if known.is_healthy() && !known.slots.is_empty() => known,
-            None => successor().unwrap_or(known),
-        };
-        (primary.is_primary() && !primary.is_failed()).then_some(primary.id)
-    }
-
-    /// The node that owns all of the slots, if there is one.
-    fn common_owner(&self, slots: &SlotSet) -> Option<NodeId> {
-        let mut owners = slots.iter().map(|slot| self.members.owner(slot));
-        let first = owners.next()??;
-        owners.all(|owner| owner == Some(first)).then_some(first)
-    }
-
     fn progress_timeout(&self) -> Nanos {
-        Nanos(self.options.node_timeout.0.saturating_mul(4)).max(PROGRESS_TIMEOUT_MIN)
+        self.options.node_timeouts(4).max(PROGRESS_TIMEOUT_MIN)
     }
 
     /// How long requests may be paused while slots change hands, as in a manual failover.
@@ -374,5 +292,73 @@ impl SlotMigrations {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
         self.exports.iter().any(|(name, export)| Some(*name) != but && overlaps(&export.slots))
             || self.imports.iter().any(|(name, import)| Some(*name) != but && overlaps(&import.slots))
+    }
+
+    /// All running migrations, and at most `over_max` finished ones.
+    pub fn status(&self, over_max: usize) -> Vec<JobStatus> {
+        let exports = self.exports.values().map(|export| &export.status);
+        let imports = self.imports.values().map(|import| &import.status);
+        let mut jobs: Vec<JobStatus> =
+            self.history.newest(over_max).chain(exports).chain(imports).cloned().collect();
+        jobs.sort_by_key(|job| (job.created.mono, job.id));
+        jobs
+    }
+
+    /// The slots of all records. Their keys must not be deleted as keys of foreign slots: the migration
+    /// deletes them.
+    pub fn recorded_slots(&self) -> SlotSet {
+        self.records.values().flat_map(|record| record.slots.iter()).collect()
+    }
+
+    /// Whether a record leaves open that its slots end up at this node's shard. A primary that has died leaves other records
+    /// behind, too.
+    pub(crate) fn may_get_recorded_slots(&self, members: &Members) -> bool {
+        self.records.values().any(|record| match record.kind {
+            RecordKind::Importing => false,
+            RecordKind::Taking => true,
+            RecordKind::Granted => record.slots.iter().any(|slot| members.owner(slot).is_none()),
+        })
+    }
+
+    /// Slots whose requests are paused until their owner is known.
+    pub fn paused_slots(&self) -> SlotSet {
+        self.paused().flat_map(SlotSet::iter).collect()
+    }
+
+    /// Whether requests for the slot are paused.
+    pub fn is_slot_paused(&self, slot: crate::Slot) -> bool {
+        self.paused().any(|slots| slots.contains(slot))
+    }
+
+    pub(crate) fn paused(&self) -> impl Iterator<Item = &SlotSet> {
+        let exports = self.exports.values().filter(|export| export.pauses_requests());
+        let imports = self.imports.values().filter(|import| import.pauses_requests());
+        exports.map(|export| &export.slots).chain(imports.map(|import| &import.slots))
+    }
+
+    /// Slots that another shard may have taken, each with the target.
+    pub(crate) fn granted_slots(&self) -> impl Iterator<Item = (crate::Slot, NodeId)> + '_ {
+        let exports = self.exports.values().filter(|export| export.is_released());
+        exports.flat_map(|export| export.slots.iter().map(|slot| (slot, export.target)))
+    }
+
+    pub(crate) fn deadline(&self, handover_timeout: Nanos) -> Option<Mono> {
+        let exports = self.exports.values().filter_map(|export| export.deadline(handover_timeout));
+        exports.chain(self.imports.values().filter_map(Import::deadline)).min()
+    }
+
+    fn export_mut(&mut self, name: JobId) -> &mut Export {
+        self.exports.get_mut(&name).expect("the caller has looked it up")
+    }
+
+    fn import_mut(&mut self, name: JobId) -> &mut Import {
+        self.imports.get_mut(&name).expect("the caller has looked it up")
+    }
+
+    fn jobs_for_slots(&self, slots: &SlotSet) -> (Vec<JobId>, Vec<JobId>) {
+        let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
+        let exports = self.exports.iter().filter(|(_, export)| overlaps(&export.slots));
+        let imports = self.imports.iter().filter(|(_, import)| overlaps(&import.slots));
+        (exports.map(|(name, _)| *name).collect(), imports.map(|(name, _)| *name).collect())
     }
 }

@@ -3,9 +3,9 @@
 
 use super::import::{AfterDeletion, State};
 use super::{MigrationLink, MigrationMessage};
+use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::slots::SlotSet;
-use crate::{JobId, NodeId};
 
 impl Cluster {
     pub(super) fn answer_outcome(&mut self, link: MigrationLink, asker: NodeId, slots: &SlotSet) {
@@ -17,9 +17,9 @@ impl Cluster {
     }
 
     fn outcome_of(&mut self, asker: NodeId, slots: &SlotSet) -> MigrationMessage {
-        let (exports, imports) = self.jobs_for_slots(slots);
+        let (exports, imports) = self.migrations.jobs_for_slots(slots);
         for job in imports {
-            let import = &self.slot_migrations.imports[&job];
+            let import = &self.migrations.imports[&job];
             match import.state {
                 State::Claiming => return try_again(),
                 // The asking shard has granted the slots, or it would not ask.
@@ -39,7 +39,7 @@ impl Cluster {
             }
         }
         for job in exports {
-            let export = &self.slot_migrations.exports[&job];
+            let export = &self.migrations.exports[&job];
             if export.may_be_taken() {
                 return match self.members.same_shard(export.target, asker) {
                     true => MigrationMessage::Yours,
@@ -48,7 +48,7 @@ impl Cluster {
             }
             self.abort_attempt(job, "the target has asked, and nothing was granted");
         }
-        match self.common_owner(slots) {
+        match self.members.common_owner(slots) {
             Some(owner) if owner == self.my_id() => {
                 MigrationMessage::Owned { owner, epoch: self.members.me().config_epoch }
             }
@@ -56,13 +56,6 @@ impl Cluster {
             Some(owner) if owner != asker && self.members.same_shard(owner, asker) => MigrationMessage::Yours,
             _ => MigrationMessage::NotMine,
         }
-    }
-
-    fn jobs_for_slots(&self, slots: &SlotSet) -> (Vec<JobId>, Vec<JobId>) {
-        let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
-        let exports = self.slot_migrations.exports.iter().filter(|(_, export)| overlaps(&export.slots));
-        let imports = self.slot_migrations.imports.iter().filter(|(_, import)| overlaps(&import.slots));
-        (exports.map(|(name, _)| *name).collect(), imports.map(|(name, _)| *name).collect())
     }
 }
 

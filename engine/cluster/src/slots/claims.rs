@@ -6,18 +6,18 @@
 use squall_base::LogLevel;
 
 use crate::cluster::Cluster;
-use crate::durability::Deferred;
+use crate::event::Event;
 use crate::member::Member;
 use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
 use crate::wire::{Body, Header};
-use crate::{Epoch, NodeId, ShardId};
+use crate::{Epoch, NodeId};
 
 impl Cluster {
     pub(crate) fn apply_claims(&mut self, header: &Header) {
         let sender = header.sender;
         self.members.record_claims(sender, &header.slots);
-        let node = self.members.get(sender).expect("a member");
+        let node = self.members.known(sender);
         if node.slots == header.slots {
             return;
         }
@@ -30,14 +30,14 @@ impl Cluster {
     pub(crate) fn assign_claimed_slots(&mut self, sender: NodeId, epoch: Epoch, slots: &SlotSet) {
         let myself = self.my_id();
         self.keep_taken_slots(sender, epoch, slots);
-        if self.was_replaced(sender, epoch) {
+        if self.members.was_replaced(sender, epoch) {
             return self.take_claims_of_predecessor(sender, epoch, slots);
         }
         let shard_primary = self.members.my_shard_primary();
         let had_slots = self.members.get(shard_primary).is_some_and(|node| !node.slots.is_empty());
         let mut claimed = slots.clone();
-        claimed.subtract(&self.members.get(sender).expect("a member").slots);
-        let taken = self.claimable(&claimed, epoch);
+        claimed.subtract(&self.members.known(sender).slots);
+        let taken = self.members.claimable(&claimed, epoch);
         if taken.is_empty() {
             return;
         }
@@ -51,7 +51,7 @@ impl Cluster {
         self.members.assign(&taken, Some(sender));
         self.durability.save_now();
         // If a successor has replaced this node, slots that this node took since then belong to the successor.
-        let is_replaced = self.was_replaced(myself, self.members.me().config_epoch);
+        let is_replaced = self.members.was_replaced(myself, self.members.me().config_epoch);
         let is_without_slots =
             had_slots && self.members.get(shard_primary).is_none_or(|node| node.slots.is_empty());
         let is_without_slots = is_without_slots || (shard_primary == myself && is_replaced);
@@ -60,32 +60,13 @@ impl Cluster {
             && sender != myself
             && self.succeeds_my_shard(sender, lost_by_shard)
         {
-            let successor = self.shard_successor(shard_primary).unwrap_or(sender);
-            self.log(
-                LogLevel::Notice,
-                format!("Configuration change detected. I follow {successor} from now on"),
-            );
+            let successor = self.members.shard_successor(shard_primary).unwrap_or(sender);
+            self.notice(format!("Configuration change detected. I follow {successor} from now on"));
             self.follow(successor);
-        } else {
-            self.push_slots_lost(lost);
+        } else if !lost.is_empty() && !self.is_forgotten() {
+            self.push(Event::SlotsLost(lost));
         }
         self.update_availability();
-    }
-
-    /// The given slots that a claim with this epoch wins.
-    pub(crate) fn claimable(&self, slots: &SlotSet, epoch: Epoch) -> SlotSet {
-        let ranges = self.members.owner_ranges(slots);
-        let won = ranges.filter(|(_, owner)| owner.is_none_or(|owner| owner.config_epoch < epoch));
-        let mut claimable: SlotSet = won.map(|(range, _)| range).collect();
-        claimable.unite(&self.members.unclaimed_among(slots));
-        claimable
-    }
-
-    /// Whether another primary of the sender's shard owns slots with a higher epoch. Then slots that the
-    /// sender took without announcing them belong to that successor.
-    fn was_replaced(&self, sender: NodeId, epoch: Epoch) -> bool {
-        let Some(shard) = self.members.get(sender).and_then(|node| node.shard) else { return false };
-        self.other_primaries(shard, sender).any(|node| node.config_epoch > epoch)
     }
 
     /// The sender was replaced by this node, did not know it, and took further slots. Their former owners no
@@ -99,27 +80,13 @@ impl Cluster {
         let myself = me.id;
         let mut claimed = slots.clone();
         claimed.subtract(&me.slots);
-        let inherited = self.claimable(&claimed, epoch);
+        let inherited = self.members.claimable(&claimed, epoch);
         if !inherited.is_empty() {
             self.importing.retain(|slot, _| !inherited.contains(*slot));
             self.members.assign(&inherited, Some(myself));
-            self.durability.defer(Deferred::Announce);
+            self.durability.save_and_announce();
             self.update_availability();
         }
-    }
-
-    /// The primary that replaced `primary` in this shard. It is not always the node that took the shard's
-    /// last slot, which may have moved to another shard before.
-    fn shard_successor(&self, primary: NodeId) -> Option<NodeId> {
-        let shard = self.members.me().shard?;
-        let successors = self.other_primaries(shard, primary);
-        let successors = successors.filter(|node| node.id != self.my_id() && !node.is_failed());
-        successors.max_by_key(|node| node.config_epoch).map(|node| node.id)
-    }
-
-    /// The primaries with slots in a shard, except `than`.
-    pub(crate) fn other_primaries(&self, shard: ShardId, than: NodeId) -> impl Iterator<Item = &Member> {
-        self.members.of_shard(shard).filter(move |node| node.id != than && node.is_voter())
     }
 
     /// Whether the node that took the last slots of this shard is its new primary.
@@ -127,7 +94,7 @@ impl Cluster {
         if self.options.allow_replica_migration {
             return true;
         }
-        let sender = self.members.get(sender).expect("a member");
+        let sender = self.members.known(sender);
         match (sender.shard, self.members.me().shard) {
             (Some(theirs), Some(mine)) => theirs == mine,
             // The sender's shard is unknown. If it owns exactly the slots that this shard lost, it is the new
@@ -152,7 +119,7 @@ impl Cluster {
         let is_without_slots = self.members.get(shard_primary).is_none_or(|node| node.slots.is_empty());
         let newer = node.config_epoch > self.members.me().config_epoch;
         if same_shard && replaced && is_without_slots && newer && !self.options.allow_replica_migration {
-            self.log(LogLevel::Notice, format!("{sender} is the primary of my shard, and I follow it"));
+            self.notice(format!("{sender} is the primary of my shard, and I follow it"));
             self.follow(sender);
         }
     }
@@ -160,7 +127,7 @@ impl Cluster {
     /// Sends an UPDATE if the header claims slots of an owner with a newer epoch. One owner per message: the
     /// next message of the sender gets the next one.
     fn correct_outdated_claims(&mut self, header: &Header) {
-        let sender = self.members.get(header.sender).expect("a member");
+        let sender = self.members.known(header.sender);
         let mut refused = header.slots.clone();
         refused.subtract(&sender.slots);
         refused.subtract(&self.members.unclaimed_among(&refused));
@@ -168,14 +135,14 @@ impl Cluster {
         let owners = self.members.owner_ranges(&refused).filter_map(|(_, owner)| owner);
         let owner = owners.filter(newer).map(|owner| owner.id).next();
         if let Some(owner) = owner {
-            self.probe(ClusterProbe::ClaimCorrected);
+            self.probes.insert(ClusterProbe::ClaimCorrected);
             self.send_update(header.sender, owner);
         }
     }
 
     pub(crate) fn send_update(&mut self, to: NodeId, owner: NodeId) {
         let Some(header) = self.header() else { return };
-        let node = self.members.get(owner).expect("an owner is known");
+        let node = self.members.known(owner);
         // Of this node itself only the state on disk may be announced.
         let (config_epoch, slots) = match owner == self.my_id() {
             true => (header.config_epoch, header.slots.clone()),
@@ -191,7 +158,7 @@ impl Cluster {
         let sender_is_primary = self.members.get(header.sender).is_some_and(Member::is_primary);
         let collides = me.is_primary() && sender_is_primary && header.config_epoch == me.config_epoch;
         // An epoch without slots decides nothing, and all new nodes have the same.
-        let is_idle = self.is_partial_mesh() && (me.slots.is_empty() || header.slots.is_empty());
+        let is_idle = self.members.is_partial_mesh() && (me.slots.is_empty() || header.slots.is_empty());
         let collides = collides && !is_idle;
         // An epoch that was won in an election is known to the voters, so it counts as announced.
         let saved = &self.durability.saved;
@@ -202,7 +169,7 @@ impl Cluster {
             return;
         }
         self.durability.hold_back_claims();
-        self.probe(ClusterProbe::EpochCollision);
+        self.probes.insert(ClusterProbe::EpochCollision);
         self.take_next_epoch();
         let epoch = self.members.me().config_epoch;
         self.log(
@@ -215,6 +182,6 @@ impl Cluster {
     pub(crate) fn take_next_epoch(&mut self) {
         self.current_epoch = self.current_epoch.next();
         self.members.me_mut().config_epoch = self.current_epoch;
-        self.durability.defer(Deferred::Announce);
+        self.durability.save_and_announce();
     }
 }

@@ -1,12 +1,10 @@
 //! Moving slots key by key, as ordered by an operator: SETSLOT MIGRATING at the source, IMPORTING at the
 //! target, then NODE at both.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, Now};
 
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
-use crate::durability::Deferred;
 use crate::probes::ClusterProbe;
 use crate::{Epoch, NodeId, Slot, SlotSet};
 
@@ -32,7 +30,7 @@ pub(crate) struct UnconfirmedOwner {
 impl Cluster {
     /// How long a primary waits until its replicas have a SETSLOT, unless the operator gives a time.
     pub fn set_slot_timeout(&self) -> Nanos {
-        Nanos(self.options.node_timeout.0.saturating_mul(SET_SLOT_NODE_TIMEOUTS))
+        self.options.node_timeouts(SET_SLOT_NODE_TIMEOUTS)
     }
 
     /// Whether SETSLOT is allowed. `has_keys`: this node has keys of the slot.
@@ -80,14 +78,15 @@ impl Cluster {
         self.check_set_slot(slot, step, has_keys)?;
         match step {
             SetSlot::Stable | SetSlot::Migrating(_) | SetSlot::Importing(_) => {
-                let was_open = self.is_slot_open(slot);
+                let was_open = self.slot_transfer(slot) != SetSlot::Stable;
                 self.set_open_slot(slot, step);
                 match step {
-                    SetSlot::Stable if was_open => self.probe(ClusterProbe::SlotClosed),
+                    SetSlot::Stable if was_open => self.probes.insert(ClusterProbe::SlotClosed),
                     SetSlot::Stable => {}
-                    _ => self.probe(ClusterProbe::SlotOpened),
+                    _ => self.probes.insert(ClusterProbe::SlotOpened),
                 }
-                self.save_with_next_tick()
+                // Nothing is claimed yet, so nodes.conf can wait for the next tick.
+                self.durability.save_soon();
             }
             SetSlot::Owner(owner) => {
                 match owner == self.my_id() {
@@ -95,10 +94,10 @@ impl Cluster {
                     false => self.give_slot(slot, owner),
                 }
                 self.update_availability();
-                self.save_if_due(false);
-                Ok(())
             }
         }
+        self.save_if_due(false);
+        Ok(())
     }
 
     /// The open state of the slot, as the SETSLOT that leads to it.
@@ -143,15 +142,6 @@ impl Cluster {
             self.durability.save_soon();
             self.save_if_due(false);
         }
-    }
-
-    /// Whether all replicas understand SETSLOT in the replication stream.
-    pub fn replicas_accept_set_slot(&self) -> bool {
-        self.members.replicas_of(self.my_id()).all(|node| node.is_squall)
-    }
-
-    fn is_slot_open(&self, slot: Slot) -> bool {
-        self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
     fn set_open_slot(&mut self, slot: Slot, step: SetSlot) {
@@ -227,7 +217,7 @@ impl Cluster {
     pub(crate) fn take_slot(&mut self, slot: Slot) {
         let myself = self.my_id();
         let was_importing = self.importing.remove(&slot).is_some();
-        self.probe(ClusterProbe::SlotMoved);
+        self.probes.insert(ClusterProbe::SlotMoved);
         let former = self.members.owner(slot).filter(|owner| *owner != myself);
         if let Some(owner) = former {
             self.former_owners.insert(slot, UnconfirmedOwner { owner, since: self.now.mono });
@@ -239,7 +229,7 @@ impl Cluster {
         if (was_importing || former.is_some()) && !is_highest {
             self.take_next_epoch();
         } else {
-            self.durability.defer(Deferred::Announce);
+            self.durability.save_and_announce();
         }
     }
 
@@ -266,7 +256,7 @@ impl Cluster {
         if was_mine {
             self.migrating.remove(&slot);
         }
-        self.probe(ClusterProbe::SlotMoved);
+        self.probes.insert(ClusterProbe::SlotMoved);
         self.importing.remove(&slot);
         self.former_owners.remove(&slot);
         self.members.set_owner(slot, Some(to));
@@ -283,10 +273,7 @@ impl Cluster {
         let me = self.members.me();
         let is_without_slots = me.is_primary() && me.slots.is_empty() && self.options.allow_replica_migration;
         if is_without_slots && self.members.get(new_owner).is_some_and(crate::Member::is_primary) {
-            self.log(
-                LogLevel::Notice,
-                format!("My last slots are given away. I follow {new_owner} from now on"),
-            );
+            self.notice(format!("My last slots are given away. I follow {new_owner} from now on"));
             self.follow(new_owner);
         }
     }

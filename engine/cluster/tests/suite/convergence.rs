@@ -25,7 +25,7 @@ fn a_replica_belongs_to_the_shard_of_its_primary() {
         let mut world = World::with_formed_cluster(seed, 3, 2);
         world.run_ms(3_000);
         for machine in 3..9 {
-            let shards = [machine, machine % 3].map(|machine| world.cluster(machine).my_shard());
+            let shards = [machine, machine % 3].map(|machine| world.cluster(machine).myself().shard);
             assert_eq!(shards[0], shards[1], "seed {seed}, machine {machine}");
         }
     }

@@ -29,8 +29,8 @@ fn a_file_of_redis_is_read() {
     assert_eq!(cluster.myself().slots.to_string(), "5001-10000");
     let owner = cluster.owner(Slot::checked(0).unwrap()).expect("it is owned");
     assert_eq!(owner.announced.hostname, "alpha.example");
-    assert_eq!(cluster.replicas_of(owner.id).count(), 1);
-    assert!(cluster.migrating_to(Slot::checked(5001).unwrap()).is_some());
+    assert_eq!(cluster.table().replicas_of(owner.id).count(), 1);
+    assert!(cluster.open_slots().0.contains_key(&Slot::checked(5001).unwrap()));
     assert!(!cluster.is_ok(), "no node has been heard from yet");
 }
 
@@ -39,10 +39,10 @@ fn a_file_of_redis_is_read() {
 fn a_slot_migrating_to_a_forgotten_node_does_not_prevent_the_start() {
     let mut cluster = read(FROM_REDIS).expect("a file of redis-server");
     let slot = Slot::checked(5001).unwrap();
-    let target = cluster.migrating_to(slot).expect("the slot is migrating").id;
+    let target = cluster.open_slots().0[&slot];
     cluster.forget(target, NOW).expect("it can be forgotten");
     let again = read(&cluster.nodes_conf_text()).expect("our own file");
-    assert!(again.migrating_to(slot).is_none());
+    assert!(!again.open_slots().0.contains_key(&slot));
 }
 
 /// A handshake can show a replica before its primary.

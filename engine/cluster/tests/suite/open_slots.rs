@@ -45,10 +45,7 @@ fn replace_at_once(world: &mut World, machine: usize) -> usize {
 fn the_successor_of_a_source_continues_the_migration() {
     let mut world = world_with_open_slot(1);
     let successor = replace(&mut world, SOURCE);
-    assert_eq!(
-        world.cluster(successor).migrating_to(slot()).map(|node| node.id),
-        Some(world.node_id(TARGET))
-    );
+    assert_eq!(world.cluster(successor).open_slots().0.get(&slot()).copied(), Some(world.node_id(TARGET)));
     world.run_until("the target knows the new source", 10_000, |world| {
         world.cluster(TARGET).importing_from(slot()).map(|node| node.id) == Some(world.node_id(successor))
     });
@@ -200,7 +197,7 @@ fn stable_closes_the_slot_at_the_replicas() {
         );
     }
     let successor = replace(&mut world, SOURCE);
-    assert!(world.cluster(successor).migrating_to(slot()).is_none());
+    assert!(!world.cluster(successor).open_slots().0.contains_key(&slot()));
 }
 
 /// The transfer has ended, and the replicas receive earlier steps of it late.
@@ -264,7 +261,7 @@ fn a_target_keeps_the_slot_against_the_successor_of_the_source() {
     world.run_command(successor, |cluster, now| cluster.failover(FailoverKind::Takeover, now).unwrap());
     world.run_until("the views have converged", 20_000, World::has_converged);
     assert!(world.running().all(|cluster| cluster.owner(slot()).is_some_and(|owner| owner.id == target)));
-    assert!(world.cluster(successor).migrating_to(slot()).is_none());
+    assert!(!world.cluster(successor).open_slots().0.contains_key(&slot()));
     world.check_invariants();
 }
 
@@ -273,8 +270,8 @@ fn a_replica_that_leaves_its_shard_leaves_the_open_slots_behind() {
     let mut world = world_with_open_slot(9);
     let replica = SOURCE + SHARDS;
     world.run_until("the replica knows the open slot", 10_000, |world| {
-        world.cluster(replica).migrating_to(slot()).is_some()
+        world.cluster(replica).open_slots().0.contains_key(&slot())
     });
     world.run_command(replica, |cluster, now| cluster.replicate_no_one(now).unwrap());
-    assert!(world.cluster(replica).migrating_to(slot()).is_none());
+    assert!(!world.cluster(replica).open_slots().0.contains_key(&slot()));
 }

@@ -161,7 +161,7 @@ fn slots_do_not_follow_a_node_that_changes_its_shard() {
     let request = vec![(slots.iter().take(10).collect(), world.node_id(target))];
     world.run_command(source, |cluster, now| cluster.migrate_slots(request, now).unwrap());
     for message in ["ERR I belong to no shard", "the target has left its shard"] {
-        let says = |world: &World| world.cluster(source).slot_migration_status(1)[0].message == message;
+        let says = |world: &World| world.cluster(source).migrations().status(1)[0].message == message;
         world.run_until(message, 5_000, says);
         // It takes another shard id, as it would by following a primary.
         world.run_command(target, |cluster, now| cluster.leave_shard(now));

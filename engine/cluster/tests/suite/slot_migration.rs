@@ -35,7 +35,7 @@ fn start_migration(world: &mut World) {
 }
 
 fn state(world: &World, machine: usize) -> Option<JobState> {
-    world.cluster(machine).slot_migration_status(100).last().map(|job| job.state)
+    world.cluster(machine).migrations().status(100).last().map(|job| job.state)
 }
 
 #[test]
@@ -167,7 +167,7 @@ impl Writer {
             let number = step % 10;
             let servers = world.machines_serving(slot(number));
             let shards: Vec<_> =
-                servers.iter().filter_map(|machine| world.cluster(*machine).my_shard()).collect();
+                servers.iter().filter_map(|machine| world.cluster(*machine).myself().shard).collect();
             assert!(
                 shards.windows(2).all(|pair| pair[0] == pair[1]),
                 "slot {number} is served by {servers:?}\n{}",
@@ -231,7 +231,7 @@ fn migrates_despite(seed: u64, faults: Vec<Fault>, disk_ms: u64, imports: bool) 
     }
     let is_settled = |world: &World| {
         let is_over = |cluster: &squall_cluster::Cluster| {
-            cluster.slot_migration_status(0).is_empty() && cluster.paused_slots().is_empty()
+            cluster.migrations().status(0).is_empty() && cluster.migrations().paused_slots().is_empty()
         };
         world.has_converged() && world.running().all(is_over)
     };
@@ -317,8 +317,7 @@ fn a_target_that_is_being_replaced_takes_no_slots() {
             assert!(!collide, "begun after {at_ms} ms\n{}", world.describe());
         }
         world.run_until("no migration runs", 10_000, |world| {
-            world.has_converged()
-                && world.running().all(|cluster| cluster.slot_migration_status(0).is_empty())
+            world.has_converged() && world.running().all(|cluster| cluster.migrations().status(0).is_empty())
         });
         assert!(world.cluster(4).myself().is_primary(), "it was elected\n{}", world.describe());
         assert_eq!(world.machines_serving(slot(3)).len(), 1);
@@ -340,7 +339,9 @@ fn a_source_that_is_being_replaced_grants_no_slots() {
             world.run_ms(1);
             let claims = [3, TARGET].map(|machine| world.cluster(machine)).into_iter().filter(|cluster| {
                 let node = cluster.myself();
-                node.is_primary() && node.slots.contains(slot(3)) && !cluster.is_slot_paused(slot(3))
+                node.is_primary()
+                    && node.slots.contains(slot(3))
+                    && !cluster.migrations().is_slot_paused(slot(3))
             });
             let epochs: Vec<_> = claims.map(|cluster| cluster.myself().config_epoch).collect();
             let collide = epochs.len() == 2 && epochs[0] == epochs[1];
@@ -348,8 +349,7 @@ fn a_source_that_is_being_replaced_grants_no_slots() {
         }
         world.heal();
         world.run_until("no migration runs", 10_000, |world| {
-            world.has_converged()
-                && world.running().all(|cluster| cluster.slot_migration_status(0).is_empty())
+            world.has_converged() && world.running().all(|cluster| cluster.migrations().status(0).is_empty())
         });
         // The nodes agree on the owners before the two with the same epoch have heard from each other.
         world.run_ms(2_000);
@@ -379,7 +379,7 @@ fn the_successor_of_a_successor_settles_a_grant() {
     }
     world.heal();
     world.run_until("it is over", 60_000, |world| {
-        world.running().all(|cluster| cluster.slot_migration_status(0).is_empty()) && world.has_converged()
+        world.running().all(|cluster| cluster.migrations().status(0).is_empty()) && world.has_converged()
     });
     assert_eq!(world.machines_serving(slot(3)).len(), 1);
     world.check_invariants();

@@ -54,14 +54,16 @@ impl ClusterPart {
                 lines.iter().for_each(|line| reply.bulk_str(line));
             }
             b"myid" => reply.bulk(&cluster.myself().id.text()),
-            b"myshardid" => reply.bulk(&cluster.my_shard().map(|shard| shard.text()).unwrap_or([b'0'; 40])),
+            b"myshardid" => {
+                reply.bulk(&cluster.myself().shard.map(|shard| shard.text()).unwrap_or([b'0'; 40]))
+            }
             b"replicas" | b"slaves" => {
                 let id = known_node(cluster, args.at(2))?;
                 if cluster.member(id).is_some_and(|node| !node.is_primary()) {
                     return Err(CommandError::line("ERR The specified node is not a master"));
                 }
                 let line = |node| replies::node_line(cluster, node, config, approach);
-                let lines: Vec<String> = cluster.replicas_of(id).map(line).collect();
+                let lines: Vec<String> = cluster.table().replicas_of(id).map(line).collect();
                 reply.array(lines.len());
                 lines.iter().for_each(|line| reply.bulk_str(line));
             }

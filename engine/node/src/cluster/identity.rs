@@ -14,7 +14,7 @@ use super::{ClusterPart, ClusterState};
 use crate::effect::{Effect, Effects};
 
 pub(crate) fn identity_of(cluster: &Cluster, node: NodeId) -> String {
-    match cluster.founded_id() {
+    match cluster.membership().founded_id() {
         Some(id) => format!("{node}@{id}"),
         None => node.to_string(),
     }
@@ -40,7 +40,7 @@ impl ClusterPart {
         let (node, cluster_id) = (parts.next().and_then(NodeId::parse), parts.next());
         let is_meant = |cluster: &Cluster| {
             // A node that is joining may be known to others before it has the cluster's id.
-            let ids = cluster.founded_id().zip(cluster_id);
+            let ids = cluster.membership().founded_id().zip(cluster_id);
             node == Some(cluster.myself().id)
                 && !cluster.is_outside()
                 && ids.is_none_or(|(own, id)| own.to_string().as_bytes() == id)
@@ -64,7 +64,7 @@ impl ClusterPart {
         let Some(ClusterState { cluster, was_outside, peer_clients, .. }) = self.running_mut() else {
             return;
         };
-        let (is_outside, is_drained) = (cluster.is_outside(), cluster.is_drained());
+        let (is_outside, is_drained) = (cluster.is_outside(), cluster.membership().is_drained());
         let (was_outside, was_drained) = std::mem::replace(was_outside, (is_outside, is_drained));
         if is_outside && !was_outside || is_drained && !was_drained {
             let peers: BTreeSet<ClientId> = peer_clients.drain(..).collect();
@@ -78,7 +78,7 @@ impl ClusterPart {
     /// Whether this node has no cluster and no data. A replica that asks it for a sync takes it for the node that had
     /// its address before. Redis and older releases do not name the node that they expect.
     pub fn has_nothing_to_replicate(&self, engine: &Engine) -> bool {
-        self.protocol().is_some_and(Cluster::is_alone)
+        self.protocol().is_some_and(|cluster| cluster.table().is_alone())
             && engine.data.keyspace.is_empty()
             && engine.config.group_members.is_empty()
     }

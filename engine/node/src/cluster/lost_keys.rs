@@ -30,7 +30,7 @@ impl ClusterPart {
         if !cluster.myself().is_primary() || cluster.is_forgotten() {
             return;
         }
-        let (me, noted) = (cluster.myself().id, cluster.recorded_slots());
+        let (me, noted) = (cluster.myself().id, cluster.migrations().recorded_slots());
         let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
         let slots = (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked);
         for slot in slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
@@ -51,8 +51,9 @@ impl ClusterPart {
         }
         // The members of a group would each take them.
         // In a cluster that runs itself, they are left over from a former shard.
-        let may_take =
-            !unowned.is_empty() && engine.config.group_members.is_empty() && cluster.cluster_id().is_none();
+        let may_take = !unowned.is_empty()
+            && engine.config.group_members.is_empty()
+            && cluster.membership().cluster_id().is_none();
         if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
             effects
                 .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));

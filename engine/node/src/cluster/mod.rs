@@ -128,7 +128,7 @@ impl ClusterPart {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         match self.protocol() {
             None if engine.config.cluster_enabled => Err("the cluster configuration is not loaded yet"),
-            Some(cluster) if cluster.is_drained() => Err("this node is drained"),
+            Some(cluster) if cluster.membership().is_drained() => Err("this node is drained"),
             Some(cluster) if cluster.is_outside() => Err("this node has not joined a cluster"),
             Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),
             Some(cluster) if !cluster.is_introduced() => Err("not all other nodes know this one yet"),
@@ -171,7 +171,7 @@ impl ClusterState {
             has_synced: !engine.data.loading && has_keys_of_shard(engine, &cluster),
             restored_primary: cluster.myself().primary,
             has_dropped_dataset: false,
-            was_outside: (cluster.is_outside(), cluster.is_drained()),
+            was_outside: (cluster.is_outside(), cluster.membership().is_drained()),
             peer_clients: Vec::new(),
             cluster,
             file,

@@ -55,7 +55,8 @@ pub(crate) fn slots(cluster: &Cluster, config: &Config, approach: EndpointKind, 
     ranges.sort_by_key(|((first, _), _)| *first);
     reply.array(ranges.len());
     for ((first, last), primary) in ranges {
-        let replicas = cluster.replicas_of(primary.id).filter(|node| !node.is_failed() && has_data(node));
+        let replicas =
+            cluster.table().replicas_of(primary.id).filter(|node| !node.is_failed() && has_data(node));
         let replicas: Vec<&Member> = replicas.collect();
         reply.array(3 + replicas.len());
         reply.integer(i64::from(first.number()));
@@ -98,7 +99,7 @@ pub(crate) fn shards(
     loading: bool,
     reply: &mut Reply<'_>,
 ) {
-    let shards = cluster.shards();
+    let shards = cluster.table().shards();
     reply.array(shards.len());
     for (_, nodes) in shards {
         reply.map(2);

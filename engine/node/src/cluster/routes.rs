@@ -38,7 +38,7 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
     let (migrating, importing) = cluster.open_slots();
     let known = |(slot, to): (&squall_cluster::Slot, &NodeId)| Some((*slot, *numbers.get(to)?));
     routing.migrating = migrating.iter().filter_map(known).collect();
-    routing.paused_slots = cluster.paused_slots().iter().collect();
+    routing.paused_slots = cluster.migrations().paused_slots().iter().collect();
     routing.importing = importing.keys().copied().collect();
     routing
 }

@@ -91,7 +91,8 @@ pub(crate) fn opened(
     if let Frontend::Memcached(_) = session.frontend {
         session.db = engine.config.memcached_database as usize;
     }
-    let is_drained = || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.is_drained());
+    let is_drained =
+        || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.membership().is_drained());
     let refusal = refusal.or((session.frontend.uses_proxy() && is_drained()).then_some(DRAINED));
     let id = session.id;
     engine.clients.insert(session);

@@ -205,7 +205,7 @@ pub fn dataset_ids_in(header: &[u8]) -> Vec<String> {
 /// The id and the slots of the shard whose node has this nodes.conf.
 pub fn shard_in(nodes_conf: &str) -> Option<(String, Vec<(u16, u16)>)> {
     let cluster = Cluster::restore(Options::default(), [0; 32], nodes_conf, Now::default()).ok()?;
-    let shard = cluster.my_shard()?;
+    let shard = cluster.myself().shard?;
     let members = cluster.members().filter(|member| member.shard == Some(shard));
     let ranges = members.flat_map(|member| member.slots.ranges());
     Some((shard.to_string(), ranges.map(|(first, last)| (first.number(), last.number())).collect()))

@@ -24,7 +24,7 @@ pub(crate) fn run(
             reply.ok();
         }
         b"getslotmigrations" => {
-            let facts = cluster.slot_migration_status(over_max);
+            let facts = cluster.migrations().status(over_max);
             reply.array(facts.len());
             facts.iter().for_each(|facts| valkey_reply(facts, reply));
         }
@@ -53,7 +53,7 @@ fn migration(cluster: &mut Cluster, engine: &Engine, args: Args<'_>, reply: &mut
         }
         b"status" => {
             let chosen = selected_jobs(args)?;
-            let mut facts = cluster.slot_migration_status(over_max);
+            let mut facts = cluster.migrations().status(over_max);
             facts.retain(|facts| match chosen {
                 SelectedJobs::All => true,
                 SelectedJobs::One(name) => Some(facts.id) == name,

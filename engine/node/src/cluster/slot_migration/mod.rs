@@ -81,7 +81,7 @@ pub(crate) struct Recording {
 impl SlotMigrator {
     pub fn carry_out(&mut self, cx: &mut Context<'_>, order: MigrationOrder) {
         match order {
-            MigrationOrder::Connect { link, node, .. } if cx.cluster.is_foreign(node) => {
+            MigrationOrder::Connect { link, node, .. } if cx.cluster.table().is_foreign(node) => {
                 self.foreign_peers.insert(link, node);
                 cx.cluster.migration_opened(link, cx.now);
             }

@@ -29,11 +29,9 @@ impl Subsystems {
             memory_bytes_max: Some(engine.config.maxmemory_bytes).filter(|max| *max > 0),
             group: group.or(self.group_state.is_configured().then(GroupFacts::default)),
         };
-        cluster.set_server_facts(
-            (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts),
-        );
+        let facts = (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts);
         let is_empty = engine.data.keyspace.is_empty();
-        cluster.measure_slots(|slot| if is_empty { (0, 0) } else { measure_slot(engine, slot) });
+        cluster.set_server_facts(facts, |slot| if is_empty { (0, 0) } else { measure_slot(engine, slot) });
     }
 
     pub(super) fn carry_out_management(&mut self, engine: &mut Engine, order: ManagementOrder) {

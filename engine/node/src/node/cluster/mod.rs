@@ -60,8 +60,8 @@ impl Subsystems {
         if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
             // A file with a history and no keys is the copy of an empty shard, or an old one.
             let is_empty_copy = engine.data.keyspace.is_empty() && self.replication.position().is_some();
-            *has_synced =
-                has_keys_of_shard(engine, cluster) || is_empty_copy && cluster.is_shard_without_keys();
+            *has_synced = has_keys_of_shard(engine, cluster)
+                || is_empty_copy && cluster.table().is_shard_without_keys();
         }
         // The stream of a new primary may begin at offset zero, which means "no data" to other nodes.
         let offset = match (self.replication.is_following(), *has_synced) {

@@ -32,7 +32,7 @@ impl Subsystems {
         let cluster = &mut self.cluster_state.for_command()?.cluster;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
-        let tells = cluster.replicas_accept_set_slot();
+        let tells = cluster.table().replicas_accept_set_slot();
         let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
         // Also if no replica is in sync: one that reconnects continues the stream, and reads this before it reads of
         // the slot.
@@ -115,7 +115,7 @@ impl Subsystems {
         let nobody_came = orders.informed_replicas.iter().all(|key| before.contains(key));
         let ordered: Vec<_> = orders.waiting.iter().map(|order| (order.slot, order.step)).collect();
         let cluster = &cluster_state.cluster;
-        if nobody_came || !cluster.myself().is_primary() || !cluster.replicas_accept_set_slot() {
+        if nobody_came || !cluster.myself().is_primary() || !cluster.table().replicas_accept_set_slot() {
             return;
         }
         let (migrating, importing) = cluster.open_slots();

@@ -55,7 +55,7 @@ impl Subsystems {
         };
         let members = group.list().map_or(0, |list| list.members.len());
         if !knows_cluster
-            || cluster.cluster_id().is_some()
+            || cluster.membership().cluster_id().is_some()
             || cluster.members().filter(is_there).count() >= members
         {
             return;

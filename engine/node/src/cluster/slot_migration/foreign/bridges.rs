@@ -42,7 +42,7 @@ impl SlotMigrator {
         session: &mut Session,
         secret: &[u8],
     ) -> bool {
-        BusSecret::parse(secret).is_some_and(|secret| cx.cluster.knows_secret(secret))
+        BusSecret::parse(secret).is_some_and(|secret| cx.cluster.table().knows_secret(secret))
             && self.accept_bridge(cx, session, Box::<ToRedis>::default()).is_ok()
     }
 
@@ -169,7 +169,7 @@ impl SlotMigrator {
         target: NodeId,
         slots: SlotSet,
     ) -> Translated {
-        if !matches!(cx.cluster.migration_protocol(target), MigrationProtocol::Redis(_)) {
+        if !matches!(cx.cluster.table().migration_protocol(target), MigrationProtocol::Redis(_)) {
             let refusal = MigrationMessage::Refused("ERR I know no such node of Redis".to_owned());
             return self.translate(cx, link, refusal);
         }
@@ -209,11 +209,11 @@ impl SlotMigrator {
 }
 
 fn translator_for(cx: &Context<'_>, peer: NodeId, first: &MigrationMessage) -> Option<Box<dyn Translator>> {
-    Some(match (cx.cluster.migration_protocol(peer), first) {
+    Some(match (cx.cluster.table().migration_protocol(peer), first) {
         (protocol, MigrationMessage::Outcome { slots, .. }) => Box::new(Inquiry {
             protocol,
             slots: slots.clone(),
-            shard: cx.cluster.nodes_of_my_shard(),
+            shard: cx.cluster.table().nodes_of_my_shard(),
             deadline: cx.now.mono + cx.cluster.handover_timeout(),
         }),
         (MigrationProtocol::Redis(_), MigrationMessage::Request { job, target, slots }) => {

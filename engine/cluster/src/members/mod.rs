@@ -1,6 +1,8 @@
 //! The table of nodes, and the owner of each slot. A slot is stored twice, in the map of owners and in the
 //! owner's set of slots; only the functions here change them, so that both agree.
 
+mod queries;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -141,8 +143,16 @@ impl Members {
         announced
     }
 
-    fn known(&self, id: NodeId) -> &Member {
+    pub(crate) fn known(&self, id: NodeId) -> &Member {
         self.get(id).expect("the node is in the table")
+    }
+
+    pub(crate) fn known_mut(&mut self, id: NodeId) -> &mut Member {
+        self.get_mut(id).expect("the node is in the table")
+    }
+
+    pub(crate) fn my_primary(&self) -> Option<&Member> {
+        self.get(self.me().primary?)
     }
 
     /// The node, if it has joined the cluster.
@@ -150,7 +160,7 @@ impl Members {
         self.get(id).filter(|node| node.has_joined())
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.nodes.len()
     }
 
