@@ -60,6 +60,7 @@ pub(crate) struct Machine {
     pub(crate) start_count: u32,
     power_losses: Vec<Mono>,
     disk_replacements: u32,
+    has_unfaithful_disk: bool,
     pub(crate) clock: WallClock,
     pub(crate) clock_jumps: u32,
     pub(crate) clock_watcher: Option<Waker>,
@@ -120,6 +121,7 @@ impl World {
             start_count: 0,
             power_losses: Vec::new(),
             disk_replacements: 0,
+            has_unfaithful_disk: false,
             clock: WallClock::default(),
             clock_jumps: 0,
             clock_watcher: None,
@@ -230,9 +232,16 @@ impl World {
         let waiting = {
             let mut state = self.state();
             state.annotate(id, format_args!("disk fault {fault:?}"));
+            state.machine(id).has_unfaithful_disk |=
+                fault.lies_about_sync || fault.loses_names || !fault.rots.is_empty();
             state.machine(id).disk.borrow_mut().set_fault(fault)
         };
         waiting.into_iter().for_each(Waker::wake);
+    }
+
+    /// Whether a fault so far may have changed or lost a part of what the machine's disk had synced.
+    pub fn has_unfaithful_disk(&self, id: MachineId) -> bool {
+        self.state().machine(id).has_unfaithful_disk
     }
 
     /// Counts the operations on the machine's disk.
@@ -256,6 +265,7 @@ impl World {
     pub fn flip_bit(&self, id: MachineId, path: &str, offset: u64) -> io::Result<()> {
         let mut state = self.state();
         state.annotate(id, format_args!("bit flip in {path} at {offset}"));
+        state.machine(id).has_unfaithful_disk = true;
         state.machine(id).disk.borrow_mut().flip_bit(path, offset)
     }
 

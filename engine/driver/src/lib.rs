@@ -28,8 +28,8 @@ use squall_clock::{Nanos, Now};
 use squall_net::Host;
 use squall_node::NodeOptions;
 pub use squall_node::{
-    CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Probe,
-    Probes, ProcessInfo, ReplicationStatus,
+    CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
+    Probe, Probes, ProcessInfo, ReplicationStatus,
 };
 
 use driver::Driver;

@@ -16,7 +16,7 @@ pub(crate) struct Promise {
     /// When the member stands if it hears nothing, some time after the end of the promise.
     pub stands_at: Mono,
     /// The last heartbeat that was answered.
-    last: Option<Released>,
+    pub(crate) last: Option<Released>,
 }
 
 impl Promise {

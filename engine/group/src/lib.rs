@@ -16,6 +16,7 @@
 mod election;
 mod founding;
 mod group;
+mod invariants;
 mod lease;
 mod members;
 mod membership;
@@ -29,6 +30,7 @@ mod storage;
 mod stored;
 
 pub use group::{Group, GroupEvent, GroupOptions, Service};
+pub use invariants::Observed;
 pub use members::{Member, MemberId, MemberList};
 pub use membership::Membership;
 pub use message::{Envelope, Hello, MemberReport, Message, Released, VoteReason};

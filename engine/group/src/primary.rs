@@ -22,30 +22,30 @@ pub(crate) struct Leading {
     /// Elected by all members, because too many were short: until all have the first record, only all make a majority.
     pub(crate) by_all: bool,
     /// The end of this term's first record. Nothing is committed before it is.
-    opening: Option<u64>,
+    pub(crate) opening: Option<u64>,
     /// The end of the latest record with another list of members.
-    changed_at: u64,
+    pub(crate) changed_at: u64,
     /// How far each of the others has this term's stream.
-    holds: BTreeMap<MemberId, u64>,
+    pub(crate) holds: BTreeMap<MemberId, u64>,
     round: u64,
     pub(crate) next_heartbeat: Mono,
     /// When the latest heartbeats were sent.
-    sent: VecDeque<(u64, Mono)>,
+    pub(crate) sent: VecDeque<(u64, Mono)>,
     /// The last heartbeat that each of the others has answered.
-    heard: BTreeMap<MemberId, u64>,
-    lease_until: Mono,
+    pub(crate) heard: BTreeMap<MemberId, u64>,
+    pub(crate) lease_until: Mono,
     /// The member that takes over, once it has everything.
-    successor: Option<Successor>,
+    pub(crate) successor: Option<Successor>,
     pub(crate) since: Mono,
     /// When the primary may next step down of its own accord.
     resigns_at: Mono,
 }
 
 #[derive(Clone, Debug)]
-struct Successor {
+pub(crate) struct Successor {
     id: MemberId,
     /// The successor has been asked, and no heartbeat is sent any more.
-    is_asked: bool,
+    pub(crate) is_asked: bool,
     deadline: Mono,
 }
 

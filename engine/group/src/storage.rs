@@ -17,7 +17,7 @@ pub(crate) struct Storage {
     generation: u64,
     is_writing: bool,
     retry_at: Mono,
-    waiting: VecDeque<(u64, Address, Envelope)>,
+    pub(crate) waiting: VecDeque<(u64, Address, Envelope)>,
 }
 
 impl Storage {

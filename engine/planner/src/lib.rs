@@ -16,6 +16,7 @@
 
 mod balance;
 mod failures;
+mod invariants;
 mod layout;
 mod placement;
 mod primaries;

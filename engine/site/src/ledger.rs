@@ -98,18 +98,18 @@ pub struct Ledger {
     pub dropped: VersionVector,
     /// Every site has said that it knows this version.
     pub protocol: Protocol,
-    accounts: BTreeMap<Writer, Account>,
+    pub(crate) accounts: BTreeMap<Writer, Account>,
     log_bytes: u64,
 }
 
 /// What is kept of one writer.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-struct Account {
+pub(crate) struct Account {
     site: String,
     /// What it had seen at its last batch, with that batch.
-    knew: VersionVector,
+    pub(crate) knew: VersionVector,
     /// Its batches after those that were dropped.
-    log: Log,
+    pub(crate) log: Log,
 }
 
 impl Ledger {

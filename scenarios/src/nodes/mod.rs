@@ -5,6 +5,7 @@ pub mod convergence;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod final_state;
+pub mod invariants;
 pub mod node_client;
 pub mod node_state;
 pub mod offset_log;

@@ -42,6 +42,7 @@ pub struct Samples {
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
     pub(crate) datasets: DatasetLog,
+    pub(crate) invariants: Rc<squall_driver::Observed>,
 }
 
 impl Samples {
@@ -56,6 +57,7 @@ impl Samples {
             offsets: None,
             shards: ShardLog::default(),
             datasets: DatasetLog::default(),
+            invariants: Rc::default(),
         }
     }
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 pub struct BugResult {
     /// Whether all scenarios that must detect the bug did.
     pub by_scenarios: bool,
+    /// Whether in one of them an invariant did, before any checker.
+    pub by_invariant: bool,
     /// Whether the first seeds of the swarm did.
     pub by_swarm: bool,
     /// The CPU time until a hunt found it.
@@ -44,6 +46,7 @@ impl fmt::Display for Score {
             writeln!(f, "{found_by:40} {found:3} of {}", self.results.len())
         };
         row("found by their own scenarios", &|result| result.by_scenarios)?;
+        row("by an invariant before any checker", &|result| result.by_invariant)?;
         let Some(cap) = self.hunt_limit else { return Ok(()) };
         row("by the first 100 seeds of a swarm", &|result| result.by_swarm)?;
         for probe in TIME_STEPS.into_iter().filter(|probe| *probe < cap).chain([cap]) {

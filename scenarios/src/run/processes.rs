@@ -12,6 +12,7 @@ use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, T
 
 use crate::format::file::{NodeSpec, Scenario, Setting};
 use crate::nodes::direct_inspector::DirectInspector;
+use crate::nodes::invariants;
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::tls::{ServerHost, TlsPorts};
@@ -186,7 +187,9 @@ pub(crate) fn server_program(
             let dataset = has_programs.then(|| samples.datasets.observer(&host, &running));
             let (observer, world) =
                 (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
+            let check = invariants::observer(&samples.invariants, &host);
             running.observe(move |server, now| {
+                check(server);
                 if let Some(observer) = observer.upgrade() {
                     observer.observe(server, world.now(), has_logged.take());
                 }

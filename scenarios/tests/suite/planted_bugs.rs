@@ -67,6 +67,7 @@ fn changes_outside_of_functions_are_rejected() {
 fn undetected_bugs_count_as_detected_last() {
     let result = |seconds: Option<u64>| BugResult {
         by_scenarios: true,
+        by_invariant: seconds.is_some(),
         by_swarm: seconds == Some(1),
         by_hunt: seconds.map(Duration::from_secs),
     };
@@ -76,7 +77,7 @@ fn undetected_bugs_count_as_detected_last() {
     let text = score.to_string();
     let rows: Vec<&str> =
         text.lines().map(|line| line.split("  ").last().unwrap_or_default().trim()).collect();
-    assert_eq!(rows, ["3 of 3", "1 of 3", "1 of 3", "1 of 3", "2 of 3", "median 30.0 s"]);
+    assert_eq!(rows, ["3 of 3", "2 of 3", "1 of 3", "1 of 3", "1 of 3", "2 of 3", "median 30.0 s"]);
     score.results.push(result(None));
     assert_eq!(score.median(), None);
 }

@@ -50,7 +50,8 @@ const FUNCTION_LINES_MAX: usize = 90;
 const REASON: &str = "Long because";
 
 /// The types that attract features, each with its folder and the most methods that it may have.
-const METHODS_MAX: &[(&str, &str, usize)] = &[("Cluster", "engine/cluster/src/", 320)];
+const METHODS_MAX: &[(&str, &str, usize)] =
+    &[("Cluster", "engine/cluster/src/", 320), ("Engine", "engine/commands/src/", 141)];
 
 struct Source {
     path: String,

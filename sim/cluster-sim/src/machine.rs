@@ -5,16 +5,20 @@ use std::collections::BTreeMap;
 use rand_core::Rng;
 use squall_clock::Mono;
 use squall_cluster::wire::Ports;
-use squall_cluster::{BusLink, CloseReason, Cluster, Event, NodeId, Options, ReplicationInfo};
+use squall_cluster::{BusLink, CloseReason, Cluster, Event, NodeId, Observed, Options, ReplicationInfo};
 
 use crate::bootstrap::{BUS_OFFSET, FIRST_PORT, HOST};
 use crate::managed::ZONES;
 use crate::slot_migration::SlotData;
 use crate::world::{Action, MS, World};
 
+/// Larger worlds measure what the protocol costs, so their turns are not checked.
+const CHECKED_MACHINES_MAX: usize = 300;
+
 #[derive(Default)]
 pub struct Machine {
     pub cluster: Option<Cluster>,
+    observed: Observed,
     pub id: Option<NodeId>,
     pub nodes_conf: Option<String>,
     pub(crate) links: BTreeMap<BusLink, u64>,
@@ -111,7 +115,7 @@ impl World {
             Some(text) => Cluster::restore(options, seed, text, now).expect("what was written can be read"),
             None => Cluster::create(options, seed, now),
         };
-        subject.cluster = Some(cluster);
+        (subject.cluster, subject.observed) = (Some(cluster), Observed::default());
         subject.primary = None;
         subject.timer_at = u64::MAX;
         self.note_node_id(machine);
@@ -178,7 +182,11 @@ impl World {
                 Event::Log { .. } => {}
             }
         }
-        let Some(cluster) = &self.machines[machine].cluster else { return };
+        let is_checked = self.machines.len() <= CHECKED_MACHINES_MAX;
+        let Machine { cluster: Some(cluster), observed, .. } = &mut self.machines[machine] else { return };
+        if is_checked && let Err(invariant) = cluster.check_invariants(observed) {
+            panic!("invariant violated: {invariant} (machine {machine} at {} ms)", self.now / MS);
+        }
         let at = cluster.poll_timeout().0.max(self.now);
         if at < self.machines[machine].timer_at || self.machines[machine].timer_at < self.now {
             self.machines[machine].timer_at = at;

@@ -19,7 +19,7 @@ use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
 use crate::{Epoch, NodeId};
 
-const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
+pub(crate) const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
 const ELECTION_JITTER_MS: u64 = 500;
 const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
 /// Delay between the elections of different shards among Squall nodes, so that each of them can get all votes.
@@ -42,17 +42,17 @@ const ELECTION_TIMEOUT_MIN: Nanos = Nanos::from_secs(2);
 #[derive(Clone, Debug)]
 pub(crate) struct Election {
     /// The primary to replace.
-    primary: NodeId,
+    pub(crate) primary: NodeId,
     starts_at: Mono,
     /// In a partial mesh: how many shards go first, and when this one stops waiting for them.
     turn: Option<(usize, Mono)>,
     rank: usize,
     /// By a manual failover, although the primary is healthy.
-    is_manual: bool,
+    pub(crate) is_manual: bool,
     /// Waits for no other replica: the failover is manual, or a group has already chosen this node.
     is_immediate: bool,
     /// Set when the election has started.
-    epoch: Option<Epoch>,
+    pub(crate) epoch: Option<Epoch>,
     votes: BTreeSet<NodeId>,
     /// Earlier elections for the place of this primary that expired although a majority was reachable. One
     /// without any vote counts `SPLITS_PER_DOUBLING` times.

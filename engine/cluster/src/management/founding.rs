@@ -37,7 +37,7 @@ pub(super) struct Founding {
     /// When a member of some cluster has last taken this node for one that it knows.
     pub called_at: Option<Mono>,
     /// At a founder: who has promised, and when it has said so last.
-    followers: BTreeMap<NodeId, Mono>,
+    pub(super) followers: BTreeMap<NodeId, Mono>,
     /// Where and when the node that has this one's promise has answered last.
     founder_seen: Option<(Option<Address>, Mono)>,
     /// Why this node has no cluster, since when, and whether the log says it.

@@ -10,6 +10,7 @@
 //! - `message`: all that these send over the bus.
 
 mod founding;
+mod invariants;
 mod membership;
 mod message;
 mod orders;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 
+pub(crate) use self::invariants::Observed;
 pub(crate) use self::membership::bury;
 use self::membership::{add_members, hand_over_stuck_drain, merge_tombstones};
 pub(crate) use self::message::Message;

@@ -24,7 +24,7 @@ pub(super) const PROBES_OF_MEMBER: usize = 3;
 #[derive(Default)]
 pub(crate) struct Seeds {
     names: BTreeMap<String, Lookup>,
-    asked: BTreeMap<Address, Seed>,
+    pub(super) asked: BTreeMap<Address, Seed>,
     next_probe: Mono,
     /// Members of the cluster that has forgotten this node, or that names it as a seed. It may be the only seed itself.
     pub known_members: Vec<Address>,
@@ -39,12 +39,12 @@ struct Lookup {
     answered: Option<Mono>,
 }
 
-struct Seed {
+pub(super) struct Seed {
     link: BusLink,
     is_open: bool,
     /// When it was dialled, or has answered last.
     heard: Mono,
-    answer: Option<Answer>,
+    pub(super) answer: Option<Answer>,
 }
 
 #[derive(Clone)]

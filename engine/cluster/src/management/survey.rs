@@ -53,6 +53,15 @@ pub(super) struct Survey {
     introduced: BTreeSet<NodeId>,
     /// In a partial mesh: orders that take a new epoch. One is sent in each tick, since two would take the same.
     paced: VecDeque<(NodeId, Ticket, Order)>,
+    pub decision: Option<Decision>,
+}
+
+/// The last plan and what it was made from, for `invariants`.
+pub(super) struct Decision {
+    pub at: Mono,
+    pub reports: BTreeMap<NodeId, Report>,
+    pub census: Census,
+    pub plan: Plan,
 }
 
 impl Survey {
@@ -188,6 +197,7 @@ impl Management {
             survey.open_slots_at = Some(now);
         }
         survey.introduce_nodes(cluster);
+        survey.table.reported = survey.reports.keys().copied().collect();
         let outdated = survey.outdated_members(cluster);
         let (lines, is_working) = match survey.obstacle(cluster, &outdated) {
             Some(reason) => (vec![format!("wait: {reason}")], false),
@@ -196,7 +206,10 @@ impl Management {
                 let plan = squall_planner::plan(&census.view);
                 survey.note_durations(cluster, &plan, &census);
                 plan.steps.iter().for_each(|step| self.order_step(cluster, step, &census, &mut survey));
-                (lines_of(&plan, &census, &survey.reports), !plan.steps.is_empty())
+                let reports = std::mem::take(&mut survey.reports);
+                let outcome = (lines_of(&plan, &census, &reports), !plan.steps.is_empty());
+                survey.decision = Some(Decision { at: now, reports, census, plan });
+                outcome
             }
         };
         outdated.iter().for_each(|id| cluster.ping(*id, GossipKind::Ping));
@@ -213,7 +226,7 @@ impl Management {
         };
         (survey.awaited, survey.next_round, survey.version) =
             (None, survey.began + period, cluster.durability.version);
-        survey.table.reported = std::mem::take(&mut survey.reports).into_keys().collect();
+        survey.reports.clear();
         (self.plan, self.survey) = (Some((lines, now)), Some(survey));
     }
 

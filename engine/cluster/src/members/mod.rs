@@ -38,7 +38,7 @@ pub struct Members {
     /// Slots that their owner no longer claims: any claim of another node wins.
     unclaimed: SlotSet,
     /// Slots of former primaries that follow another node now, until a successor claims them.
-    awaiting_successor: BTreeMap<NodeId, SlotSet>,
+    pub(crate) awaiting_successor: BTreeMap<NodeId, SlotSet>,
 }
 
 impl Members {
@@ -162,6 +162,11 @@ impl Members {
 
     pub(crate) fn len(&self) -> usize {
         self.nodes.len()
+    }
+
+    /// All nodes, this one first.
+    pub(crate) fn in_places(&self) -> &[Member] {
+        &self.nodes
     }
 
     /// All nodes in the order of their ids.

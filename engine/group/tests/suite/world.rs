@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
-use squall_group::{Address, Envelope, Group, GroupEvent, GroupOptions, Kept, Membership, Term};
+use squall_group::{Address, Envelope, Group, GroupEvent, GroupOptions, Kept, Membership, Observed, Term};
 
 use crate::clients::Client;
 use crate::server::{Entry, Server};
@@ -114,6 +114,7 @@ pub struct World {
     /// The one history that was ever committed.
     pub committed: Vec<(Term, Entry)>,
     leaders: BTreeMap<Term, usize>,
+    observed: Observed,
     /// The greatest offset that an answered request has shown.
     pub shown: u64,
     pub answered: u64,
@@ -144,6 +145,7 @@ impl World {
             clients: (0..5).map(|index| client(index % members)).collect(),
             committed: Vec::new(),
             leaders: BTreeMap::new(),
+            observed: Observed::default(),
             shown: 0,
             answered: 0,
             last_answer: 0,
@@ -556,6 +558,13 @@ impl World {
     fn check_committed(&mut self, index: usize) {
         let server = &self.servers[index];
         let Some(group) = &server.group else { return };
+        if let Err(invariant) = group.check_invariants(&mut self.observed) {
+            panic!(
+                "invariant violated: {invariant} (s{index} at {} ms)\n{}",
+                self.time / MILLISECOND,
+                self.log.join("\n")
+            );
+        }
         assert!(!group.is_primary() || group.primary().is_some(), "s{index} leads under a former number");
         let committed = &server.log[..(group.committed() as usize).min(server.log.len())];
         let checked = server.checked.min(committed.len());

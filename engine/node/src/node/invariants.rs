@@ -1,18 +1,197 @@
-//! What holds for a node between two turns. The simulator and the tests check it; a server in production does not.
+//! What holds for a node between two turns: the invariants of its protocols, and those that span subsystems. The
+//! simulator and the tests check them; a server in production does not.
 
-use squall_clock::Now;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use squall_cluster::{NodeId, ShardId};
+use squall_commands::Engine;
+use squall_site::{VersionVector, Writer};
 
 use super::Node;
+use super::subsystems::Subsystems;
+use crate::cluster::ClusterState;
+use crate::site::Reach;
 
-/// What the checks remember of one machine.
+type Checked = Result<(), &'static str>;
+
+/// What the checks remember of one process.
 #[derive(Default)]
 pub struct Observed {
+    groups: Rc<RefCell<squall_group::Observed>>,
+    member: Option<Member>,
+    cluster: squall_cluster::Observed,
+    place: Option<Place>,
+    writers: Vec<ObservedWriter>,
     proxy: crate::proxy::Observed,
+    /// How far the log and the stream of a site's primary went.
+    reach: Option<Reach>,
+}
+
+/// A member of a group at the end of a turn.
+#[derive(Clone, Copy)]
+struct Member {
+    leads: bool,
+    offset: u64,
+    hits: u64,
+}
+
+/// A node of a cluster at the end of a turn.
+#[derive(Clone, Copy)]
+struct Place {
+    id: NodeId,
+    primary: Option<NodeId>,
+    shard: Option<ShardId>,
+    is_loaded: bool,
+}
+
+#[derive(Default)]
+struct ObservedWriter {
+    id: Writer,
+    exchange: squall_site::Observed,
+    /// Batches that are followed until they count as safe, and a place in the log and the stream before the last one.
+    seen: Option<VersionVector>,
+    unsafe_from: Option<Reach>,
+}
+
+impl Observed {
+    /// For another process of the same world, so that the members of a group are compared with each other and with their
+    /// former processes. Its disk must have kept what it has synced, or lost everything.
+    pub fn for_another_process(&self) -> Observed {
+        Observed { groups: Rc::clone(&self.groups), ..Observed::default() }
+    }
 }
 
 impl Node {
-    /// The error states the invariant that is violated.
-    pub fn check_invariants(&self, observed: &mut Observed, _now: Now) -> Result<(), String> {
-        self.subsystems.proxy.check_invariants(&self.engine, &mut observed.proxy)
+    /// To call after each turn. The error states the invariant that is violated.
+    pub fn check_invariants(&self, observed: &mut Observed) -> Result<(), String> {
+        let Node { engine, subsystems } = self;
+        check_group(engine, subsystems, observed)?;
+        if let Some(state) = subsystems.cluster_state.running() {
+            state.cluster.check_invariants(&mut observed.cluster)?;
+            check_cluster(engine, subsystems, state, &mut observed.place)?;
+        }
+        check_site(engine, subsystems, observed)?;
+        subsystems.proxy.check_invariants(engine, &mut observed.proxy)
     }
+}
+
+fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
+    let gate = &subsystems.effects.gate.committed;
+    let awaited = || engine.clients.iter().map(|client| client.session.reply_wait.committed);
+    let Some(state) = subsystems.group_state.running() else {
+        let has_left = observed.member.take().is_some();
+        return ensure(!has_left || awaited().all(|offset| offset == 0), "no reply waits for a former group");
+    };
+    let group = &state.group;
+    group.check_invariants(&mut observed.groups.borrow_mut())?;
+    ensure(
+        !(group.is_settled() && state.file.is_busy()),
+        "group.conf counts as durable only when it is written",
+    )?;
+    ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
+    let (offset, hits) = (subsystems.replication.shown_offset(), engine.data.stats.keyspace_hits);
+    let after = Member { leads: group.is_primary(), offset, hits };
+    let Some(before) = observed.member.replace(after) else { return Ok(()) };
+    if before.leads && !after.leads {
+        let mut open = engine
+            .clients
+            .iter()
+            .filter(|client| !client.output.is_empty() && !client.session.close_after_reply);
+        let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
+        ensure(!waits, "a former primary answers no request that its group has not committed")?;
+    }
+    let has_read = hits > before.hits && offset == before.offset && !engine.scripts.is_suspended();
+    ensure(
+        !has_read || offset <= group.committed() || awaited().any(|awaited| awaited >= offset),
+        "a read waits for the commit of what it shows",
+    )
+}
+
+fn check_cluster(
+    engine: &Engine,
+    subsystems: &Subsystems,
+    state: &ClusterState,
+    last: &mut Option<Place>,
+) -> Checked {
+    let (cluster, me) = (&state.cluster, state.cluster.myself());
+    ensure(
+        cluster.pending_save().is_some() || !state.file.is_busy(),
+        "nodes.conf counts as durable only when it is written",
+    )?;
+    ensure(
+        cluster.has_writes_paused() == subsystems.replication.cluster_failover_started,
+        "writes pause for as long as a manual failover lasts",
+    )?;
+    let after =
+        Place { id: me.id, primary: me.primary, shard: me.shard, is_loaded: state.is_dataset_reported };
+    let before = last.replace(after).unwrap_or(Place { is_loaded: false, ..after });
+    if after.primary.is_some()
+        && after.primary != before.primary
+        && after.shard != before.shard
+        && cluster.group().is_none()
+    {
+        ensure(!state.has_synced, "the data of one shard does not count as that of another")?;
+    }
+    if after.is_loaded
+        && !before.is_loaded
+        && me.is_primary()
+        && !cluster.is_forgotten()
+        && !engine.data.keyspace.is_empty()
+    {
+        let recorded = cluster.migrations().recorded_slots();
+        let foreign = cluster.members().filter(|node| node.id != me.id).flat_map(|node| node.slots.iter());
+        let mut with_keys = foreign.filter(|slot| engine.data.keys_in_slot(*slot) > 0);
+        let is_arriving = |slot| recorded.contains(slot) || cluster.importing_from(slot).is_some();
+        // A conflict about whole databases ends the process instead.
+        let may_delete = engine.whole_databases_conflict(|slot| !me.slots.contains(slot)).is_none();
+        ensure(
+            !may_delete || !state.lost_slots.is_empty() || with_keys.all(is_arriving),
+            "a primary deletes the loaded keys of other shards",
+        )?;
+    }
+    if after.id != before.id && cluster.membership().is_drained() {
+        ensure(engine.data.indexes.is_empty(), "a drained node keeps no index")?;
+    }
+    Ok(())
+}
+
+fn check_site(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
+    let Some(primary) = &subsystems.site else { return Ok(()) };
+    let Subsystems { persistence, replication, group_state, .. } = subsystems;
+    let now = engine.data.now.mono;
+    let reach = observed
+        .reach
+        .replace(Reach { log: persistence.log.position().0, offset: replication.shown_offset() });
+    for (place, writer) in primary.writers.iter().enumerate() {
+        let id = writer.exchange.writer();
+        match observed.writers.iter().position(|it| it.id == id) {
+            Some(found) => observed.writers.swap(place, found),
+            None => observed.writers.insert(place, ObservedWriter { id, ..ObservedWriter::default() }),
+        }
+        let ObservedWriter { exchange, seen, unsafe_from, .. } = &mut observed.writers[place];
+        let state = engine.site.as_ref().and_then(|site| site.range(writer.slots)?.state());
+        writer.exchange.check_invariants(state, exchange, now)?;
+        let Some(ledger) = state.map(|state| &state.ledger) else { continue };
+        let seen = seen.get_or_insert_with(|| ledger.seen.clone());
+        if let Some(Reach { log, offset }) = unsafe_from.take_if(|_| writer.exchange.is_secured(seen)) {
+            let is_safe = match group_state.running() {
+                Some(state) => state.group.committed() >= offset,
+                None => {
+                    persistence.log.durable().is_none_or(|durable| durable.0 >= log)
+                        && replication.acknowledgements(now).all(|(_, acknowledged)| acknowledged >= offset)
+                }
+            };
+            ensure(is_safe, "a site reports only what no failover and no restart can take")?;
+            seen.unite(&ledger.seen);
+        } else if unsafe_from.is_none() && *seen != ledger.seen {
+            (*seen, *unsafe_from) = (ledger.seen.clone(), reach);
+        }
+    }
+    observed.writers.truncate(primary.writers.len());
+    Ok(())
+}
+
+fn ensure(holds: bool, invariant: &'static str) -> Checked {
+    if holds { Ok(()) } else { Err(invariant) }
 }

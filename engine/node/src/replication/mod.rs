@@ -90,7 +90,7 @@ pub(crate) struct Replication {
     empty_start: Option<EmptyStart>,
     failover: Option<Failover>,
     /// A cluster failover is under way: a replica knows the final offset.
-    cluster_failover_started: bool,
+    pub(crate) cluster_failover_started: bool,
     next_replica_check: Mono,
     /// Offset of the dataset at start: zero without a dataset, none if unknown.
     offset_at_start: Option<u64>,

@@ -63,6 +63,7 @@ impl Model {
                 shard.members.iter().for_each(|node| self.view.nodes[*node].memory_bytes = bytes);
             }
             let plan = plan(&self.view);
+            assert_eq!(plan.check_invariants(&self.view), Ok(()), "{}", self.describe());
             let is_syncing = self.view.nodes.iter().any(|node| !node.is_in_sync);
             if plan.steps.is_empty() && !plan.is_uneven && !is_syncing {
                 self.view.is_rebalancing = false;

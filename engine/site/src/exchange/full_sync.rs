@@ -55,7 +55,7 @@ pub(super) struct IncomingSync {
     parts: VecDeque<Bytes>,
     is_complete: bool,
     pub recorded_bytes: u64,
-    recovery: Recovery,
+    pub(super) recovery: Recovery,
 }
 
 impl IncomingSync {

@@ -36,13 +36,13 @@ pub fn version_share_bytes(limit_bytes: u64) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     /// `None` if its sender reports nothing yet.
-    safe: Option<VersionVector>,
+    pub(super) safe: Option<VersionVector>,
     /// The report counts when these batches are here. Some of them are concurrent with `safe`.
     after: VersionVector,
     stable: VersionVector,
     unix_ms: u64,
     /// The sites from which its sender still took batches.
-    peers: Vec<String>,
+    pub(super) peers: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

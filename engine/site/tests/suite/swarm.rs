@@ -9,8 +9,8 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::{Mono, Now};
 use squall_site::codec::Reader;
 use squall_site::{
-    Action, Connection, Exchange, Ledger, Message, Options, Rebaser, Record, Recovery, State, VersionVector,
-    Writer,
+    Action, Connection, Exchange, Ledger, Message, Observed, Options, Rebaser, Record, Recovery, State,
+    VersionVector, Writer,
 };
 
 use crate::meaning::Command::{Delete, Expire, Flush, Increment, Put, Remove};
@@ -48,6 +48,7 @@ struct Site {
     /// The limit of the log and the versions, and what the versions of the key count for it.
     memory: (u64, u64),
     exchange: Exchange,
+    observed: Observed,
     /// The dataset after each change. No failover goes back before `safe`.
     past: Vec<Option<Data>>,
     safe: usize,
@@ -114,7 +115,17 @@ impl World {
                 FullLogs => (400, [256, 800, 800, 1_280][rng.next_u32() as usize % 4] << 10),
                 _ => (u64::MAX, 0),
             };
-            Site { options, memory, exchange, past: vec![None], safe: 0, copy: 0, is_up: at < listed }
+            let observed = Observed::default();
+            Site {
+                options,
+                memory,
+                exchange,
+                observed,
+                past: vec![None],
+                safe: 0,
+                copy: 0,
+                is_up: at < listed,
+            }
         };
         let sites = (0..count).map(site).collect();
         let (wires, copies, writes, promised) = Default::default();
@@ -233,8 +244,12 @@ impl World {
         {
             self.sites[at].exchange.refuse_full_sync(reason);
         }
-        let site = &mut self.sites[at];
+        let (now, site) = (self.now(at), &mut self.sites[at]);
         site.exchange.send_batches(ledger(&site.past));
+        let state = site.past.last().and_then(Option::as_ref).map(|data| &data.state);
+        if let Err(invariant) = site.exchange.check_invariants(state, &mut site.observed, now.mono) {
+            panic!("invariant violated: {invariant} ({} at {} ms)", NAMES[at], self.ms);
+        }
         let mut actions: Vec<Action> = std::iter::from_fn(|| site.exchange.next_action()).collect();
         if let Some(to) = ledger(&site.past).and_then(|ledger| site.exchange.take_full_sync_request(ledger)) {
             let part = Message::FullSyncPart(vec![self.copies.len() as u8].into());

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use squall_scenarios::catalog::{GENERATED_SCENARIOS, GROUP_SWARM, SITE_SWARM, find_source};
+use squall_scenarios::nodes::invariants::VIOLATION;
 use squall_scenarios::planted::PlantedBug;
 use squall_scenarios::planted::score::{BugResult, Score};
 use squall_scenarios::run::seeds::Seeds;
@@ -97,17 +98,15 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
     let mut score = Score::new(arguments.hunt.map(|span| Duration::from_nanos(span.0.0)));
     for (number, planted) in chosen.iter().enumerate() {
         println!("{}/{}  {}", number + 1, chosen.len(), planted.name);
-        let mut result = BugResult {
-            by_scenarios: run_scenarios(&build, planted, arguments.seeds)?,
-            ..BugResult::default()
-        };
+        let mut result = run_scenarios(&build, planted, arguments.seeds)?;
         if let Some(lasting) = score.hunt_limit.filter(|_| !planted.bug.caught_by.is_empty()) {
             let ground = ground(planted, arguments)?;
             result.by_swarm =
                 run_hunt(&build, planted, &ground, &["--seeds", SWARM_SEEDS], RUN_CPU_LIMIT)?.is_some();
             let span = format!("{}s", lasting.as_secs());
             let words = ["--cpu", "--for", &span, "--shard", &arguments.shard];
-            result.by_hunt = run_hunt(&build, planted, &ground, &words, lasting + SEED_MAX)?;
+            result.by_hunt =
+                run_hunt(&build, planted, &ground, &words, lasting + SEED_MAX)?.map(|(_, after)| after);
         }
         score.results.push(result);
     }
@@ -116,8 +115,8 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
 }
 
 /// Whether each of the bug's scenarios and tests detects it.
-fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Result<bool, String> {
-    let mut all_notice = true;
+fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Result<BugResult, String> {
+    let mut failures = Vec::new();
     for scenario in &planted.bug.caught_by {
         // Each seed of a swarm is another scenario.
         let seeds = if GENERATED_SCENARIOS.iter().any(|swarm| swarm.name == scenario) {
@@ -125,24 +124,33 @@ fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Res
         } else {
             seeds.to_string()
         };
-        all_notice &= run_hunt(build, planted, scenario, &["--seeds", &seeds], RUN_CPU_LIMIT)?.is_some();
+        let found = run_hunt(build, planted, scenario, &["--seeds", &seeds], RUN_CPU_LIMIT)?;
+        failures.push(found.map(|(by, _)| by));
     }
     for test in &planted.bug.node_tests {
-        let fails = build.fails_node_test(&planted.name, test)?;
-        println!("  {}  {test}", if fails { "caught" } else { "MISSED" });
-        all_notice &= fails;
+        let failure = build.failure_of_node_test(&planted.name, test)?;
+        println!("  {}  {test}", failure.as_deref().map_or("MISSED", catcher));
+        failures.push(failure);
     }
-    Ok(all_notice)
+    Ok(BugResult {
+        by_scenarios: failures.iter().all(Option::is_some),
+        by_invariant: failures.iter().flatten().any(|failure| failure.contains(VIOLATION)),
+        ..BugResult::default()
+    })
 }
 
-/// The CPU time until a hunt found the bug, if it did.
+fn catcher(failure: &str) -> &'static str {
+    if failure.contains(VIOLATION) { "caught by an invariant" } else { "caught by a checker" }
+}
+
+/// The first failure and the CPU time until then, if a hunt found the bug.
 fn run_hunt(
     build: &MutantBuild,
     planted: &PlantedBug,
     ground: &str,
     words: &[&str],
     patience: Duration,
-) -> Result<Option<Duration>, String> {
+) -> Result<Option<(String, Duration)>, String> {
     let words = [&["hunt", ground, "--until-found"], words].concat();
     let label = format!("{ground} {}", words[3..].join(" "));
     match build.run(&planted.name, &words, patience)? {
@@ -152,8 +160,8 @@ fn run_hunt(
         }
         Detection::Caught { by, after } => {
             let line: String = by.chars().take(120).collect();
-            println!("  caught  {:.1} s  {label}: seed {line}", after.as_secs_f64());
-            Ok(Some(after))
+            println!("  {}  {:.1} s  {label}: seed {line}", catcher(&by), after.as_secs_f64());
+            Ok(Some((by, after)))
         }
     }
 }

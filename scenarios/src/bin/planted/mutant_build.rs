@@ -51,8 +51,8 @@ impl MutantBuild {
         command
     }
 
-    /// Whether a test of the node fails with one of the bugs. The first call builds those tests.
-    pub fn fails_node_test(&self, bug: &str, test: &str) -> Result<bool, String> {
+    /// The output of a test of the node, if it fails with one of the bugs. The first call builds those tests.
+    pub fn failure_of_node_test(&self, bug: &str, test: &str) -> Result<Option<String>, String> {
         let mut command = self.cargo(&[
             "test",
             "--profile=quick",
@@ -65,8 +65,9 @@ impl MutantBuild {
             test,
         ]);
         let output = command.env(SWITCH, bug).output().map_err(|error| format!("cargo: {error}"))?;
-        match String::from_utf8_lossy(&output.stdout).contains("running 1 test") {
-            true => Ok(!output.status.success()),
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        match text.contains("running 1 test") {
+            true => Ok((!output.status.success()).then_some(text)),
             false => Err(format!("{test} has not run\n{}", String::from_utf8_lossy(&output.stderr))),
         }
     }

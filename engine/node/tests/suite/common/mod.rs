@@ -9,8 +9,8 @@ use bytes::{Buf, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
     ClientId, Config, DiskDone, DiskError, DiskOp, DiskQueue, DiskRequest, DiskResult, Effect, FileId,
-    LinkId, ListenAddress, ListenRequest, Node, NodeOptions, OpenFor, Output, OutputBatch, OutputPosition,
-    ProcessInfo,
+    LinkId, ListenAddress, ListenRequest, Node, NodeOptions, Observed, OpenFor, Output, OutputBatch,
+    OutputPosition, ProcessInfo,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -32,6 +32,7 @@ pub struct MemoryDisk {
 
 pub struct World {
     pub node: Node,
+    observed: Observed,
     pub disk: MemoryDisk,
     pub now: Now,
     pub logs: Vec<String>,
@@ -79,6 +80,7 @@ impl World {
         let options = NodeOptions { config, seed: [7; 32], environment: ProcessInfo::default() };
         let mut world = World {
             node: Node::new(options, now),
+            observed: Observed::default(),
             disk,
             now,
             logs: Vec::new(),
@@ -162,6 +164,7 @@ impl World {
             while let Some(effect) = self.node.poll_effect() {
                 self.carry_out(effect);
             }
+            check_invariants(&self.node, &mut self.observed, self.now);
             if let Some(request) = self.next_request() {
                 let result = self.disk.perform(request.op);
                 self.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
@@ -357,6 +360,12 @@ impl MemoryDisk {
 fn name_of(op: &DiskOp) -> String {
     let text = format!("{op:?}");
     text.split([' ', '{']).next().unwrap_or_default().to_string()
+}
+
+pub fn check_invariants(node: &Node, observed: &mut Observed, now: Now) {
+    if let Err(invariant) = node.check_invariants(observed) {
+        panic!("invariant violated: {invariant} (port {} at {:?})", node.config().port, now.mono);
+    }
 }
 
 pub fn bulk(text: &str) -> Value {

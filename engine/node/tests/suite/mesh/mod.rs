@@ -7,10 +7,12 @@ use std::io::{ErrorKind, IoSlice};
 
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
-use squall_node::{ClientId, Config, DiskDone, DiskRequest, Effect, LinkId, Node, NodeOptions, ProcessInfo};
+use squall_node::{
+    ClientId, Config, DiskDone, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed, ProcessInfo,
+};
 use squall_resp::{Value, decode, encode_command};
 
-use crate::common::{MemoryDisk, START};
+use crate::common::{MemoryDisk, START, check_invariants};
 
 pub struct Mesh {
     pub now: Now,
@@ -24,6 +26,7 @@ pub struct Mesh {
 
 pub struct Server {
     pub node: Node,
+    observed: Observed,
     pub disk: MemoryDisk,
     pub logs: Vec<String>,
     /// Refuses connections.
@@ -471,6 +474,7 @@ impl Mesh {
                     acted = true;
                 }
                 let server = &mut self.servers[at];
+                check_invariants(&server.node, &mut server.observed, self.now);
                 if !server.hold_disk
                     && let Some(request) = server.pending.pop_front()
                 {
@@ -594,6 +598,7 @@ impl Server {
         let client = node.client_opened("127.0.0.1:1".to_string(), "127.0.0.1:2".to_string(), now);
         Server {
             node,
+            observed: Observed::default(),
             disk,
             logs: Vec::new(),
             deaf: false,

@@ -1,0 +1,339 @@
+//! What holds for a node of a cluster between two turns, and from one turn to the next. Tests and the simulator check it.
+
+use squall_clock::{Mono, Nanos};
+
+use crate::cluster::TICK;
+use crate::election::ELECTION_DELAY_MIN;
+use crate::slots::SLOT_COUNT;
+use crate::wire::MessageKind;
+use crate::{Cluster, Epoch, JoinState, Member, NodeId, SlotSet, management};
+
+pub(crate) type Checked = Result<(), &'static str>;
+
+/// Larger tables are not compared entry by entry, which would take longer than the turn.
+const COMPARED_MEMBERS_MAX: usize = 16;
+/// `cluster_state` follows the table within so many ticks.
+const STATE_LAG_TICKS_MAX: u64 = 12;
+/// Two healthy owners resolve an equal epoch within so many node timeouts.
+const COLLISION_NODE_TIMEOUTS_MAX: u64 = 6;
+
+/// What the checks remember of one process.
+#[derive(Default)]
+pub struct Observed {
+    last: Option<Snapshot>,
+    /// In the order of `Members::in_places`. Empty if the table is large.
+    entries: Vec<Entry>,
+    unconfirmed: Vec<NodeId>,
+    own_slots: SlotSet,
+    last_sent_vote: Epoch,
+    /// The last ticks at which the state was not ok without reason, and at which no epoch collided.
+    justified_at: u64,
+    unique_at: u64,
+    management: management::Observed,
+}
+
+/// This node at the end of a turn.
+#[derive(Clone, Copy)]
+struct Snapshot {
+    id: NodeId,
+    now: Mono,
+    version: u64,
+    received: u64,
+    meets: u64,
+    votes_sent: u64,
+    fails_sent: u64,
+    requests_sent: u64,
+    current_epoch: Epoch,
+    last_vote_epoch: Epoch,
+    election_epoch: Option<Epoch>,
+    primary: Option<NodeId>,
+    failover_deadline: Option<Mono>,
+    is_restarted_primary: bool,
+}
+
+/// Its entry of any node.
+#[derive(Clone, Copy, PartialEq)]
+struct Entry {
+    id: NodeId,
+    has_joined: bool,
+    primary: Option<NodeId>,
+    slots: usize,
+    config_epoch: Epoch,
+    latest_epoch: Epoch,
+    is_failed: bool,
+    last_report: Option<Mono>,
+}
+
+impl Cluster {
+    /// To call after each turn. The error states the invariant that is violated.
+    pub fn check_invariants(&self, observed: &mut Observed) -> Checked {
+        let received = self.messages_received.values().sum();
+        let stamp = (self.now.mono, self.durability.version, received);
+        // Most turns of a server do not reach the protocol.
+        if observed.last.as_ref().is_some_and(|last| (last.now, last.version, last.received) == stamp) {
+            return Ok(());
+        }
+        let after = Snapshot::of(self, received);
+        let before = observed.last.filter(|last| last.id == after.id).unwrap_or_else(|| {
+            *observed = Observed { justified_at: self.ticks, unique_at: self.ticks, ..Observed::default() };
+            after
+        });
+        observed.last = Some(after);
+        check_votes(self, &before, &after, &mut observed.last_sent_vote)?;
+        check_election(self, &before, &after)?;
+        check_state(self, &before, &mut observed.justified_at)?;
+        check_table(self, &before, &after, observed)?;
+        if self.is_managed() {
+            self.management().check_invariants(self, &mut observed.management)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl Snapshot {
+    fn of(cluster: &Cluster, received: u64) -> Snapshot {
+        let sent = |kind| cluster.messages_sent.get(&kind).copied().unwrap_or(0);
+        Snapshot {
+            id: cluster.my_id(),
+            now: cluster.now.mono,
+            version: cluster.durability.version,
+            received,
+            meets: cluster.messages_received.get(&MessageKind::Meet).copied().unwrap_or(0),
+            votes_sent: sent(MessageKind::Vote),
+            fails_sent: sent(MessageKind::Fail),
+            requests_sent: sent(MessageKind::VoteRequest),
+            current_epoch: cluster.current_epoch,
+            last_vote_epoch: cluster.last_vote_epoch,
+            election_epoch: cluster.election.as_ref().and_then(|election| election.epoch),
+            primary: cluster.myself().primary,
+            failover_deadline: cluster.manual_failover.as_ref().map(|manual| manual.deadline),
+            is_restarted_primary: cluster.is_restarted_primary,
+        }
+    }
+}
+
+impl Entry {
+    fn of(node: &Member) -> Entry {
+        Entry {
+            id: node.id,
+            has_joined: node.has_joined(),
+            primary: node.primary,
+            slots: node.slots.len(),
+            config_epoch: node.config_epoch,
+            latest_epoch: node.latest_epoch,
+            is_failed: node.is_failed(),
+            last_report: node.failure_reports.values().max().copied(),
+        }
+    }
+}
+
+fn check_votes(cluster: &Cluster, before: &Snapshot, after: &Snapshot, last_sent: &mut Epoch) -> Checked {
+    ensure(
+        after.current_epoch >= before.current_epoch && after.last_vote_epoch >= before.last_vote_epoch,
+        "epochs only grow",
+    )?;
+    if after.last_vote_epoch > before.last_vote_epoch {
+        ensure(
+            cluster.pending_save().is_some() && after.votes_sent == before.votes_sent,
+            "a vote leaves only when nodes.conf has it",
+        )?;
+    }
+    if after.votes_sent > before.votes_sent {
+        let epoch = cluster.durability.saved.current_epoch;
+        let is_first =
+            std::mem::replace(last_sent, epoch) < epoch && after.votes_sent == before.votes_sent + 1;
+        ensure(is_first, "a node votes once in an epoch")?;
+    }
+    Ok(())
+}
+
+fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Checked {
+    let members = &cluster.members;
+    if let Some((old, new)) = before.failover_deadline.zip(after.failover_deadline) {
+        // The primary resumes its writes by the first deadline.
+        let is_another = old <= after.now || before.primary != after.primary;
+        ensure(is_another || old == new, "a manual failover is never prolonged")?;
+    }
+    ensure(
+        after.primary.is_some() || cluster.unconfirmed_owners.is_empty(),
+        "a new primary has settled the slots that its predecessor was moving",
+    )?;
+    let Some(election) = &cluster.election else { return Ok(()) };
+    ensure(Some(election.primary) == after.primary, "a replica stands only for the place of its primary")?;
+    if after.requests_sent > before.requests_sent && !members.is_partial_mesh() {
+        ensure(
+            after.fails_sent > before.fails_sent || !cluster.has_current_failure(election.primary),
+            "voters hear of a failure before the request for their votes",
+        )?;
+    }
+    let Some(epoch) = election.epoch.filter(|_| after.election_epoch != before.election_epoch) else {
+        return Ok(());
+    };
+    ensure(epoch > before.current_epoch, "each election has a new epoch")?;
+    if let Some(group) = cluster.group {
+        let (place, count) = (group.seat.0 as u64, group.seat.1.max(1) as u64);
+        return ensure(epoch.0 % count == place % count, "the members of a group stand in different epochs");
+    }
+    let Some(failed) = members.failed_since(election.primary).filter(|_| !election.is_manual) else {
+        return Ok(());
+    };
+    ensure(cluster.replication.has_synced, "only a replica with its shard's data stands by itself")?;
+    let is_unheard = |node: &Member| {
+        let is_rival = node.id != after.id && node.is_healthy() && !node.no_failover && node.repl_offset > 0;
+        is_rival && node.offset_reported_at.is_some_and(|at| at < failed)
+    };
+    ensure(
+        after.now.since(failed) >= ELECTION_DELAY_MIN
+            || !members.replicas_of(election.primary).any(is_unheard),
+        "a replica stands early only if it knows the last offsets of the others",
+    )
+}
+
+/// `cluster_state`, and the majority on which it rests.
+fn check_state(cluster: &Cluster, before: &Snapshot, justified_at: &mut u64) -> Checked {
+    let (members, tally) = (&cluster.members, cluster.members.tally());
+    let seats = tally.voters + members.awaiting_successor.len();
+    ensure(2 * members.quorum() > seats, "any two majorities have a voter in common")?;
+    let is_covered = members.assigned_slots() == SLOT_COUNT && tally.failed_owners == 0;
+    if !cluster.is_ok()
+        || 2 * tally.healthy_voters > seats && (is_covered || !cluster.options.require_full_coverage)
+    {
+        *justified_at = cluster.ticks;
+    }
+    ensure(
+        cluster.ticks - *justified_at <= STATE_LAG_TICKS_MAX,
+        "a node serves only with a majority, and with the coverage that it requires",
+    )?;
+    if !(before.is_restarted_primary && cluster.is_ok() && members.me().is_voter()) {
+        return Ok(());
+    }
+    let heard = cluster
+        .availability
+        .majority_since()
+        .ok_or("a restarted primary hears a majority before it serves")?;
+    let waited = cluster.now.mono.since(heard);
+    let has_lost_files = cluster.replication.has_lost_files;
+    let policy = cluster.options.management.as_ref().filter(|it| has_lost_files && !it.discards_lost_slots);
+    let patience = |replica: &Member| match policy {
+        _ if replica.no_failover || replica.has_vanished() => Nanos::ZERO,
+        _ if replica.is_healthy() && replica.is_loading => cluster.options.manual_failover_timeout,
+        Some(policy) if !replica.is_healthy() => policy.replace_after,
+        _ => Nanos::ZERO,
+    };
+    let knows_offset = cluster.replication.offset_at_start.is_some() && cluster.group.is_none();
+    ensure(
+        !knows_offset || members.replicas_of(cluster.my_id()).all(|replica| waited >= patience(replica)),
+        "a restarted primary waits for a replica that may have more data",
+    )
+}
+
+fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed: &mut Observed) -> Checked {
+    let (nodes, me) = (cluster.members.in_places(), cluster.myself());
+    if nodes.len() > COMPARED_MEMBERS_MAX || cluster.members.is_partial_mesh() {
+        (observed.entries, observed.unique_at) = (Vec::new(), cluster.ticks);
+        return Ok(());
+    }
+    let collides = |node: &Member| {
+        node.config_epoch == me.config_epoch
+            && node.id > me.id
+            && node.is_voter()
+            && node.is_healthy()
+            && node.pong_received.is_some_and(|at| after.now.since(at) < cluster.options.node_timeout)
+    };
+    if !(me.is_voter() && nodes.iter().any(collides)) || cluster.may_have_been_replaced() {
+        observed.unique_at = cluster.ticks;
+    }
+    let lasted = Nanos((cluster.ticks - observed.unique_at) * TICK.0);
+    ensure(
+        lasted <= cluster.options.node_timeouts(COLLISION_NODE_TIMEOUTS_MAX),
+        "no two owners keep one epoch",
+    )?;
+    let entries = || nodes.iter().map(Entry::of);
+    if !entries().eq(observed.entries.iter().copied()) {
+        let new: Vec<Entry> = entries().collect();
+        let owned: usize = new.iter().map(|entry| entry.slots).sum();
+        ensure(owned == cluster.members.assigned_slots(), "a slot has at most one owner")?;
+        if !observed.entries.is_empty() {
+            check_arrivals(cluster, observed, after.meets > before.meets)?;
+            check_changes(cluster, observed, &new, after.received > before.received)?;
+        }
+        (observed.entries, observed.own_slots) = (new, me.slots.clone());
+    }
+    observed.unconfirmed.clear();
+    observed.unconfirmed.extend(cluster.unconfirmed_nodes.keys());
+    Ok(())
+}
+
+/// Membership is closed. In a cluster that runs itself, seeds and the manager bring nodes, too.
+fn check_arrivals(cluster: &Cluster, observed: &Observed, was_met: bool) -> Checked {
+    let had_handshake = observed.entries.iter().any(|entry| !entry.has_joined);
+    for node in
+        cluster.members.peers().filter(|node| observed.entries.iter().all(|entry| entry.id != node.id))
+    {
+        match node.join_state {
+            _ if cluster.is_managed() => ensure(
+                !node.is_managed || cluster.membership.cluster_id().is_some(),
+                "two nodes without a cluster do not meet",
+            )?,
+            JoinState::Handshake { meet, .. } => ensure(
+                meet || was_met || !cluster.unconfirmed_nodes.is_empty(),
+                "a handshake follows a MEET or a member's gossip",
+            )?,
+            JoinState::Joined => ensure(
+                had_handshake || observed.unconfirmed.contains(&node.id),
+                "a new member has answered a handshake, or was named twice",
+            )?,
+        }
+    }
+    Ok(())
+}
+
+/// Without `has_heard`, the turn was that of a timer or of an operator.
+fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_heard: bool) -> Checked {
+    let old = &observed.entries[..];
+    let find = |entries: &[Entry], id| entries.iter().find(|entry| entry.id == id).copied();
+    let (my_old, my_new) = (old[0], new[0]);
+    for was in &old[1..] {
+        let Some(is) = find(new, was.id) else {
+            let is_heir =
+                |it: &Entry| it.primary == Some(was.id) && !it.is_failed && find(new, it.id).is_some();
+            let is_needed = was.slots > 0 && old[1..].iter().any(is_heir);
+            ensure(has_heard || !is_needed, "an owner is not forgotten while a replica can replace it")?;
+            continue;
+        };
+        ensure(is.latest_epoch >= was.latest_epoch, "no message counts after a later one of its sender")?;
+        if was.primary.is_some() && is.primary.is_some() && my_new.slots == my_old.slots {
+            ensure(is.slots <= was.slots || !has_heard, "only primaries claim slots")?;
+        }
+        if let Some(heir) = is.primary.and_then(|id| find(old, id)).filter(|it| it.primary == Some(was.id)) {
+            let has_won = find(new, heir.id).is_none_or(|it| it.config_epoch > heir.config_epoch);
+            ensure(
+                was.primary.is_some() || has_won || is.config_epoch > was.config_epoch,
+                "a primary and its replica swap roles only under a new epoch",
+            )?;
+        }
+        if !has_heard && is.slots < was.slots && my_new.slots > my_old.slots && my_old.primary.is_none() {
+            ensure(
+                my_new.config_epoch >= was.config_epoch,
+                "a slot is taken under an epoch that its owner accepts",
+            )?;
+        }
+        if !has_heard && is.last_report < was.last_report && old.iter().all(|it| find(new, it.id).is_some()) {
+            let has_expired =
+                was.last_report.is_none_or(|at| cluster.now.mono.since(at) > cluster.options.node_timeout);
+            ensure(has_expired, "a failure report counts until the other voters can have made theirs")?;
+        }
+    }
+    let heir = observed.own_slots.iter().next().and_then(|slot| cluster.owner(slot));
+    let is_replaced =
+        heir.is_some_and(|heir| heir.is_voter() && cluster.members.same_shard(heir.id, my_new.id));
+    ensure(
+        !(has_heard && is_replaced && my_new.slots == 0 && my_new.primary.is_none()),
+        "a primary follows the node of its shard that has taken its slots",
+    )
+}
+
+pub(crate) fn ensure(holds: bool, invariant: &'static str) -> Checked {
+    if holds { Ok(()) } else { Err(invariant) }
+}

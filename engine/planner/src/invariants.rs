@@ -1,0 +1,97 @@
+//! What holds for every plan, given its view. Tests and the simulator check it.
+
+use std::collections::BTreeMap;
+
+use crate::{Node, Plan, Presence, SLOT_WEIGHT, Shard, Step, View};
+
+type Checked = Result<(), &'static str>;
+
+impl Plan {
+    /// The error states the invariant that is violated.
+    pub fn check_invariants(&self, view: &View) -> Checked {
+        if self.is_settled() {
+            return check_spread(view);
+        }
+        let mut zones: BTreeMap<&str, Vec<&Node>> = BTreeMap::new();
+        for node in
+            view.nodes.iter().filter(|node| node.is_zone_named && node.presence != Presence::Superseded)
+        {
+            zones.entry(&node.zone).or_default().push(node);
+        }
+        let is_dark = |nodes: &Vec<&Node>| nodes.len() > 1 && !nodes.iter().any(|node| node.is_present());
+        ensure(
+            self.steps.is_empty() || !zones.values().any(is_dark),
+            "nothing changes while a zone is silent",
+        )?;
+        self.steps.iter().try_for_each(|step| check_step(step, view))
+    }
+}
+
+fn check_step(step: &Step, view: &View) -> Checked {
+    let View { nodes, shards, policy, .. } = view;
+    let copies = |shard: &Shard| shard.members.iter().filter(|node| nodes[**node].is_current_copy()).count();
+    match step {
+        Step::Form { nodes: new } => {
+            ensure(new.iter().all(|node| !nodes[*node].has_keys), "only empty nodes form a shard")
+        }
+        Step::Add { node, .. } => ensure(!nodes[*node].has_keys, "only an empty node joins a shard"),
+        Step::Release { node, shard } if nodes[*node].is_current_copy() => ensure(
+            shards[*shard].slots.is_empty() || copies(&shards[*shard]) > policy.copies,
+            "a copy is added before one is removed",
+        ),
+        Step::HandOver { node, .. } => ensure(nodes[*node].is_current_copy(), "a successor has all data"),
+        Step::Claim { .. } => {
+            ensure(view.founder.is_some() || policy.discards_lost_slots, "lost slots stay unserved")
+        }
+        Step::Move { from, to, slots, bytes } => {
+            let (from, to) = (&shards[*from], &shards[*to]);
+            let has_drain = nodes.iter().any(|node| node.is_draining);
+            let has_room = |node: &usize| {
+                nodes[*node].memory_bytes_max.is_none_or(|max| nodes[*node].memory_bytes + bytes <= max)
+            };
+            ensure(
+                has_drain && policy.evicts || to.members.iter().all(has_room),
+                "slots move only to where they fit",
+            )?;
+            // No shard has to leave while each one is complete.
+            let all_stay =
+                nodes.iter().all(Node::stays) && shards.iter().all(|it| it.members.len() >= policy.copies);
+            let weight = bytes + slots.len() as u64 * SLOT_WEIGHT;
+            ensure(!all_stay || to.weight() + weight < from.weight(), "a move makes the shards more even")
+        }
+        Step::Forget { node } if nodes[*node].presence == Presence::Overdue => {
+            let shard =
+                shards.iter().find(|shard| shard.members.contains(node)).ok_or("each node has a shard")?;
+            if policy.has_groups {
+                return ensure(
+                    !shard.is_group || nodes[*node].is_unlisted,
+                    "no voter of a group is forgotten",
+                );
+            }
+            ensure(
+                shard.slots.is_empty() || policy.discards_lost_slots || copies(shard) >= policy.copies.min(2),
+                "the last spare copy of a shard is not forgotten",
+            )
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_spread(view: &View) -> Checked {
+    let View { nodes, shards, policy, .. } = view;
+    let serving = || shards.iter().filter(|shard| !shard.slots.is_empty());
+    if !nodes.iter().all(Node::stays) || serving().any(|shard| shard.members.len() < policy.copies) {
+        return Ok(());
+    }
+    let mut primaries: BTreeMap<&str, usize> = BTreeMap::new();
+    serving().for_each(|shard| *primaries.entry(&nodes[shard.primary].zone).or_default() += 1);
+    let beside = |node: &usize| primaries.get(nodes[*node].zone.as_str()).copied().unwrap_or(0);
+    ensure(
+        serving().all(|shard| shard.members.iter().all(|node| beside(node) + 1 >= beside(&shard.primary))),
+        "no handover would spread the primaries of a settled cluster better",
+    )
+}
+
+fn ensure(holds: bool, invariant: &'static str) -> Checked {
+    if holds { Ok(()) } else { Err(invariant) }
+}

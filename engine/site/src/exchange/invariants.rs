@@ -1,0 +1,202 @@
+//! What holds for a writer between two turns, and from one turn to the next. Tests and the simulator check it.
+
+use squall_clock::Mono;
+
+use super::full_sync::CONNECTING_TIME;
+use super::{Exchange, Peer, Recovery};
+use crate::invariants::{Checked, LastValues, ensure};
+use crate::{Ledger, State, VersionVector, Writer};
+
+/// A site may lack a batch that is not on its way while this writer sends so many statuses for each site.
+const UNSERVED_STATUSES_MAX: u64 = 20;
+
+/// What the checks remember of one writer.
+#[derive(Default)]
+pub struct Observed {
+    last: Option<Snapshot>,
+    /// Of the ledger.
+    seen: VersionVector,
+    stable: VersionVector,
+    agreed: VersionVector,
+    dropped: VersionVector,
+    values: LastValues,
+    /// The serial of the last status at which all sites were served.
+    served_at: u64,
+}
+
+/// A writer at the end of a turn.
+#[derive(Clone, Copy)]
+struct Snapshot {
+    writer: Writer,
+    serial: u64,
+    connected: usize,
+    /// Its last batch that has left.
+    sent: u64,
+    is_syncing: bool,
+    /// Another site is about to fork, or this one is.
+    awaits_fork: bool,
+    needs_fork: bool,
+}
+
+impl Exchange {
+    /// To call after each turn. It includes the invariants of the ledger. The error states the one that is violated.
+    pub fn check_invariants(&self, state: Option<&State>, observed: &mut Observed, now: Mono) -> Checked {
+        let peers = || self.peers.values();
+        let after = Snapshot {
+            writer: self.writer,
+            serial: self.serial,
+            connected: peers().filter_map(Peer::connected).count(),
+            sent: peers().map(|peer| peer.sent.of(self.writer)).max().unwrap_or(0),
+            is_syncing: self.sync.is_some(),
+            awaits_fork: peers().any(|peer| peer.will_fork),
+            needs_fork: self.memory.needs_fork(),
+        };
+        let state = state.filter(|_| self.joins.is_none());
+        let Some(before) = observed.last.replace(after).filter(|last| last.writer == self.writer) else {
+            *observed = Observed { last: Some(after), ..Observed::default() };
+            let Some(State { ledger, .. }) = state else { return Ok(()) };
+            observed.note(ledger);
+            ensure(ledger.stable.of(self.writer) == 0, "no writer goes on with the numbers of another one")?;
+            return ledger.check_invariants();
+        };
+        if after.is_syncing && !before.is_syncing && after.connected == before.connected {
+            check_full_sync(self, state.map(|state| &state.ledger), now)?;
+        }
+        let Some(state @ State { ledger, .. }) = state else { return Ok(()) };
+        if before.awaits_fork && after.awaits_fork && after.sent > before.sent {
+            let is_known =
+                peers().flat_map(|peer| &peer.status).any(|it| it.seen.of(self.writer) >= after.sent);
+            ensure(is_known, "no new batch leaves before a fork")?;
+        }
+        if after.serial != before.serial {
+            check_peers(self, ledger, &mut observed.served_at)?;
+        }
+        let has_settled = (&ledger.stable, &ledger.agreed, &ledger.dropped)
+            != (&observed.stable, &observed.agreed, &observed.dropped);
+        if has_settled {
+            check_stability(self, ledger, observed, &before, &after)?;
+        }
+        if has_settled || ledger.seen != observed.seen {
+            ensure(ledger.seen.covers(&observed.seen), "a writer loses no batch")?;
+            ledger.check_invariants()?;
+            observed.values.check(state, &ledger.seen.beyond(&observed.seen))?;
+            observed.note(ledger);
+        }
+        Ok(())
+    }
+}
+
+impl Observed {
+    fn note(&mut self, ledger: &Ledger) {
+        self.seen.unite(&ledger.seen);
+        self.stable.unite(&ledger.stable);
+        self.agreed.unite(&ledger.agreed);
+        self.dropped.unite(&ledger.dropped);
+    }
+}
+
+/// This site has just asked for a dataset.
+fn check_full_sync(exchange: &Exchange, ledger: Option<&Ledger>, now: Mono) -> Checked {
+    let (Some(sync), mut peers) = (&exchange.sync, exchange.peers.values()) else { return Ok(()) };
+    let Some(ledger) = ledger else {
+        return ensure(
+            peers.all(|peer| peer.answer.is_some()),
+            "a site joins only when all others know its writer",
+        );
+    };
+    ensure(sync.recovery != Recovery::Discard, "only an operator makes a site give up its writes")?;
+    ensure(
+        sync.recovery != Recovery::Reconcile || !sync.snapshot.covers(&ledger.dropped),
+        "a site reconciles only writes that have left its log",
+    )?;
+    let may_connect = |peer: &Peer| {
+        peer.accepted.is_none()
+            && peer.heard_at.or(exchange.began).is_some_and(|at| now < at + CONNECTING_TIME)
+    };
+    ensure(
+        !ledger.seen.covers(&exchange.agreed_elsewhere) || !peers.any(may_connect),
+        "a full sync waits for the sites whose logs could make it needless",
+    )
+}
+
+fn check_peers(exchange: &Exchange, ledger: &Ledger, served_at: &mut u64) -> Checked {
+    ensure(
+        exchange.is_whole || exchange.own_report(Some(ledger)).is_none(),
+        "a writer reports only when no batch of its predecessors can turn up",
+    )?;
+    ensure(
+        exchange.peers.values().all(|peer| ledger.seen.covers(&peer.settled)),
+        "a report counts only after the batches that its sender had",
+    )?;
+    let is_unserved = |peer: &Peer| {
+        let Some(status) = peer.connected().filter(|status| status.origin.is_some()) else { return false };
+        exchange.safe.iter().flat_map(VersionVector::iter).any(|(writer, last)| {
+            let has = status.seen.of(writer);
+            let is_in_log = (ledger.dropped.of(writer)..last).contains(&has);
+            is_in_log
+                && peer.sent.of(writer) <= has
+                && writer != status.writer
+                && !status.hears.contains(&writer)
+        })
+    };
+    if exchange.holds_batches() || !exchange.peers.values().any(is_unserved) {
+        *served_at = exchange.serial;
+    }
+    ensure(
+        exchange.serial - *served_at <= UNSERVED_STATUSES_MAX * exchange.peers.len() as u64,
+        "a site is sent the batches of every writer that it does not hear",
+    )
+}
+
+/// Batches have become stable, or have left the log.
+fn check_stability(
+    exchange: &Exchange,
+    ledger: &Ledger,
+    old: &Observed,
+    before: &Snapshot,
+    after: &Snapshot,
+) -> Checked {
+    ensure(
+        ledger.stable.covers(&old.stable)
+            && ledger.agreed.covers(&old.agreed)
+            && ledger.dropped.covers(&old.dropped),
+        "what is stable or dropped stays so",
+    )?;
+    // The sites are no longer those by which the writer has decided.
+    if before.connected != after.connected {
+        return Ok(());
+    }
+    if ledger.agreed != old.agreed {
+        let agreed = ledger.agreed.beyond(&old.agreed);
+        ensure(exchange.is_secured(&agreed), "a stable batch is safe at this site")?;
+        for report in exchange.peers.values().flat_map(|peer| &peer.report) {
+            ensure(
+                report.safe.as_ref().is_some_and(|safe| safe.covers(&agreed)),
+                "a stable batch is safe at every site",
+            )?;
+            ensure(
+                report.peers.iter().all(|site| exchange.counts(site)),
+                "nothing becomes stable while another site takes writes from one that this site does not know",
+            )?;
+        }
+    }
+    if before.needs_fork || after.needs_fork {
+        return Ok(());
+    }
+    if before.awaits_fork && after.awaits_fork {
+        ensure(
+            ledger.agreed.covers(&ledger.stable.beyond(&old.stable)),
+            "nothing is forced stable before a fork",
+        )?;
+    }
+    let (writer, merging) = (exchange.writer, exchange.peers.values().filter(|peer| peer.snapshot.is_none()));
+    let is_left_behind = merging.filter_map(Peer::connected).any(|status| {
+        let was_reached =
+            status.origin.is_some() && status.seen.covers(&old.dropped) && status.seen.covers(&ledger.stable);
+        was_reached && status.seen.of(writer) < ledger.dropped.of(writer)
+    });
+    ensure(
+        !(is_left_behind && exchange.is_patient()),
+        "clients wait before the log drops what a connected site lacks",
+    )
+}

@@ -1,0 +1,78 @@
+//! What holds for the ledger of a dataset, and for the versions of what was written last. Tests and the simulator check it.
+
+use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector};
+
+pub(crate) type Checked = Result<(), &'static str>;
+
+/// Longer batches are not read.
+const BATCH_BYTES_MAX: usize = 1_024;
+
+impl Ledger {
+    /// The error states the invariant that is violated.
+    pub fn check_invariants(&self) -> Checked {
+        ensure(self.is_consistent(), "only batches that are here become stable or leave the log")?;
+        ensure(self.stable.covers(&self.agreed), "what all sites have reported is stable")?;
+        let mut bytes = 0;
+        for (writer, account) in &self.accounts {
+            let logged = self.seen.of(*writer) - self.dropped.of(*writer);
+            ensure(account.log.len() as u64 == logged, "each batch is applied once, and none is skipped")?;
+            ensure(self.seen.covers(&account.knew), "a batch is applied after all that its author had seen")?;
+            bytes += account.log.bytes_of(usize::MAX);
+        }
+        ensure(bytes == self.log_and_backlog_bytes(), "the size of the log is that of its batches")
+    }
+}
+
+/// The last value that each writer has put, until a batch comes whose author had seen it.
+#[derive(Default)]
+pub(crate) struct LastValues(Vec<LastValue>);
+
+struct LastValue {
+    version: Version,
+    db: usize,
+    key: Vec<u8>,
+    kind: Kind,
+    element: Vec<u8>,
+}
+
+impl LastValues {
+    /// Observed remove: a write replaces all that its author had seen, and nothing else. `news` has the writers with new
+    /// batches.
+    pub fn check(&mut self, State { ledger, versions, .. }: &State, news: &VersionVector) -> Checked {
+        for (writer, number) in news.iter() {
+            self.0.retain(|value| value.version.writer != writer);
+            let is_short =
+                ledger.logged(writer, number).is_some_and(|(bytes, _)| bytes.len() <= BATCH_BYTES_MAX);
+            let Some(batch) = is_short.then(|| ledger.batch(writer, number)).flatten() else { continue };
+            let Some(effect) = batch.effects().last() else { continue };
+            let (kind, element) = match effect.change {
+                Change::Set { .. } => (Kind::String, &b""[..]),
+                Change::Put { kind, element, .. } => (kind, element),
+                _ => continue,
+            };
+            let (db, key, element) = (effect.key.db, effect.key.name.to_vec(), element.to_vec());
+            self.0.push(LastValue { version: batch.version, db, key, kind, element });
+        }
+        let knew = |writer| &ledger.accounts[&writer].knew;
+        self.0.retain(|LastValue { version, .. }| {
+            let is_seen =
+                news.iter().any(|(writer, _)| writer != version.writer && knew(writer).has(*version));
+            !is_seen && !ledger.stable.has(*version)
+        });
+        self.0.iter().try_for_each(|LastValue { version, db, key, kind, element }| {
+            let check = |Element { values, .. }: &Element| {
+                ensure(
+                    values.iter().any(|it| it.version == *version),
+                    "a write leaves the values that its author had not seen",
+                )?;
+                let seen = values.iter().filter(|it| knew(version.writer).has(it.version));
+                ensure(seen.count() == 1, "a write replaces the values that its author had seen")
+            };
+            versions.with_element(Key { db: *db, name: key }, *kind, element, check).unwrap_or(Ok(()))
+        })
+    }
+}
+
+pub(crate) fn ensure(holds: bool, invariant: &'static str) -> Checked {
+    if holds { Ok(()) } else { Err(invariant) }
+}
