@@ -115,6 +115,7 @@ impl Rebaser {
         knew.unite(&batch.learned);
         knew.raise(writer, number);
         let (mut learned, mut claims) = (batch.learned.clone(), state.ledger.knew(writer));
+        // With these claims `Ledger::fit` calls the batch the next one, and not a late one.
         learned.unite(&self.onto);
         learned.raise(writer, number - 1);
         claims.unite(&learned);
@@ -164,6 +165,7 @@ impl Rebaser {
         if matches!(change, Change::Flush | Change::WithinSite(_)) || !store.owns(key) {
             return false;
         }
+        // The key may hold a write that the author had not seen, and no rebased effect has replaced it yet.
         let is_open = !out.has_replaced(key)
             && self.may_differ(key, out)
             && !self.own.contains(&(key.db, key.name.to_vec()));
@@ -172,6 +174,7 @@ impl Rebaser {
             if out.missing.insert((key.db, key.name)) {
                 out.write(key, Change::DropExpiry);
                 self.own.extend(is_open.then(|| (key.db, key.name.to_vec())));
+                // These need a value to act on, which the other site has deleted.
                 if is_open && matches!(change, Change::Expire(_) | Change::Step { .. } | Change::Edit { .. })
                 {
                     self.lose(key, Loser::ThisSite);
@@ -192,6 +195,7 @@ impl Rebaser {
                 self.begun.insert((key.db, key.name.to_vec()));
                 return true;
             }
+            // An element of another type replaces the whole key.
             _ if change.element().is_some_and(|(kind, _)| kind != shown) => false,
             Change::Put { bytes, merging, .. } if self.unite(key, (bytes, merging), out) => return true,
             Change::Put { kind, element, merging: Merging::Counter, .. }
@@ -199,6 +203,7 @@ impl Rebaser {
             {
                 true
             }
+            // These overwrite no content: a stream's head, a step, a member of a set, the removal of a unique id.
             Change::Put { kind: Kind::Stream, element: [], .. } | Change::Step { .. } => true,
             Change::Put { kind: Kind::Set, .. } | Change::Remove { kind: Kind::List | Kind::Stream, .. } => {
                 true
@@ -211,6 +216,7 @@ impl Rebaser {
                 | Operation::Patch(Patch::Range(..) | Patch::Bit(..), _) => false,
                 _ => true,
             }),
+            // Of concurrent times the later one counts, so only an earlier one takes something away.
             Change::Expire(expires) => expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX),
             _ => false,
         };
@@ -266,6 +272,7 @@ impl Rebaser {
                     out.edit(key, Kind::Whole, b"", Stamp(0).next(out.version.unix_ms), edit);
                 }
             }
+            // Only in a bitmap that this site has begun is every set bit a write of its own.
             Merging::Bits if self.begun.contains(&(key.db, key.name.to_vec())) => {
                 let (stored, last) = (stored(), bytes.len() * 8 - usize::from(!bytes.is_empty()));
                 let is_set = |string: &[u8], bit: usize| {
@@ -301,6 +308,7 @@ impl Rebaser {
     fn carry_over<'a, S: Store>(&mut self, Effect { key, change }: Effect<'a>, out: &mut Rewrite<'a, S>) {
         let place = |version, element: &[u8]| (version, key.db, key.name.to_vec(), element.to_vec());
         let change = match change {
+            // The value on which the step counted has no version any more, or has itself become a step.
             Change::Step { kind, element, on, step }
                 if self.onto.has(on) || self.steps.contains(&place(on, element)) =>
             {
@@ -314,6 +322,8 @@ impl Rebaser {
                 self.steps.insert(place(out.version, element));
                 Change::Step { kind, element, on: Version::STABLE, step }
             }
+            // A delete would now take all, so it removes only what it names. A key of another type stays, unless this
+            // batch has written it.
             Change::Delete { elements: Some(named), .. } if let Some((shown, time)) = out.store.head(key) => {
                 if shown == named.kind {
                     named.removals().for_each(|change| out.write(key, change));

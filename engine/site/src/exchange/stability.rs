@@ -78,6 +78,7 @@ impl Memory {
         self.room_beside(self.last_version_bytes)
     }
 
+    /// The log keeps an eighth of the limit in any case, or no batch would stay until it is sent.
     fn room_beside(&self, version_bytes: u64) -> u64 {
         self.log_bytes_max.min(self.bytes_max - version_bytes.min(self.bytes_max / 8 * 7))
     }
@@ -115,6 +116,7 @@ impl Exchange {
 
     pub(super) fn take_reports(&mut self, ledger: &Ledger) {
         let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
+        // An answer has all that its site will ever get from this site's earlier writers.
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
         // Each site has all that is stable at any, so one current site shows that this dataset is no old one.
         let mut current =
@@ -196,6 +198,7 @@ impl Exchange {
         }
     }
 
+    /// Stable is what is safe at every site. It advances once in a tick, since each record ends a period of versions.
     pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let mut stable = ledger.agreed.clone();
         if std::mem::take(&mut self.may_stabilize)
@@ -228,8 +231,10 @@ impl Exchange {
             return None;
         }
         let acts_together = ledger.protocol >= Protocol::Third;
+        // Versions were forced stable, and their edits are still here.
         let is_pending =
             acts_together && ledger.stable != ledger.agreed && ledger.stable != self.forced_by_all;
+        // The connected sites have forced the same, and all that they wrote before that has arrived.
         let have_followed =
             self.keeping_up(ledger).all(|(peer, _)| peer.settled_stable.covers(&ledger.stable));
         // A site that is away must not merge what is written afterwards: it lacks a batch that no log has.
@@ -240,12 +245,15 @@ impl Exchange {
         }
         self.memory.may_force = false;
         let mut stable = VersionVector::default();
+        // One round at a time: if this site forced more before the others had followed, they might never catch up.
         if self.memory.version_bytes > version_share_bytes(self.memory.bytes_max)
             && !self.keeps_all(ledger)
             && (have_followed || !is_pending)
         {
             stable.clone_from(&ledger.seen);
         }
+        // This site follows what others have forced. It forces only what each connected site had when it had sent all
+        // its concurrent batches, because those could not be merged afterwards.
         let forcing = self.keeping_up(ledger).filter(|(_, it)| acts_together && it.stable != it.agreed);
         forcing.for_each(|(peer, _)| stable.unite(&peer.settled_stable));
         self.keeping_up(ledger).for_each(|(peer, _)| stable.intersect(&peer.settled));
@@ -256,6 +264,7 @@ impl Exchange {
     /// first, and the others get rid of their versions by taking its dataset.
     fn is_fork_due(&self, ledger: &Ledger) -> bool {
         let Memory { bytes_max, version_bytes, excess_ticks, .. } = self.memory;
+        // Another dataset is about to replace this one. The wait ends at twice the limit, so that memory stays bounded.
         let waits = || {
             self.sync.is_some()
                 || self.lacks_stable_values(ledger)
@@ -278,11 +287,14 @@ impl Exchange {
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let Memory { log_bytes_max, version_bytes, .. } = self.memory;
         let (forks, log_bytes) = (self.is_fork_due(ledger), ledger.log_and_backlog_bytes());
+        // A fork looks up the keys of the whole log, so the log is first trimmed in slices. The batch of `nobody` is
+        // one that no other site has or can get.
         if forks && log_bytes <= TRIMMED_BYTES_MAX {
             let nobody = Writer::new(0, !self.writer.0);
             self.memory.excess_ticks = 0;
             return Some(Record::Fork(vec![(nobody, self.options.site.clone(), ledger.seen.of(nobody) + 1)]));
         }
+        // What was forced stable leaves the log, so that an absent site takes a full sync and does not merge it.
         if ledger.protocol >= Protocol::Third
             && ledger.stable != ledger.agreed
             && !ledger.dropped.covers(&ledger.stable)
@@ -294,7 +306,9 @@ impl Exchange {
             return Some(record);
         }
         let room = if forks { 0 } else { self.memory.room_beside(version_bytes) };
+        // A sixteenth more than needed, so that not every write causes a record.
         let excess = log_bytes.checked_sub(room).filter(|excess| *excess > 0)? + log_bytes_max / 16;
+        // What may go. The least harmful part goes first: the backlog, then what all sites have, then the rest.
         let spare = if self.is_patient() && !forks { self.delivered(ledger) } else { ledger.seen.clone() };
         let spare = if self.keeps_all(ledger) && !forks { ledger.agreed.clone() } else { spare };
         let mut seen_by_all = self.seen_by_all(ledger);
