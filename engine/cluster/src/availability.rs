@@ -15,7 +15,7 @@ const START_DELAY: Nanos = Nanos::from_secs(2);
 const REJOIN_DELAY_MIN: Nanos = Nanos::from_millis(500);
 const REJOIN_DELAY_MAX: Nanos = Nanos::from_secs(5);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Availability {
     ok: bool,
     in_minority_until: Option<Mono>,
@@ -24,14 +24,6 @@ pub(crate) struct Availability {
 }
 
 impl Availability {
-    pub fn at_start() -> Availability {
-        Availability { ok: false, in_minority_until: None, majority_since: None }
-    }
-
-    pub fn is_ok(&self) -> bool {
-        self.ok
-    }
-
     pub fn majority_since(&self) -> Option<Mono> {
         self.majority_since
     }
@@ -94,6 +86,6 @@ impl Cluster {
     }
 
     pub fn is_ok(&self) -> bool {
-        self.availability.is_ok()
+        self.availability.ok
     }
 }

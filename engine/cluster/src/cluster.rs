@@ -155,7 +155,7 @@ impl Cluster {
             durability: Durability::new(SavedState::default()),
             links: Links::default(),
             replication: ReplicationInfo::default(),
-            availability: Availability::at_start(),
+            availability: Availability::default(),
             introduction: Introduction::AT_START,
             election: None,
             next_election_at: Mono(0),

@@ -43,15 +43,16 @@ pub(crate) enum Deferred {
 }
 
 /// When nodes.conf has to be written.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 enum SaveUrgency {
+    #[default]
     Nothing,
     /// With the next tick: facts about other nodes.
     Soon,
     Now,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Durability {
     urgency: SaveUrgency,
     /// The number of the latest text of nodes.conf that was handed out.
@@ -70,16 +71,7 @@ pub(crate) struct Durability {
 impl Durability {
     /// `saved` is what the file holds already.
     pub fn new(saved: SavedState) -> Durability {
-        Durability {
-            urgency: SaveUrgency::Nothing,
-            generation: 0,
-            version: 0,
-            in_flight: None,
-            retry_at: Mono(0),
-            is_failing: false,
-            saved,
-            deferred: VecDeque::new(),
-        }
+        Durability { saved, ..Durability::default() }
     }
 
     pub fn save_soon(&mut self) {

@@ -33,8 +33,7 @@ impl Cluster {
 
     pub(crate) fn migrate_to_orphan(&mut self) {
         let Some(mine) = self.members.me().primary else { return };
-        let is_allowed =
-            self.options.allow_replica_migration && self.availability.is_ok() && self.group.is_none();
+        let is_allowed = self.options.allow_replica_migration && self.is_ok() && self.group.is_none();
         if !is_allowed || !self.ticks.is_multiple_of(TICKS_PER_CHECK) || self.manual_failover.is_some() {
             return;
         }

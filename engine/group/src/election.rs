@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Role};
@@ -284,7 +283,7 @@ impl Group {
 
     fn win(&mut self, term: Term, list: MemberList, by_all: bool) {
         let record = Record { group: self.group().expect("a candidate has a group"), term, list };
-        self.log(LogLevel::Notice, format!("This member is the primary of term {}", term.0));
+        self.notice(format!("This member is the primary of term {}", term.0));
         if by_all {
             let own = self.own_address().and_then(|own| record.list.at(own)).map(|member| member.id);
             self.change(|stored| stored.id = own.unwrap_or(stored.id));

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use rand_core::Rng;
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
@@ -90,10 +89,7 @@ impl Group {
             return;
         }
         self.awaited.clear();
-        self.log(
-            LogLevel::Warning,
-            format!("{by} belongs to a group. GROUP ADD {own} at its primary takes this server in"),
-        );
+        self.warning(format!("{by} belongs to a group. GROUP ADD {own} at its primary takes this server in"));
     }
 
     /// A server looks for its group.
@@ -144,16 +140,13 @@ impl Group {
         let Role::Founding(Founding { own: Some(own), .. }) = &self.role else { return };
         let (Some(group), own) = (group, own.clone()) else { return };
         let founds = founders.contains(&(id, self.process));
-        self.log(
-            LogLevel::Notice,
-            match founds {
-                true => format!("This member belongs to the new group {group}, as number {}", id.0),
-                false if id == MemberId(0) => format!("The group {group} takes this server in"),
-                false => format!(
-                    "This member comes back to the group {group} without its data, and has no vote yet"
-                ),
-            },
-        );
+        self.notice(match founds {
+            true => format!("This member belongs to the new group {group}, as number {}", id.0),
+            false if id == MemberId(0) => format!("The group {group} takes this server in"),
+            false => {
+                format!("This member comes back to the group {group} without its data, and has no vote yet")
+            }
+        });
         self.join(own, Record { group, term: Term(0), list }, id, !founds);
         // Another one may ask this member first. The founder leads a term in which nobody has asked for votes.
         self.change(|stored| (stored.term, stored.founders) = (term, founders));
@@ -226,7 +219,7 @@ impl Group {
         let term = self.end.term.next();
         let record = Record { group: GroupId(high << 64 | low), term, list };
         let id = record.list.at(&own).expect("it is one of them").id;
-        self.log(LogLevel::Notice, format!("This member founds the group {}", record.group));
+        self.notice(format!("This member founds the group {}", record.group));
         self.join(own, record.clone(), id, false);
         self.change(|stored| (stored.term, stored.vote, stored.founders) = (term, Some(id), founders));
         self.role = Role::Primary(Leading::new(term, false, self.now));

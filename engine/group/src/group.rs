@@ -185,14 +185,11 @@ impl Group {
 
     fn restart(&mut self, mut stored: Stored) {
         if let Some(term) = stored.take_back_impossible_term() {
-            self.log(
-                LogLevel::Warning,
-                format!(
-                    "group.conf names the term {}, which no election has reached: this member has no vote until \
+            self.warning(format!(
+                "group.conf names the term {}, which no election has reached: this member has no vote until \
                      it has the primary's data",
-                    term.0
-                ),
-            );
+                term.0
+            ));
         }
         // A log may not say where it ends. Then it says nothing about what this member has acknowledged.
         let has_led_or_followed = stored.records.iter().any(|(record, ..)| record.term > Term(0));
@@ -206,10 +203,7 @@ impl Group {
             (Kept::Nothing, None) => false,
         };
         if !is_whole && !stored.is_short {
-            self.log(
-                LogLevel::Warning,
-                "This member may have lost writes: it has no vote until it has the primary's data".to_owned(),
-            );
+            self.warning("This member may have lost writes: it has no vote until it has the primary's data");
             stored.is_short = true;
         }
         // The former process may have promised for longer.
@@ -491,10 +485,10 @@ impl Group {
         let has_failed = matches!(&self.role, Role::Candidate(election) if election.has_requested_votes());
         self.failed_elections += u32::from(has_failed);
         if was_primary {
-            self.log(
-                LogLevel::Warning,
-                format!("This member is no longer the primary: the group has reached term {}", self.term().0),
-            );
+            self.warning(format!(
+                "This member is no longer the primary: the group has reached term {}",
+                self.term().0
+            ));
             self.events.push_back(GroupEvent::CloseUnanswered);
         }
         let followed = match &self.role {
@@ -566,11 +560,15 @@ impl Group {
     pub(crate) fn warn_once(&mut self, message: String) {
         if self.last_warning != message {
             self.last_warning.clone_from(&message);
-            self.log(LogLevel::Warning, message);
+            self.warning(message);
         }
     }
 
-    pub(crate) fn log(&mut self, level: LogLevel, message: String) {
-        self.events.push_back(GroupEvent::Log { level, message });
+    pub(crate) fn notice(&mut self, message: impl Into<String>) {
+        self.events.push_back(GroupEvent::Log { level: LogLevel::Notice, message: message.into() });
+    }
+
+    pub(crate) fn warning(&mut self, message: impl Into<String>) {
+        self.events.push_back(GroupEvent::Log { level: LogLevel::Warning, message: message.into() });
     }
 }

@@ -2,7 +2,6 @@
 //! by its own clock. When a majority has answered, the primary knows for a little less than that time, counted from
 //! when it *sent* the heartbeat, that there is no other primary. So it answers reads alone.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
@@ -53,7 +52,7 @@ impl Group {
             self.role = Role::Replica(Replica::of(Some(from)));
             self.is_removed = false;
             self.awaited.clear();
-            self.log(LogLevel::Notice, format!("The primary of term {} is {}", term.0, address));
+            self.notice(format!("The primary of term {} is {}", term.0, address));
             self.events.push_back(GroupEvent::Follow(address));
         }
         if timeout != self.options.timeout {

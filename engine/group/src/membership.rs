@@ -7,7 +7,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use squall_base::LogLevel;
 use squall_clock::Mono;
 
 use crate::group::{Group, Role};
@@ -138,7 +137,7 @@ impl Group {
         if self.joining.len() >= JOINING_MAX && !self.joining.contains(&address) {
             return Err("too many servers are awaited already. GROUP REMOVE gives one of them up");
         }
-        self.log(LogLevel::Notice, format!("The group waits for {address}, which GROUP ADD has named"));
+        self.notice(format!("The group waits for {address}, which GROUP ADD has named"));
         self.await_server(address);
         Ok(())
     }
@@ -149,7 +148,7 @@ impl Group {
         let list = self.list().cloned().ok_or("this server belongs to no group")?;
         if self.is_primary() && list.at(address).is_none() && self.joining.contains(address) {
             self.joining.retain(|joining| joining != address);
-            self.log(LogLevel::Notice, format!("The group does not wait for {address} any more"));
+            self.notice(format!("The group does not wait for {address} any more"));
             return Ok(());
         }
         let member = list.at(address).ok_or("no member has this address")?;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Role, Service};
@@ -16,7 +15,7 @@ const HEARTBEATS_REMEMBERED: usize = 32;
 /// Where no member can keep writes, the primary changes at most this often.
 const RESIGNATION_PERIOD: Nanos = Nanos::from_secs(5);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Leading {
     term: Term,
     /// Elected by all members, because too many were short: until all have the first record, only all make a majority.
@@ -54,17 +53,11 @@ impl Leading {
         Leading {
             term,
             by_all,
-            opening: None,
-            changed_at: 0,
-            holds: BTreeMap::new(),
-            round: 0,
             next_heartbeat: now,
-            sent: VecDeque::new(),
-            heard: BTreeMap::new(),
             lease_until: now,
-            successor: None,
             since: now,
             resigns_at: now + RESIGNATION_PERIOD,
+            ..Leading::default()
         }
     }
 
@@ -112,15 +105,12 @@ impl Group {
         if leading.successor.as_ref().is_some_and(|successor| successor.deadline <= now) {
             leading.successor = None;
             leading.lease_until = now;
-            self.log(
-                LogLevel::Warning,
-                "No member has taken over: this one goes on as the primary".to_owned(),
-            );
+            self.warning("No member has taken over: this one goes on as the primary");
         }
         let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
         if now >= leading.lease_until + timeout && leading.successor.is_none() {
             // Others may hear this member although it does not hear them. Its heartbeats would prevent an election.
-            self.log(LogLevel::Warning, "This member has lost the majority of its group".to_owned());
+            self.warning("This member has lost the majority of its group");
             self.step_down();
             self.promise.stands_at = now + self.jitter();
             return;
@@ -197,10 +187,7 @@ impl Group {
             if let Role::Primary(leading) = &mut self.role
                 && std::mem::take(&mut leading.by_all)
             {
-                self.log(
-                    LogLevel::Notice,
-                    "All members have elected this one together, and have its data".to_owned(),
-                );
+                self.notice("All members have elected this one together, and have its data");
                 self.change(|stored| (stored.is_short, stored.recovers_in) = (false, None));
             }
         }
@@ -268,10 +255,7 @@ impl Group {
         }
         leading.resigns_at = now + RESIGNATION_PERIOD;
         match self.give_up(None, None, now) {
-            Ok(_) => self.log(
-                LogLevel::Warning,
-                "This primary's disk takes no writes: another member takes over".to_owned(),
-            ),
+            Ok(_) => self.warning("This primary's disk takes no writes: another member takes over"),
             Err(reason) => {
                 self.warn_once(format!(
                     "This primary's disk takes no writes, and nobody can take over: {reason}"
@@ -315,14 +299,14 @@ impl Group {
     pub(crate) fn place_requested(&mut self, from: MemberId, term: Term) {
         let Some(address) = self.address_of(from).filter(|_| term == self.term()) else { return };
         if let Err(reason) = self.give_up(Some(&address), None, self.now) {
-            self.log(LogLevel::Warning, format!("{address} cannot take over: {reason}"));
+            self.warning(format!("{address} cannot take over: {reason}"));
         }
     }
 
     pub(crate) fn take_over(&mut self, from: MemberId, released: Released) {
         let follows = matches!(&self.role, Role::Replica(replica) if replica.primary == Some(from));
         if follows && released.term == self.term() {
-            self.log(LogLevel::Notice, "The primary hands its place over to this member".to_owned());
+            self.notice("The primary hands its place over to this member");
             self.ask_for_votes(VoteReason::Released(released));
         }
     }

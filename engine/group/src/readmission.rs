@@ -3,8 +3,6 @@
 //! help, and it has the record, it counts again. Being in sync alone is not enough: the member may have voted in this
 //! term before, and does not know it.
 
-use squall_base::LogLevel;
-
 use crate::MemberId;
 use crate::group::{Group, Role};
 
@@ -40,10 +38,7 @@ impl Group {
         let opening = stored.records.iter().find(|(record, ..)| Some(record.term) == stored.recovers_in);
         let recovered = opening.filter(|(_, _, end)| *end <= committed && *end <= secured).map(|_| stored.id);
         if let Some(id) = given.or(recovered) {
-            self.log(
-                LogLevel::Notice,
-                format!("This member has all data again, and votes as number {}", id.0),
-            );
+            self.notice(format!("This member has all data again, and votes as number {}", id.0));
             self.change(|stored| (stored.id, stored.is_short, stored.recovers_in) = (id, false, None));
             self.store();
         }

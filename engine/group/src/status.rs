@@ -1,7 +1,6 @@
 //! What an operator may know of a group: which members answer, how far they have the stream, whether they vote, and for
 //! whom the group waits. The primary knows it, and its heartbeats tell the others. Each change is one line in the log.
 
-use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
@@ -106,7 +105,7 @@ impl Group {
         let contact = self.contacts.entry(address.clone()).or_insert(first);
         (contact.at, contact.is_short) = (now, is_short);
         if std::mem::take(&mut contact.is_missed) {
-            self.log(LogLevel::Notice, format!("The member {address} answers again"));
+            self.notice(format!("The member {address} answers again"));
         }
     }
 
@@ -127,7 +126,7 @@ impl Group {
             let never = Contact { at: Mono(0), is_short: true, offset: 0, is_missed: false };
             let contact = self.contacts.entry(address.clone()).or_insert(never);
             if !std::mem::replace(&mut contact.is_missed, true) {
-                self.log(LogLevel::Warning, format!("The member {address} does not answer"));
+                self.warning(format!("The member {address} does not answer"));
             }
         }
         list.members.iter().filter_map(|member| self.report_of(member)).collect()
@@ -137,13 +136,10 @@ impl Group {
     pub(crate) fn tell_awaited(&mut self, awaited: Vec<Address>) {
         if self.awaited != awaited && !awaited.is_empty() {
             let names = awaited.iter().map(Address::to_string).collect::<Vec<_>>().join(" and ");
-            self.log(
-                LogLevel::Warning,
-                match self.group() {
-                    Some(_) => format!("The group has no primary, and waits for {names}"),
-                    None => format!("This server has no group yet, and waits for {names}"),
-                },
-            );
+            self.warning(match self.group() {
+                Some(_) => format!("The group has no primary, and waits for {names}"),
+                None => format!("This server has no group yet, and waits for {names}"),
+            });
         }
         self.awaited = awaited;
     }
@@ -156,10 +152,10 @@ impl Group {
             addresses.filter(|address| other.at(address).is_none()).collect::<Vec<_>>()
         };
         for address in missing_in(&list, before) {
-            self.log(LogLevel::Notice, format!("{address} is a member of the group now"));
+            self.notice(format!("{address} is a member of the group now"));
         }
         for address in missing_in(before, &list) {
-            self.log(LogLevel::Notice, format!("{address} is no member of the group any more"));
+            self.notice(format!("{address} is no member of the group any more"));
         }
     }
 
@@ -171,11 +167,8 @@ impl Group {
         let is_listed = own.is_none_or(|(own, list)| list.at(own).is_some());
         let is_removed = !is_listed && !follows;
         if is_removed && !self.is_removed {
-            self.log(
-                LogLevel::Warning,
-                "This server is no member of its group any more, and serves nobody. GROUP ADD at the primary takes it \
-                 in again"
-                    .to_owned(),
+            self.warning("This server is no member of its group any more, and serves nobody. GROUP ADD at the primary takes it \
+                 in again",
             );
             self.events.push_back(GroupEvent::Detach);
         }

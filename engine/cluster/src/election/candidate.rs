@@ -39,7 +39,7 @@ pub(super) const SPLITS_PER_DOUBLING: u32 = 8;
 const TIMEOUTS_BY_CHANCE: u32 = 2;
 const ELECTION_TIMEOUT_MIN: Nanos = Nanos::from_secs(2);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Election {
     /// The primary to replace.
     pub(crate) primary: NodeId,
@@ -192,15 +192,12 @@ impl Cluster {
         self.election = Some(Election {
             primary,
             starts_at: now + delay,
-            turn: None,
             rank,
             is_manual,
             is_immediate,
-            epoch: None,
-            votes: BTreeSet::new(),
             timeouts,
             splits,
-            is_overtaken: false,
+            ..Election::default()
         });
         if !is_immediate {
             self.notice(format!(

@@ -53,7 +53,7 @@ impl Cluster {
             host: self.options.announced_host.clone(),
             ports: self.options.ports,
             flags: me.flags(true),
-            cluster_ok: self.availability.is_ok(),
+            cluster_ok: self.is_ok(),
             message_flags: MessageFlags {
                 paused: paused_offset.is_some() || !me.is_primary() && self.replication.is_loading,
                 force_vote: self.manual_failover.is_some() || self.leads_group(),

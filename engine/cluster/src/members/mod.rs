@@ -19,6 +19,7 @@ use crate::{NodeId, ShardId};
 /// So many different announcements are kept for other nodes that make the same.
 const SHARED_ANNOUNCEMENTS_MAX: usize = 8;
 
+#[derive(Default)]
 pub struct Members {
     /// This node first, then the others in the order in which they became known.
     nodes: Vec<Member>,
@@ -43,19 +44,7 @@ pub struct Members {
 
 impl Members {
     pub fn new(myself: Member) -> Members {
-        let mut members = Members {
-            nodes: Vec::new(),
-            places: BTreeMap::new(),
-            hashed_places: HashTable::new(),
-            restless: BTreeSet::new(),
-            is_partial_mesh: false,
-            summary: Summary::default(),
-            lent: None,
-            announcements: Vec::new(),
-            slots: SlotMap::default(),
-            unclaimed: SlotSet::default(),
-            awaiting_successor: BTreeMap::new(),
-        };
+        let mut members = Members::default();
         members.insert(myself);
         members
     }

@@ -8,7 +8,7 @@ use super::job::JobState;
 use super::{MigrationLink, MigrationMessage, MigrationProtocol};
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
-use crate::slots::SlotSet;
+use crate::slots::{SetSlot, SlotSet};
 use crate::{JobId, NodeId};
 
 impl Cluster {
@@ -56,8 +56,7 @@ impl Cluster {
     }
 
     fn check_not_moving(&self, slots: &SlotSet) -> OrderResult {
-        let is_open = |slot| self.migrating.contains_key(&slot) || self.importing.contains_key(&slot);
-        if slots.iter().any(is_open) {
+        if slots.iter().any(|slot| self.slot_transfer(slot) != SetSlot::Stable) {
             return Err("ERR I am already migrating or importing slots by CLUSTER SETSLOT".into());
         }
         match self.migrations.is_busy_with(slots, None) {

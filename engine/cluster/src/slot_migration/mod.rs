@@ -289,9 +289,8 @@ impl SlotMigrations {
 
     /// Whether a migration other than `but` has some of these slots.
     fn is_busy_with(&self, slots: &SlotSet, but: Option<JobId>) -> bool {
-        let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
-        self.exports.iter().any(|(name, export)| Some(*name) != but && overlaps(&export.slots))
-            || self.imports.iter().any(|(name, import)| Some(*name) != but && overlaps(&import.slots))
+        let (exports, imports) = self.jobs_for_slots(slots);
+        exports.into_iter().chain(imports).any(|job| Some(job) != but)
     }
 
     /// All running migrations, and at most `over_max` finished ones.

@@ -38,7 +38,7 @@ use crate::message::{Message, Protocol, Status};
 use crate::record::Record;
 use crate::version_vector::{VersionVector, Writer};
 
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Options {
     pub site: String,
     pub peers: Vec<String>,
@@ -69,7 +69,7 @@ pub enum Action {
     },
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Exchange {
     options: Options,
     writer: Writer,
@@ -171,30 +171,8 @@ impl Peer {
 impl Exchange {
     /// With `joins`, the dataset of that site is to replace this one, whatever is lost by it.
     pub fn new(options: Options, writer: Writer, joins: Option<String>) -> Exchange {
-        Exchange {
-            peers: options.peers.iter().map(|name| (name.clone(), Peer::default())).collect(),
-            options,
-            writer,
-            actions: VecDeque::new(),
-            serial: 0,
-            safe: None,
-            is_whole: false,
-            is_current: false,
-            joins,
-            agreed_elsewhere: VersionVector::default(),
-            memory: Memory::unlimited(),
-            congested_ticks: 0,
-            synced_bytes_max: 0,
-            is_fenced: false,
-            sync: None,
-            has_broken_sync: false,
-            may_stabilize: false,
-            forced_by_all: VersionVector::default(),
-            pace: Pace::default(),
-            losses: (0, 0),
-            began: None,
-            told: BTreeMap::new(),
-        }
+        let peers = options.peers.iter().map(|name| (name.clone(), Peer::default())).collect();
+        Exchange { options, writer, peers, joins, memory: Memory::unlimited(), ..Exchange::default() }
     }
 
     pub fn writer(&self) -> Writer {
