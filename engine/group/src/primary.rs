@@ -305,7 +305,8 @@ impl Group {
 
     pub(crate) fn take_over(&mut self, from: MemberId, released: Released) {
         let follows = matches!(&self.role, Role::Replica(replica) if replica.primary == Some(from));
-        if follows && released.term == self.term() {
+        // The primary may not know yet that this member has lost data. Its own vote would count for data that is gone.
+        if follows && released.term == self.term() && !self.is_short() {
             self.notice("The primary hands its place over to this member");
             self.ask_for_votes(VoteReason::Released(released));
         }

@@ -226,3 +226,21 @@ fn members_with_slow_disks_elect_a_primary() {
         assert!(world.answered > answered, "seed {seed}: {}", world.state());
     }
 }
+
+#[test]
+fn a_member_that_has_lost_data_refuses_a_handover() {
+    let mut world = begun(3, Persistence::Nothing);
+    let primary = world.primary().expect("the group has begun");
+    let (leader, heir) = (world.servers[primary].group.clone().unwrap(), (primary + 1) % 3);
+    world.crash(heir, false, SECOND);
+    world.start(heir);
+    let term = leader.term();
+    let heartbeat = Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: None };
+    for message in [heartbeat, Message::TakeOver(squall_group::Released { term, round: 1 })] {
+        let envelope =
+            Envelope { group: leader.group(), from: leader.me(), address: None, is_short: false, message };
+        world.with(heir, |group, now| group.receive(envelope, now));
+    }
+    let heir = world.servers[heir].group.as_ref().unwrap();
+    assert_eq!((heir.is_short(), heir.term(), heir.primary()), (true, term, leader.primary()));
+}
