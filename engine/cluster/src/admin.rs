@@ -192,8 +192,7 @@ impl Cluster {
         }
         self.members = Members::new(Member { join_state: JoinState::Joined, ..me });
         self.election = None;
-        self.migrating.clear();
-        self.importing.clear();
+        self.drop_own_slots();
         self.forgotten.clear();
         self.manage(Management::reset);
         self.durability.cancel_deferred();
