@@ -6,7 +6,7 @@ use crate::cluster::TICK;
 use crate::election::ELECTION_DELAY_MIN;
 use crate::slots::SLOT_COUNT;
 use crate::wire::MessageKind;
-use crate::{Cluster, Epoch, JoinState, Member, NodeId, SlotSet, management};
+use crate::{Cluster, ClusterProbe, Epoch, JoinState, Member, NodeId, SlotSet, management};
 
 pub(crate) type Checked = Result<(), &'static str>;
 
@@ -313,7 +313,9 @@ fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_hear
                 "a primary and its replica swap roles only under a new epoch",
             )?;
         }
-        if !has_heard && is.slots < was.slots && my_new.slots > my_old.slots && my_old.primary.is_none() {
+        // By SETSLOT. After DELSLOTS and ADDSLOTS, the epoch is left to the operator.
+        let has_taken = my_new.slots == my_old.slots + 1 && cluster.probes.has(ClusterProbe::SlotMoved);
+        if !has_heard && has_taken && is.slots < was.slots && my_old.primary.is_none() {
             ensure(
                 my_new.config_epoch >= was.config_epoch,
                 "a slot is taken under an epoch that its owner accepts",

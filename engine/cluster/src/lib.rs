@@ -20,7 +20,7 @@
 //! How to call it: after any call, poll events until there are none, then wait for input, or until
 //! `poll_timeout`. The behaviour is that of Redis Cluster as documented, and as observed of redis-server 7.0.
 //!
-//! Invariants:
+//! Invariants, of which `invariants` has the checks:
 //! - **One owner per slot**: a claim counts with its epoch, is accepted from primaries only, and never from a
 //!   message older than the latest one of its sender.
 //! - **One vote per epoch**, on disk before it is sent. An epoch, a role and a slot are on disk before they

@@ -3,11 +3,11 @@
 //! manager, because the node that takes an order checks it.
 //!
 //! - `seeds`: which addresses a node asks; `founding`: how it founds a cluster or joins one;
-//! - `membership`: the cluster's id, forgotten nodes, and CLUSTER DRAIN; `stored`: what nodes.conf keeps of that;
+//! - `membership`: the cluster's id, and forgotten nodes; `stored`: what nodes.conf keeps of that;
 //! - `survey`: the manager's rounds; `view`: reports in the planner's terms; `table`: what it tells a partial mesh;
 //! - `report`: what a node says of itself; `orders`: how it checks and takes a step;
 //! - `takeover`: failover when too many primaries have lost their disks for an election, or for a manager;
-//! - `message`: all that these send over the bus.
+//! - `message`: all that these send over the bus; `invariants`: what holds for them.
 
 mod founding;
 mod invariants;

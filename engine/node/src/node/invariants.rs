@@ -34,6 +34,7 @@ struct Member {
     leads: bool,
     offset: u64,
     hits: u64,
+    commands: u64,
 }
 
 /// A node of a cluster at the end of a turn.
@@ -91,7 +92,7 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     )?;
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
     let (offset, hits) = (subsystems.replication.shown_offset(), engine.data.stats.keyspace_hits);
-    let after = Member { leads: group.is_primary(), offset, hits };
+    let after = Member { leads: group.is_primary(), offset, hits, commands: engine.stats.commands_processed };
     let Some(before) = observed.member.replace(after) else { return Ok(()) };
     if before.leads && !after.leads {
         let mut open = engine
@@ -101,7 +102,10 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
         ensure(!waits, "a former primary answers no request that its group has not committed")?;
     }
-    let has_read = hits > before.hits && offset == before.offset && !engine.scripts.is_suspended();
+    let has_read = hits > before.hits
+        && after.commands > before.commands
+        && offset == before.offset
+        && !engine.scripts.is_suspended();
     ensure(
         !has_read || offset <= group.committed() || awaited().any(|awaited| awaited >= offset),
         "a read waits for the commit of what it shows",
