@@ -150,6 +150,7 @@ impl Session {
         self.peer == Peer::SlotSource
     }
 
+    #[inline]
     pub fn is_replica(&self) -> bool {
         self.peer == Peer::Replica
     }
@@ -250,6 +251,7 @@ impl Session {
     }
 
     /// Whether replies are discarded.
+    #[inline]
     pub fn suppresses_replies(&self) -> bool {
         self.is_primary_link() || self.reply_mode != ReplyMode::On
     }

@@ -199,6 +199,7 @@ impl Scripts {
     }
 
     /// Whether a script waits for its next time slice.
+    #[inline]
     pub fn is_suspended(&self) -> bool {
         self.active.as_ref().is_some_and(|script| script.suspended)
     }
@@ -209,6 +210,7 @@ impl Scripts {
     }
 
     /// When the next time slice is due.
+    #[inline]
     pub fn next_slice(&self) -> Option<squall_clock::Mono> {
         self.active.as_ref().filter(|script| script.suspended).map(|script| script.last_slice.mono + SLICE)
     }
