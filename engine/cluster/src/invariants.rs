@@ -39,6 +39,7 @@ struct Snapshot {
     now: Mono,
     version: u64,
     received: u64,
+    members: usize,
     meets: u64,
     votes_sent: u64,
     fails_sent: u64,
@@ -68,9 +69,13 @@ impl Cluster {
     /// To call after each turn. The error states the invariant that is violated.
     pub fn check_invariants(&self, observed: &mut Observed) -> Checked {
         let received = self.messages_received.values().sum();
-        let stamp = (self.now.mono, self.durability.version, received);
+        let stamp = (self.now.mono, self.durability.version, received, self.members.len());
         // Most turns of a server do not reach the protocol.
-        if observed.last.as_ref().is_some_and(|last| (last.now, last.version, last.received) == stamp) {
+        if observed
+            .last
+            .as_ref()
+            .is_some_and(|last| (last.now, last.version, last.received, last.members) == stamp)
+        {
             return Ok(());
         }
         let after = Snapshot::of(self, received);
@@ -99,6 +104,7 @@ impl Snapshot {
             now: cluster.now.mono,
             version: cluster.durability.version,
             received,
+            members: cluster.members.len(),
             meets: cluster.messages_received.get(&MessageKind::Meet).copied().unwrap_or(0),
             votes_sent: sent(MessageKind::Vote),
             fails_sent: sent(MessageKind::Fail),
