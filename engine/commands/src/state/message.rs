@@ -4,7 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Output, Protocol, encode_command};
 
-use crate::session::ClientId;
+use crate::ClientId;
 
 /// An encoded message. Cloning is cheap.
 #[derive(Clone, Debug)]
