@@ -167,6 +167,7 @@ impl Reconciler {
     }
 
     /// `logged` is the newest batch in this site's log that has changed the key, if one is known.
+    /// `has_…` is said of this site, and `have_…` of the other. Only changes that the opposite site lacks count.
     fn carry(
         &self,
         key: Key<'_>,
@@ -174,7 +175,6 @@ impl Reconciler {
         (data, own, scratch): (&Dataset, &Shared, &mut Shared),
         changes: &mut Changes<'_>,
     ) -> Result<(), String> {
-        // `has_…` is said of this site, and `have_…` of the other. Only changes that the opposite site lacks count.
         let is_new_there = |version| !self.their_batches.has(version);
         let own_change =
             own.state.changed.newest(key, is_new_there).max(Some(logged).filter(|it| is_new_there(*it)));

@@ -286,6 +286,11 @@ impl Clients {
         self.unflushed.push(id);
     }
 
+    #[inline]
+    pub fn has_unflushed(&self) -> bool {
+        !self.unflushed.is_empty()
+    }
+
     /// Takes the clients that have unflushed output because of other clients' commands or a timeout.
     #[inline]
     pub fn take_unflushed(&mut self) -> Vec<ClientId> {

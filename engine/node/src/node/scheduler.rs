@@ -111,6 +111,8 @@ impl Subsystems {
             let Subsystems { persistence, replication, effects, .. } = self;
             let aux = |engine: &Engine| replication.snapshot_aux(engine);
             match user {
+                // A shutdown aborts saves.
+                CursorUser::Save if self.shutdown.is_some() => {}
                 CursorUser::Save => persistence.start_due_saves(engine, effects, aux),
                 CursorUser::Base => {
                     persistence.begin_base(engine, effects, aux);

@@ -22,7 +22,7 @@ macro_rules! deadlines {
             /// The driver asks after every turn, so this is written out: an idle row costs one branch.
             #[inline(always)]
             pub(super) fn first_deadline($engine: &Engine, $node: &Subsystems, mut first: Mono) -> Mono {
-                $(if let Some(due) = $due && due < first {
+                $(if let Some(due) = $due && due.0 < first.0 {
                     first = due;
                 })*
                 first

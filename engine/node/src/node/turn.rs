@@ -189,18 +189,20 @@ impl Subsystems {
         let commit = self.awaited_commit(engine, has_written);
         let written = has_written.then(|| (self.replication.offset(), self.persistence.log.position().0));
         self.proxy.queue_messages(engine, &mut self.effects);
-        for id in engine.clients.take_unflushed() {
-            let Some(mut client) = engine.clients.take(id) else { continue };
-            if let Some((offset, position)) = written {
-                // This batch may have answered a blocked client on whose behalf it wrote.
-                client.session.wrote(offset, position);
+        if engine.clients.has_unflushed() {
+            for id in engine.clients.take_unflushed() {
+                let Some(mut client) = engine.clients.take(id) else { continue };
+                if let Some((offset, position)) = written {
+                    // This batch may have answered a blocked client on whose behalf it wrote.
+                    client.session.wrote(offset, position);
+                }
+                self.effects.gate.hold(&mut client.session, log, commit.filter(|_| has_written));
+                if log.is_none() {
+                    self.effects.push(Effect::WakeClient(id));
+                }
+                requests::close_if_over_limit(engine, self, &mut client);
+                engine.clients.put_back(client);
             }
-            self.effects.gate.hold(&mut client.session, log, commit.filter(|_| has_written));
-            if log.is_none() {
-                self.effects.push(Effect::WakeClient(id));
-            }
-            requests::close_if_over_limit(engine, self, &mut client);
-            engine.clients.put_back(client);
         }
         // The answer to a member of the group shows no data. Behind a slow disk, it would make the link look dead.
         let may_show_data = |session: &&mut Session| has_written || session.peer != Peer::Member;

@@ -233,7 +233,7 @@ impl Persistence {
     /// When the append-only file has to be synced.
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let log = self.log.next_timeout(&engine.config, self.is_saving());
-        soonest([log, self.next_delayed_load(engine)])
+        if self.delayed_load.is_none() { log } else { soonest([log, self.next_delayed_load(engine)]) }
     }
 
     fn finish_saving(

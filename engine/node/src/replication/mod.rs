@@ -207,7 +207,10 @@ impl Replication {
         let may_feed = !awaits_successor(engine);
         let waiting = self.wait_clients.next_timeout(now, may_feed);
         let primary = self.primary.poll_timeout().filter(|_| may_feed);
-        soonest([primary, link, replica_check, waiting, failover])
+        match [primary, link, replica_check, waiting, failover] {
+            [primary, None, None, None, None] => primary,
+            all => soonest(all),
+        }
     }
 
     pub fn timeout(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
