@@ -142,6 +142,8 @@ where
             let world = World::new(seed, options);
             let lived = catch_unwind(AssertUnwindSafe(|| runtime.block_on(world.run_body(body))));
             lived.unwrap_or_else(|panic| {
+                // The last lines tell what has led to the panic.
+                let _ = catch_unwind(AssertUnwindSafe(|| world.state().trace.finish()));
                 // Frees what the panic left behind. This may panic again, which is ignored.
                 let _ = catch_unwind(AssertUnwindSafe(|| runtime.block_on(world.shut_down())));
                 resume_unwind(panic)

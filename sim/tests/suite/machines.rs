@@ -1,6 +1,6 @@
 //! Tests of disks, clocks and crashes as processes see them, and of the determinism of a seed.
 
-use std::io::ErrorKind;
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 
 use bytes::Bytes;
 use squall_clock::Nanos;
@@ -129,12 +129,20 @@ fn a_panic_of_a_process_ends_the_run_with_its_message() {
             // Open connections and timers must survive the unwinding.
             let _stream = crate::echo_world::connect(&host).await.unwrap();
             host.sleep_until(host.now().mono + Nanos::from_secs(1)).await;
+            host.world().trace("client", format_args!("last words"));
             panic!("an invariant is broken");
         };
         world.start(client, std::rc::Rc::new(move |host| Box::pin(assert_in_vain(host))));
         world.sleep(Nanos::from_secs(5)).await;
     };
-    let failure = squall_sim::run(1, squall_sim::WorldOptions::default(), body).unwrap_err();
+    let (trace, sink) = std::io::pipe().unwrap();
+    let options =
+        squall_sim::WorldOptions { trace: Some(Box::new(sink.try_clone().unwrap())), ..Default::default() };
+    let failure = squall_sim::run(1, options, body).unwrap_err();
+    // The failed run may keep its end of the pipe open.
+    writeln!(&sink, "end").unwrap();
+    let mut lines = BufReader::new(trace).lines().map(Result::unwrap).take_while(|line| line != "end");
+    assert!(lines.any(|line| line.ends_with("client last words")));
     assert_eq!(failure.message, "an invariant is broken");
 }
 
