@@ -85,6 +85,8 @@ pub struct Cluster {
     pub(crate) is_restarted_primary: bool,
     /// This replica has received its primary's data, and has not announced it yet.
     is_dataset_unannounced: bool,
+    /// This replica has changed its shard, and cannot follow its new primary yet.
+    pub has_foreign_data: bool,
     events: VecDeque<Event>,
 }
 
@@ -181,6 +183,7 @@ impl Cluster {
             management: Some(Box::default()),
             is_restarted_primary: false,
             is_dataset_unannounced: false,
+            has_foreign_data: false,
             events: VecDeque::new(),
             options,
         };
@@ -253,8 +256,9 @@ impl Cluster {
 
     /// Updates the state of replication. To call at least before each `timeout`.
     pub fn set_replication(&mut self, info: ReplicationInfo) {
-        self.replication = info;
         let me = self.members.me_mut();
+        self.has_foreign_data &= !me.is_primary();
+        self.replication = ReplicationInfo { has_synced: info.has_synced && !self.has_foreign_data, ..info };
         self.is_dataset_unannounced |= !me.is_primary() && me.repl_offset == 0 && info.offset > 0;
         me.repl_offset = info.offset;
     }
@@ -388,11 +392,13 @@ impl Cluster {
     }
 
     pub(crate) fn push_follow(&mut self, primary: NodeId, same_shard: bool) {
+        self.has_foreign_data |= !same_shard;
         if self.is_forgotten() {
             return;
         }
         if let Some(node) = self.members.get(primary).filter(|node| !node.host.is_empty()) {
             let (host, port) = (node.host.clone(), node.ports.client);
+            let same_shard = !std::mem::take(&mut self.has_foreign_data);
             self.push(Event::Follow { primary, host, port, same_shard });
         }
     }

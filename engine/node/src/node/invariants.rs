@@ -135,7 +135,10 @@ fn check_cluster(
         && after.shard != before.shard
         && cluster.group().is_none()
     {
-        ensure(!state.has_synced, "the data of one shard does not count as that of another")?;
+        ensure(
+            !state.has_synced || cluster.has_foreign_data,
+            "the data of one shard does not count as that of another",
+        )?;
     }
     if after.is_loaded
         && !before.is_loaded
