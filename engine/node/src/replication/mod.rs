@@ -96,7 +96,7 @@ pub(crate) struct Replication {
     offset_at_start: Option<u64>,
     /// This member of a group is the primary.
     has_led: bool,
-    /// The offset after the last write, or after the record with which this primary began.
+    /// The offset after the last write, or the one at which this primary began.
     last_write: u64,
     /// The records of the group that came with the primary's dataset.
     new_group_records: Option<Vec<String>>,
@@ -508,6 +508,7 @@ impl Replication {
         engine.set_replicaof(None);
         self.apply_role(engine, effects);
         engine.data.propagation.continue_in(self.stream_db);
+        self.last_write = self.offset();
         self.serve(engine, effects);
     }
 
