@@ -6,14 +6,12 @@ use std::rc::Rc;
 
 use squall_cluster::{NodeId, ShardId};
 use squall_commands::Engine;
-use squall_site::{VersionVector, Writer};
 
-use super::Node;
 use super::subsystems::Subsystems;
+use super::{Node, site_invariants};
 use crate::cluster::ClusterState;
-use crate::site::Reach;
 
-type Checked = Result<(), &'static str>;
+pub(super) type Checked = Result<(), &'static str>;
 
 /// What the checks remember of one process.
 #[derive(Default)]
@@ -22,10 +20,8 @@ pub struct Observed {
     member: Option<Member>,
     cluster: squall_cluster::Observed,
     place: Option<Place>,
-    writers: Vec<ObservedWriter>,
+    site: site_invariants::Observed,
     proxy: crate::proxy::Observed,
-    /// How far the log and the stream of a site's primary went.
-    reach: Option<Reach>,
 }
 
 /// A member of a group at the end of a turn.
@@ -46,20 +42,15 @@ struct Place {
     is_loaded: bool,
 }
 
-#[derive(Default)]
-struct ObservedWriter {
-    id: Writer,
-    exchange: squall_site::Observed,
-    /// Batches that are followed until they count as safe, and a place in the log and the stream before the last one.
-    seen: Option<VersionVector>,
-    unsafe_from: Option<Reach>,
-}
-
 impl Observed {
     /// For another process of the same world, so that the members of a group are compared with each other and with their
     /// former processes. Its disk must have kept what it has synced, or lost everything.
     pub fn for_another_process(&self) -> Observed {
-        Observed { groups: Rc::clone(&self.groups), ..Observed::default() }
+        Observed {
+            groups: Rc::clone(&self.groups),
+            site: self.site.for_another_process(),
+            ..Observed::default()
+        }
     }
 }
 
@@ -72,7 +63,7 @@ impl Node {
             state.cluster.check_invariants(&mut observed.cluster)?;
             check_cluster(engine, subsystems, state, &mut observed.place)?;
         }
-        check_site(engine, subsystems, observed)?;
+        site_invariants::check(engine, subsystems, &mut observed.site)?;
         subsystems.proxy.check_invariants(engine, &mut observed.proxy)
     }
 }
@@ -163,42 +154,6 @@ fn check_cluster(
     Ok(())
 }
 
-fn check_site(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
-    let Some(primary) = &subsystems.site else { return Ok(()) };
-    let Subsystems { persistence, replication, group_state, .. } = subsystems;
-    let now = engine.data.now.mono;
-    let reach = observed
-        .reach
-        .replace(Reach { log: persistence.log.position().0, offset: replication.shown_offset() });
-    for (place, writer) in primary.writers.iter().enumerate() {
-        let id = writer.exchange.writer();
-        match observed.writers.iter().position(|it| it.id == id) {
-            Some(found) => observed.writers.swap(place, found),
-            None => observed.writers.insert(place, ObservedWriter { id, ..ObservedWriter::default() }),
-        }
-        let ObservedWriter { exchange, seen, unsafe_from, .. } = &mut observed.writers[place];
-        let state = engine.site.as_ref().and_then(|site| site.range(writer.slots)?.state());
-        writer.exchange.check_invariants(state, exchange, now)?;
-        let Some(ledger) = state.map(|state| &state.ledger) else { continue };
-        let seen = seen.get_or_insert_with(|| ledger.seen.clone());
-        if let Some(Reach { log, offset }) = unsafe_from.take_if(|_| writer.exchange.is_secured(seen)) {
-            let is_safe = match group_state.running() {
-                Some(state) => state.group.committed() >= offset,
-                None => {
-                    persistence.log.durable().is_none_or(|durable| durable.0 >= log)
-                        && replication.acknowledgements(now).all(|(_, acknowledged)| acknowledged >= offset)
-                }
-            };
-            ensure(is_safe, "a site reports only what no failover and no restart can take")?;
-            seen.unite(&ledger.seen);
-        } else if unsafe_from.is_none() && *seen != ledger.seen {
-            (*seen, *unsafe_from) = (ledger.seen.clone(), reach);
-        }
-    }
-    observed.writers.truncate(primary.writers.len());
-    Ok(())
-}
-
-fn ensure(holds: bool, invariant: &'static str) -> Checked {
+pub(super) fn ensure(holds: bool, invariant: &'static str) -> Checked {
     if holds { Ok(()) } else { Err(invariant) }
 }

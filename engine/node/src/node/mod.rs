@@ -24,6 +24,7 @@ mod scripts;
 mod shared_settings;
 mod shutdown;
 mod site;
+mod site_invariants;
 mod subsystems;
 mod timers;
 mod turn;

@@ -1,0 +1,67 @@
+//! What holds for the primary of a site between two turns.
+
+use squall_commands::Engine;
+use squall_site::{VersionVector, Writer};
+
+use super::invariants::{Checked, ensure};
+use super::subsystems::Subsystems;
+use crate::site::Reach;
+
+/// What the checks remember of one process.
+#[derive(Default)]
+pub(super) struct Observed {
+    writers: Vec<ObservedWriter>,
+    /// How far the log and the stream of a site's primary went.
+    reach: Option<Reach>,
+}
+
+#[derive(Default)]
+struct ObservedWriter {
+    id: Writer,
+    exchange: squall_site::Observed,
+    /// Batches that are followed until they count as safe, and a place in the log and the stream before the last one.
+    seen: Option<VersionVector>,
+    unsafe_from: Option<Reach>,
+}
+
+impl Observed {
+    pub fn for_another_process(&self) -> Observed {
+        Observed::default()
+    }
+}
+
+pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
+    let Some(primary) = &subsystems.site else { return Ok(()) };
+    let Subsystems { persistence, replication, group_state, .. } = subsystems;
+    let now = engine.data.now.mono;
+    let reach = observed
+        .reach
+        .replace(Reach { log: persistence.log.position().0, offset: replication.shown_offset() });
+    for (place, writer) in primary.writers.iter().enumerate() {
+        let id = writer.exchange.writer();
+        match observed.writers.iter().position(|it| it.id == id) {
+            Some(found) => observed.writers.swap(place, found),
+            None => observed.writers.insert(place, ObservedWriter { id, ..ObservedWriter::default() }),
+        }
+        let ObservedWriter { exchange, seen, unsafe_from, .. } = &mut observed.writers[place];
+        let state = engine.site.as_ref().and_then(|site| site.range(writer.slots)?.state());
+        writer.exchange.check_invariants(state, exchange, now)?;
+        let Some(ledger) = state.map(|state| &state.ledger) else { continue };
+        let seen = seen.get_or_insert_with(|| ledger.seen.clone());
+        if let Some(Reach { log, offset }) = unsafe_from.take_if(|_| writer.exchange.is_secured(seen)) {
+            let is_safe = match group_state.running() {
+                Some(state) => state.group.committed() >= offset,
+                None => {
+                    persistence.log.durable().is_none_or(|durable| durable.0 >= log)
+                        && replication.acknowledgements(now).all(|(_, acknowledged)| acknowledged >= offset)
+                }
+            };
+            ensure(is_safe, "a site reports only what no failover and no restart can take")?;
+            seen.unite(&ledger.seen);
+        } else if unsafe_from.is_none() && *seen != ledger.seen {
+            (*seen, *unsafe_from) = (ledger.seen.clone(), reach);
+        }
+    }
+    observed.writers.truncate(primary.writers.len());
+    Ok(())
+}
