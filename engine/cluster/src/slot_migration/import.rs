@@ -138,11 +138,11 @@ impl Cluster {
         source: NodeId,
         slots: SlotSet,
     ) {
-        // A source has one migration for a slot. So it has cancelled an earlier one for which this node still waits.
+        // A source has one migration for a slot. So another one, for which this node waits or asks, will not begin.
         let given_up = self.migrations.imports.iter().filter(|(other, import)| {
             **other != name
                 && import.source == source
-                && matches!(import.state, State::AwaitingSource { .. })
+                && !import.has_keys()
                 && slots.iter().any(|slot| import.slots.contains(slot))
         });
         for other in given_up.map(|(other, _)| *other).collect::<Vec<_>>() {

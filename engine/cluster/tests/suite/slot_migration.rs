@@ -92,6 +92,16 @@ fn the_target_requests_an_import() {
     world.check_invariants();
 }
 
+/// Each node would refuse the other's migration because of its own.
+#[test]
+fn a_migration_that_both_ends_order_runs_once() {
+    let mut world = world_with_data(2);
+    world.run_command(TARGET, |cluster, now| cluster.import_slots(slots(0, 9), now).unwrap());
+    start_migration(&mut world);
+    world.run_until("it is done", 2_000, |world| state(world, SOURCE) == Some(JobState::Success));
+    assert_eq!(world.machines_serving(slot(3)), [TARGET]);
+}
+
 #[test]
 fn a_cancelled_migration_leaves_nothing_behind() {
     let mut world = world_with_data(3);
