@@ -73,7 +73,13 @@ impl Cluster {
             Body::VoteRequest => self.handle_vote_request(&header),
             Body::Vote => self.count_vote(&header),
             Body::Update { config_epoch, node, slots } => self.apply_update(config_epoch, node, &slots),
-            Body::ManualFailoverStart => self.handle_failover_start(header.sender),
+            Body::ManualFailoverStart => {
+                // A primary that this node has just replaced may not have announced its new role yet.
+                if header.primary == Some(self.my_id()) && self.members.me().is_primary() {
+                    self.apply_role(&header);
+                }
+                self.handle_failover_start(header.sender);
+            }
             Body::Module | Body::Management(_) | Body::Unknown(_) => {}
         }
     }

@@ -77,6 +77,19 @@ fn the_old_primary_waits_for_a_late_winner() {
     assert_eq!(world.machines[REPLICA].promotions, 1, "the replica was promoted");
 }
 
+/// The request arrives before the former primary has announced its new role.
+#[test]
+fn a_failover_can_be_reversed_at_once() {
+    let mut world = World::with_formed_cluster(4, 3, 1);
+    world.run_ms(3_000);
+    world.settings.disk_latency = 100 * MS;
+    for (replica, primary) in [(REPLICA, OLD), (OLD, REPLICA), (REPLICA, OLD)] {
+        world.run_command(replica, |cluster, now| cluster.failover(FailoverKind::Coordinated, now).unwrap());
+        world.run_until("it is replaced", 3_000, |world| !world.cluster(primary).myself().is_primary());
+    }
+    world.check_invariants();
+}
+
 /// A primary that is about to shut down asks its replica to take over.
 #[test]
 fn a_primary_that_starts_its_own_failover_loses_nothing() {
