@@ -1,6 +1,7 @@
 //! The append-only file of one node: its content, when replies leave, and what a restart loads.
 
 use squall_clock::Nanos;
+use squall_node::DiskQueue;
 use squall_resp::Value;
 
 use crate::common::{MemoryDisk, START, World, bulk, ok};
@@ -124,6 +125,22 @@ fn a_rewrite_leaves_one_base_and_one_increment() {
     let mut again = World::on(ON, world.disk, world.now);
     let client = again.connect();
     assert_eq!(again.call(client, &["GET", "k"]), bulk("4"));
+}
+
+#[test]
+fn a_rewrite_is_in_progress_until_the_next_one_can_start() {
+    let mut world = World::new(ON);
+    let client = world.connect();
+    world.held = vec![DiskQueue::Meta];
+    for _ in 0..2 {
+        let answer = world.call(client, &["BGREWRITEAOF"]);
+        assert_eq!(answer, Value::Simple("Background append only file rewriting started".into()));
+        assert!((0..100).any(|_| {
+            world.advance(Nanos::from_millis(10));
+            world.perform_one(DiskQueue::Meta);
+            world.info(client, "aof_rewrite_in_progress") == "0"
+        }));
+    }
 }
 
 #[test]

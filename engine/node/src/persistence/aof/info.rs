@@ -19,7 +19,7 @@ impl AppendLog {
         let status = |ok: bool| if ok { "ok" } else { "err" };
         let mut fields = InfoFields(text);
         fields.add("aof_enabled", self.wanted);
-        fields.add("aof_rewrite_in_progress", self.rewrite.is_some());
+        fields.add("aof_rewrite_in_progress", self.is_busy());
         fields.add("aof_rewrite_scheduled", self.scheduled);
         fields.add("aof_last_rewrite_time_sec", seconds(self.stats.last_rewrite_seconds));
         fields.add("aof_current_rewrite_time_sec", seconds(running));
