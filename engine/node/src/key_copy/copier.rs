@@ -51,13 +51,15 @@ impl KeyCopier {
         &mut self,
         engine: &Engine,
         mut bytes: usize,
-        key_bytes_max: usize,
+        key_bytes_max: Option<usize>,
         mut send: impl FnMut(KeyInDb, BytesMut),
     ) -> bool {
         while bytes > 0
             && let Some((db, key)) = self.keys.pop_first()
         {
-            if engine.data.keyspace.db(db).lookup(&key).is_some_and(|it| it.memory_bytes() > key_bytes_max) {
+            if let Some(max) = key_bytes_max
+                && engine.data.keyspace.db(db).lookup(&key).is_some_and(|it| it.memory_bytes() > max)
+            {
                 return false;
             }
             let mut copy = BytesMut::new();

@@ -141,7 +141,7 @@ impl Copier {
 
     fn send_queued(&mut self, engine: &Engine, bytes: usize, out: &mut BytesMut) {
         let send = |(db, _), copy: BytesMut| self.target.select(db, out).extend_from_slice(&copy);
-        self.queue.copy(engine, bytes, usize::MAX, send);
+        self.queue.copy(engine, bytes, None, send);
     }
 
     /// At a site: whether some of the slots are being replaced by those of another site, so that they cannot move now.

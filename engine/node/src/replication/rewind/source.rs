@@ -50,7 +50,7 @@ impl Rewind {
     /// Reads and copies a part. True when nothing is left; the error is why the whole dataset is needed.
     fn advance(&mut self, engine: &Engine) -> Result<bool, String> {
         let is_read = self.changed.read(engine, slice::KEYS)?;
-        let fits = self.changed.copy(engine, slice::BYTES, CHANGES_BYTES_MAX, |key, copy| {
+        let fits = self.changed.copy(engine, slice::BYTES, Some(CHANGES_BYTES_MAX), |key, copy| {
             self.copies_bytes += copy.len();
             self.copies_bytes -= self.copies.insert(key, copy).map_or(0, |earlier| earlier.len());
         });
