@@ -225,6 +225,10 @@ impl RangeWriter {
             range(engine, slots).and_then(SiteRange::state).map_or(0, |state| state.versions.ordering_steps)
         };
         let steps_before = ordering_steps(engine, self.slots);
+        // A merged write also keeps the old value for a snapshot, and is sorted out for a migration.
+        let sharers =
+            [engine.data.keyspace.snapshot_running(), engine.data.propagation.feeds_slot_migration()];
+        let bytes_max = slice::BYTES / (1 + sharers.iter().filter(|it| **it).count());
         while !self.has_records
             && let Some(record) = self.next_record(engine)
         {
@@ -245,7 +249,7 @@ impl RangeWriter {
                 (Err(reason), _) => effects.warning(format!("A write of another site is refused: {reason}")),
             }
             let steps = ordering_steps(engine, self.slots) - steps_before;
-            self.has_records |= steps + engine.data.propagation.len() - before > slice::BYTES;
+            self.has_records |= steps + engine.data.propagation.len() - before > bytes_max;
         }
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)
