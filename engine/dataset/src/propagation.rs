@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
-use squall_resp::{Args, OwnedArgs, encode_command, encode_command_with, long_input};
+use squall_resp::{Args, encode_command, encode_command_with, long_input};
 use squall_store::Slot;
 
 /// Capacity of the buffer for one request that is kept for the next.
@@ -66,7 +66,7 @@ pub enum Subject {
     Databases,
 }
 
-pub type SubjectFinder = fn(Args<'_>) -> Option<Subject>;
+pub type SubjectFinder = fn(&[&[u8]]) -> Option<Subject>;
 
 /// The effects of an unfinished request, kept apart from those of other requests.
 struct PausedRequest {
@@ -116,25 +116,15 @@ impl Propagation {
     pub fn add(&mut self, db: usize, command: &[&[u8]]) {
         if self.has_consumers() {
             self.encode(command.iter().copied());
-            self.end_effect(db, true, self.subject_of(command));
+            self.end_effect(db, true, self.find_subject.and_then(|find| find(command)));
         }
     }
 
     /// After a command is encoded.
     #[inline(always)]
     fn end_effect(&mut self, db: usize, for_aof: bool, subject: Option<Subject>) {
-        self.effects.push(PropagatedCommand {
-            db,
-            end: self.encoded.len(),
-            for_aof,
-            is_apart: false,
-            subject,
-        });
-    }
-
-    #[inline(always)]
-    fn subject_of(&self, command: &[&[u8]]) -> Option<Subject> {
-        self.find_subject?(OwnedArgs::from_slices(command).as_args())
+        let end = self.encoded.len();
+        self.effects.push(PropagatedCommand { db, end, for_aof, is_apart: false, subject });
     }
 
     /// A slot migration learns the subject of each further command. `None` ends that.
@@ -187,7 +177,7 @@ impl Propagation {
         self.mode = PropagationMode::Custom;
         if self.feeds_replicas && !self.is_muted {
             encode_command(&mut self.encoded, command.iter().copied());
-            self.end_effect(self.db, false, self.subject_of(command));
+            self.end_effect(self.db, false, self.find_subject.and_then(|find| find(command)));
         }
     }
 
@@ -340,7 +330,7 @@ impl Propagation {
     pub fn end_command(&mut self, outer: (PropagationMode, usize), changed: bool, args: Args<'_>) {
         if changed && self.has_consumers() && self.mode == PropagationMode::Verbatim {
             self.encode(args.iter());
-            self.end_effect(self.db, true, self.find_subject.and_then(|find| find(args)));
+            self.end_effect(self.db, true, self.find_subject.and_then(|find| find(&Vec::from_iter(args))));
         }
         (self.mode, self.db) = outer;
     }
@@ -404,6 +394,7 @@ impl Propagation {
         self.effects.clear();
     }
 
+    #[inline(always)]
     fn write_select(&mut self, db: usize) {
         if self.stream_db != Some(db) {
             let number = db.to_string();

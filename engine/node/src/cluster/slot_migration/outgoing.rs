@@ -3,9 +3,9 @@
 use bytes::BytesMut;
 use squall_base::Address;
 use squall_cluster::{MigrationLink, MigrationMessage};
-use squall_commands::table::{CommandLookup, CommandTable, Footprint};
+use squall_commands::table::{CommandTable, Footprint};
 use squall_commands::{Engine, Subject};
-use squall_resp::Args;
+use squall_resp::OwnedArgs;
 use squall_store::slot_of;
 
 use super::copier::{Copier, WAITING_BYTES_MAX, Writes};
@@ -121,9 +121,13 @@ impl SlotMigrator {
         }
     }
 
-    /// Forwards the writes of this server's clients to the targets of their slots. Returns the links that are too slow.
-    pub fn forward_writes(&mut self, cx: &mut Context<'_>, stream: &[u8]) -> Vec<LinkId> {
-        let engine = &mut *cx.engine;
+    /// Returns the links that are too slow, and whether a write has replaced a database.
+    pub fn forward_writes(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        stream: &[u8],
+    ) -> (Vec<LinkId>, bool) {
         let subjects = engine.data.propagation.take_subjects();
         let is_unfinished = engine.data.propagation.has_unfinished_request();
         let unread = if is_unfinished { None } else { engine.data.observer.journal.take_unread() };
@@ -147,8 +151,8 @@ impl SlotMigrator {
             if let Some(copier) = &mut outgoing.copier {
                 copier.forward(engine, &writes, &mut outgoing.commands);
             }
-            outgoing.pack(cx.effects);
-            let waiting = cx.effects.links.waiting_bytes(*id);
+            outgoing.pack(effects);
+            let waiting = effects.links.waiting_bytes(*id);
             if outgoing.copier.as_ref().map_or(waiting, |copier| copier.lag_bytes(waiting))
                 > CHANGES_BYTES_MAX
             {
@@ -156,10 +160,7 @@ impl SlotMigrator {
             }
         }
         engine.data.observer.journal.trim();
-        if flushed {
-            cx.cluster.dataset_replaced(cx.now);
-        }
-        slow
+        (slow, flushed)
     }
 }
 
@@ -207,10 +208,18 @@ impl Outgoing {
     }
 }
 
-pub(crate) fn subject_of(args: Args<'_>) -> Option<Subject> {
-    let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return None };
-    match row.footprint {
-        Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases => Some(Subject::Databases),
-        _ => row.command.find_keys(args)?.first().map(|key| Subject::Keys(slot_of(args.at(key.index)))),
-    }
+pub(crate) fn subject_of(words: &[&[u8]]) -> Option<Subject> {
+    let table = CommandTable::shared();
+    let row = table.command(words[0])?;
+    let row = if row.is_container() { table.subcommand(row, words.get(1)?)? } else { row };
+    let first_key = match (row.footprint, row.command.legacy_key_range()) {
+        (Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases, _) => {
+            return Some(Subject::Databases);
+        }
+        (Footprint::Message, _) => return None,
+        // The place of the keys depends on the arguments.
+        (_, (0, ..)) => row.command.find_keys(OwnedArgs::from_slices(words).as_args())?.first()?.index,
+        (_, (first, ..)) => first as usize,
+    };
+    Some(Subject::Keys(slot_of(words.get(first_key)?)))
 }

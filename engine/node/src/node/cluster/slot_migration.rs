@@ -96,8 +96,13 @@ impl Subsystems {
 
     /// Forwards the writes of this server's clients to the targets of their slots.
     pub fn forward_to_targets(&mut self, engine: &mut Engine, stream: &[u8]) {
-        let slow = self.with_migrator(engine, |migrator, cx| migrator.forward_writes(cx, stream));
-        for slow in slow.unwrap_or_default() {
+        let (slow, has_flushed) = self.slot_migrator.forward_writes(engine, &mut self.effects, stream);
+        if has_flushed {
+            self.tell_cluster(engine, |cluster, now| cluster.dataset_replaced(now));
+        } else if !self.slot_migrator.bridges.is_empty() {
+            self.due.mark(Phase::Cluster);
+        }
+        for slow in slow {
             self.effects.warning("A target of a slot migration does not keep up with the changes");
             self.effects.close_link(slow);
             self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, slow));
