@@ -162,7 +162,7 @@ pub fn parse_mpop<'a, E>(
     if args.is_empty() { Ok((keys, end, count)) } else { Err(CommandError::Syntax) }
 }
 
-#[inline]
+#[inline(always)]
 pub fn reply_item(reply: &mut Reply<'_>, item: Item<'_>) {
     match item {
         Item::Int(number) => reply.bulk_integer(number),

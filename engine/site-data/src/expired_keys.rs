@@ -117,13 +117,9 @@ impl SiteData<'_> {
     }
 
     pub(crate) fn has_expired(&self, key: Key<'_>) -> bool {
-        key.db < self.data.keyspace.databases()
-            && self
-                .data
-                .keyspace
-                .db(key.db)
-                .lookup(key.name)
-                .is_some_and(|it| it.is_expired(self.data.now.unix_ms()))
+        let (keyspace, now) = (&self.data.keyspace, self.data.now.unix_ms());
+        key.db < keyspace.databases()
+            && keyspace.db(key.db).lookup(key.name).is_some_and(|it| it.is_expired(now))
     }
 
     /// `namesake` is the first value of a new key. Without one, no concurrent expiry time undoes this delete.

@@ -227,11 +227,8 @@ impl SiteData<'_> {
             }
             if is_certain {
                 let merging = theirs.state.versions.values(key).first().map(|(.., value)| value.merging);
-                let knew = self
-                    .site
-                    .shared_of(slots)
-                    .map(|own| own.state.ledger.knew(by.writer))
-                    .unwrap_or_default();
+                let own = self.site.shared_of(slots);
+                let knew = own.map(|own| own.state.ledger.knew(by.writer)).unwrap_or_default();
                 self.write_before(key, (by, &knew), uniting(merging));
             }
         }

@@ -122,7 +122,7 @@ const CLUSTER: &[Command] = &[
         .arguments(&[Argument::integer("slot"), Argument::integer("count")]),
     subcommand("getslotmigrations", 2, ADMIN, "Returns the running and the latest slot migrations.")
         .since("8.4.0"),
-    Command::help().group(Group::Cluster).since("3.0.0").since("5.0.0"),
+    Command::help().group(Group::Cluster).since("5.0.0"),
     subcommand("info", 2, ALWAYS, "Returns the state of the cluster.").tips(NONDETERMINISTIC),
     command("keyslot", 3, keyslot, ALWAYS)
         .summary("Returns the hash slot of a key.")

@@ -71,7 +71,7 @@ impl Engine {
         is_ending: bool,
     ) -> Dispatched {
         let name = args.at(0);
-        let is_internal = name.starts_with(b"@");
+        let is_internal = matches!(name, [b'@', ..]);
         if is_internal && !matches!(name, SYNC | RECEIVERS | PATTERNS) {
             if self.follow_directive(session, args, node).is_none() {
                 // The link does not have the state that the proxy relies on.

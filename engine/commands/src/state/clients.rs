@@ -286,9 +286,10 @@ impl Clients {
         self.unflushed.push(id);
     }
 
+    /// Whether a client has new output, or a message for the proxy's queue.
     #[inline]
     pub fn has_unflushed(&self) -> bool {
-        !self.unflushed.is_empty()
+        !self.unflushed.is_empty() || !self.messages_behind_replies.is_empty()
     }
 
     /// Takes the clients that have unflushed output because of other clients' commands or a timeout.

@@ -79,6 +79,7 @@ pub struct LatencyMonitor {
 
 impl LatencyMonitor {
     /// Records the duration of a command.
+    #[inline(always)]
     pub(crate) fn record_command(&mut self, usec: u64, row: &Row, config: &Config, now: Now) {
         if config.latency_tracking {
             self.histogram_mut(row.id).record(usec);

@@ -43,7 +43,7 @@ pub fn parse_count(text: &[u8]) -> Result<usize, CommandError> {
 /// Parses digits after optional blanks, zeros and a plus sign.
 pub fn parse_u64(text: &[u8]) -> Option<u64> {
     let blanks = text.iter().take_while(|byte| matches!(byte, b' ' | 9..=13)).count();
-    let digits = text[blanks..].strip_prefix(b"+").unwrap_or(&text[blanks..]);
+    let digits = if let [b'+', digits @ ..] = &text[blanks..] { digits } else { &text[blanks..] };
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return None;
     }

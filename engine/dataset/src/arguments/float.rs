@@ -28,8 +28,7 @@ pub fn parse_bound(text: &[u8]) -> Option<f64> {
 }
 
 fn read(text: &[u8]) -> Option<f64> {
-    let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
-    if unsigned.starts_with(b"0x") || unsigned.starts_with(b"0X") {
+    if matches!(text, [b'0', b'x' | b'X', ..] | [b'-' | b'+', b'0', b'x' | b'X', ..]) {
         return Float80::parse(text).map(Float80::to_f64);
     }
     fast_float2::parse(text).ok().filter(|number: &f64| !number.is_nan())

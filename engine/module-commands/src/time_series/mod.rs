@@ -60,22 +60,21 @@ fn parse_time(text: &[u8]) -> Option<u64> {
 
 /// A value as JSON writes numbers, or NaN.
 fn parse_value(text: &[u8]) -> Option<f64> {
-    if text.strip_prefix(b"-").unwrap_or(text).eq_ignore_ascii_case(b"nan") {
+    let unsigned = if let [b'-', rest @ ..] = text { rest } else { text };
+    if unsigned.eq_ignore_ascii_case(b"nan") {
         return Some(f64::NAN);
     }
     let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let unsigned = text.strip_prefix(b"-").unwrap_or(text);
     let whole = digits(unsigned);
     let has_extra_zero = whole > 1 && unsigned[0] == b'0';
     let mut rest = &unsigned[whole..];
-    if let Some(fraction) = rest.strip_prefix(b".") {
+    if let [b'.', fraction @ ..] = rest {
         rest = &fraction[digits(fraction)..];
         if rest.len() == fraction.len() {
             return None;
         }
     }
-    if let Some(exponent) = rest.strip_prefix(b"e").or(rest.strip_prefix(b"E")) {
-        let exponent = exponent.strip_prefix(b"+").or(exponent.strip_prefix(b"-")).unwrap_or(exponent);
+    if let [b'e' | b'E', b'+' | b'-', exponent @ ..] | [b'e' | b'E', exponent @ ..] = rest {
         rest = &exponent[digits(exponent)..];
         if rest.len() == exponent.len() {
             return None;

@@ -127,7 +127,7 @@ pub(crate) fn replication_id(group: GroupId, term: Term) -> ReplId {
 pub(crate) fn log_end(group: Option<GroupId>, position: Position) -> LogEnd {
     let digits = position.id.as_str();
     let term = u64::from_str_radix(&digits[..16], 16).map(Term).expect("hexadecimal digits");
-    let is_of_group = group.is_some_and(|group| replication_id(group, term) == position.id);
+    let is_of_group = group.is_some_and(|group| group.to_string()[..24] == digits[16..]);
     LogEnd { term: if is_of_group { term } else { Term(0) }, offset: position.offset.0 }
 }
 

@@ -161,9 +161,9 @@ pub(crate) fn data(
     taken
 }
 
-/// After `input_len` bytes of input, moves the output that may leave to `output`. `unsent`: earlier output that could not be sent
-/// yet, if the driver has something to say about it. No further output leaves before that is sent, so that the limits
-/// on output see what the client does not read.
+/// After `input_len` bytes of input, moves the output that may leave to `output`. `unsent`: earlier output that could
+/// not be sent yet, if the driver has news of it. No further output leaves before that is sent, so that the limits on
+/// output see what the client does not read.
 pub(crate) fn exchange(
     engine: &mut Engine,
     subsystems: &Subsystems,

@@ -104,6 +104,7 @@ impl Subsystems {
     /// Between two requests or timers of one turn: the second sees the role and the routes that the first has caused.
     #[cold]
     pub(super) fn settle(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
+        self.due.take_first(Phase::Flush);
         self.flush_writes(engine, session);
         self.run_phases(engine, Phase::Role);
     }
@@ -145,7 +146,9 @@ impl Subsystems {
         if has_written || engine.data.propagation.feeds_slot_migration() {
             self.distribute_writes(engine);
         }
-        self.release_output(engine, session, has_written);
+        if session.is_some() || engine.clients.has_unflushed() {
+            self.release_output(engine, session, has_written);
+        }
     }
 
     #[inline(never)]

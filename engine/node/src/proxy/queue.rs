@@ -400,19 +400,22 @@ impl Kind {
 
     #[inline]
     pub fn unsent_len(&self) -> usize {
+        if let Kind::One(part) = self {
+            return part.state.unsent();
+        }
         usize::from(self.awaits_round()) + self.parts().iter().map(|part| part.state.unsent()).sum::<usize>()
     }
 
     #[inline]
     pub fn bytes(&self) -> usize {
+        let of_part = |part: &Part| part.request.len() + part.state.bytes();
         let own = match self {
             Kind::Ready(reply) => reply.len(),
             Kind::Invalidation(keys) => keys.iter().flatten().map(Bytes::len).sum(),
-            Kind::One(_) | Kind::Gather(_) => 0,
+            Kind::One(part) => of_part(part),
+            Kind::Gather(gather) => gather.parts.iter().map(of_part).sum(),
         };
-        size_of::<Entry>()
-            + own
-            + self.parts().iter().map(|part| part.request.len() + part.state.bytes()).sum::<usize>()
+        size_of::<Entry>() + own
     }
 }
 

@@ -143,12 +143,8 @@ impl<N: Surroundings> Request<'_, N> {
                 self.forward(row, args, Route::guarded(slot))
             }
             Placement::Database(merge) => {
-                match self
-                    .engine
-                    .data
-                    .slot_of_database(db)
-                    .filter(|_| !row.command.flags.has(Flag::AllDatabases))
-                {
+                let slot = self.engine.data.slot_of_database(db);
+                match slot.filter(|_| !row.command.flags.has(Flag::AllDatabases)) {
                     Some(slot) => self.forward(row, args, Route::guarded(slot)),
                     None => {
                         self.drain()?;

@@ -128,7 +128,7 @@ impl PrimaryLink {
         };
         let (begins_in, ends_in) = (applier.db_before, applier.db());
         let commands = std::mem::take(&mut applier.applied_commands);
-        let unlogged = applier.take_unlogged(applied);
+        let unlogged = if applier.unlogged.is_empty() { Vec::new() } else { applier.take_unlogged(applied) };
         self.applier = Some(applier);
         if applied == 0 {
             return (None, broken);
@@ -290,9 +290,9 @@ impl StreamApplier {
 /// Commands of a primary that do not change the dataset. The records of slot migrations belong to it.
 fn is_for_replicas_alone(args: Args<'_>) -> bool {
     const NAMES: [&[u8]; 5] = [b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF", b"CLUSTER"];
-    let is_record = args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"note"))
-        && args.at(1).eq_ignore_ascii_case(b"syncslots");
-    !is_record && NAMES.iter().any(|name| args.at(0).eq_ignore_ascii_case(name))
+    let is = |at, word: &[u8]| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
+    let command = args.at(0);
+    NAMES.iter().any(|name| command.eq_ignore_ascii_case(name)) && !(is(1, b"syncslots") && is(2, b"note"))
 }
 
 /// Commands whose failure does not tell that the datasets differ: a script that older servers send as it was called, and

@@ -36,12 +36,8 @@ pub(super) fn remove_samples(edits: &mut Edits, series: &TimeSeries, from: u64, 
 /// After a change of anything but samples and the retention.
 pub(super) fn put_settings(edits: &mut Edits, series: &mut TimeSeries) {
     if align_rules(edits, series) {
-        push(
-            edits,
-            Type::Series,
-            &[Segment::Name(b"")],
-            Operation::Put(&dump(series.settings().into_value())),
-        );
+        let settings = dump(series.settings().into_value());
+        push(edits, Type::Series, &[Segment::Name(b"")], Operation::Put(&settings));
     }
 }
 

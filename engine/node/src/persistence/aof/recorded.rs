@@ -50,7 +50,10 @@ impl Recorded<'_> {
     }
 
     pub fn logged_bytes(&self) -> usize {
-        self.logged_ranges().map(|range| range.len()).sum()
+        match (self.stream, self.unlogged) {
+            ([whole], []) => whole.len(),
+            _ => self.logged_ranges().map(|range| range.len()).sum(),
+        }
     }
 
     fn logged_ranges(&self) -> impl Iterator<Item = Range<usize>> {
