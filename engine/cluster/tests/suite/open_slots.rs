@@ -1,7 +1,7 @@
 //! Slots that an operator moves with SETSLOT, while their source or target is replaced. The replicas receive
 //! each SETSLOT before the operator gets an answer.
 
-use squall_cluster::{FailoverKind, SetSlot, Slot};
+use squall_cluster::{FailoverKind, Observed, SetSlot, Slot};
 use squall_cluster_sim::World;
 
 /// Enough shards for a majority without the two between which the slot moves.
@@ -274,4 +274,18 @@ fn a_replica_that_leaves_its_shard_leaves_the_open_slots_behind() {
     });
     world.run_command(replica, |cluster, now| cluster.replicate_no_one(now).unwrap());
     assert!(!world.cluster(replica).open_slots().0.contains_key(&slot()));
+}
+
+/// A primary that kept them would report open slots for ever, and its manager would wait. An invariant forbids that.
+#[test]
+fn a_reset_forgets_unconfirmed_owners() {
+    for hard in [false, true] {
+        let mut world = world_with_open_slot(6);
+        let (replica, target) = (SOURCE + SHARDS, world.node_id(TARGET));
+        world.run_command(replica, |cluster, now| {
+            cluster.replay_set_slot(slot(), SetSlot::Owner(target), now);
+            cluster.reset(hard, true, now).unwrap();
+            assert_eq!(cluster.check_invariants(&mut Observed::default()), Ok(()), "hard: {hard}");
+        });
+    }
 }
