@@ -4,6 +4,7 @@ use squall_clock::{Mono, Nanos};
 
 use crate::cluster::TICK;
 use crate::election::ELECTION_DELAY_MIN;
+use crate::member::Vote;
 use crate::slots::SLOT_COUNT;
 use crate::wire::MessageKind;
 use crate::{Cluster, ClusterProbe, Epoch, JoinState, Member, NodeId, SlotSet, management};
@@ -16,6 +17,9 @@ const COMPARED_MEMBERS_MAX: usize = 16;
 const STATE_LAG_TICKS_MAX: u64 = 12;
 /// Two healthy owners resolve an equal epoch within so many node timeouts.
 const COLLISION_NODE_TIMEOUTS_MAX: u64 = 6;
+/// So many expired elections in a row at least double the timeout, unless it is long already.
+const ELECTIONS_PER_DOUBLING_MAX: u32 = 16;
+const LONG_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(60);
 
 /// What the checks remember of one process.
 #[derive(Default)]
@@ -24,8 +28,14 @@ pub struct Observed {
     /// In the order of `Members::in_places`. Empty if the table is large.
     entries: Vec<Entry>,
     unconfirmed: Vec<NodeId>,
+    forgotten: Vec<NodeId>,
+    own_host: String,
     own_slots: SlotSet,
     last_sent_vote: Epoch,
+    /// The timeout of the first election in a row that could have been won, and how many have begun since.
+    attempts: Option<(Nanos, u32)>,
+    /// The last owner that has claimed slots under this node's epoch.
+    rival: Option<(NodeId, Epoch)>,
     /// The last ticks at which the state was not ok without reason, and at which no epoch collided.
     justified_at: u64,
     unique_at: u64,
@@ -46,6 +56,8 @@ struct Snapshot {
     requests_sent: u64,
     current_epoch: Epoch,
     last_vote_epoch: Epoch,
+    is_candidate: bool,
+    next_election_at: Mono,
     election_epoch: Option<Epoch>,
     primary: Option<NodeId>,
     failover_deadline: Option<Mono>,
@@ -61,6 +73,10 @@ struct Entry {
     slots: usize,
     config_epoch: Epoch,
     latest_epoch: Epoch,
+    has_my_address: bool,
+    owes_pong: bool,
+    vote: Option<Vote>,
+    is_healthy: bool,
     is_failed: bool,
     last_report: Option<Mono>,
 }
@@ -86,11 +102,13 @@ impl Cluster {
         observed.last = Some(after);
         check_votes(self, &before, &after, &mut observed.last_sent_vote)?;
         check_election(self, &before, &after)?;
+        check_backoff(self, &before, &after, &mut observed.attempts)?;
         check_state(self, &before, &mut observed.justified_at)?;
         check_table(self, &before, &after, observed)?;
         if self.is_managed() {
-            self.management().check_invariants(self, &mut observed.management)
+            self.management().check_invariants(self, received, &mut observed.management)
         } else {
+            observed.management = management::Observed::default();
             Ok(())
         }
     }
@@ -111,6 +129,8 @@ impl Snapshot {
             requests_sent: sent(MessageKind::VoteRequest),
             current_epoch: cluster.current_epoch,
             last_vote_epoch: cluster.last_vote_epoch,
+            is_candidate: cluster.election.is_some(),
+            next_election_at: cluster.next_election_at,
             election_epoch: cluster.election.as_ref().and_then(|election| election.epoch),
             primary: cluster.myself().primary,
             failover_deadline: cluster.manual_failover.as_ref().map(|manual| manual.deadline),
@@ -120,7 +140,7 @@ impl Snapshot {
 }
 
 impl Entry {
-    fn of(node: &Member) -> Entry {
+    fn of(node: &Member, me: &Member) -> Entry {
         Entry {
             id: node.id,
             has_joined: node.has_joined(),
@@ -128,6 +148,10 @@ impl Entry {
             slots: node.slots.len(),
             config_epoch: node.config_epoch,
             latest_epoch: node.latest_epoch,
+            has_my_address: !node.host.is_empty() && node.host == me.host && node.ports.bus == me.ports.bus,
+            owes_pong: node.ping_sent.is_some(),
+            vote: node.last_vote.as_deref().copied(),
+            is_healthy: node.is_healthy(),
             is_failed: node.is_failed(),
             last_report: node.failure_reports.values().max().copied(),
         }
@@ -185,6 +209,11 @@ fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Che
         return Ok(());
     };
     ensure(cluster.replication.has_synced, "only a replica with its shard's data stands by itself")?;
+    let is_first = || members.owners().all(|owner| owner.id >= election.primary || !owner.is_failed());
+    ensure(
+        before.is_candidate || after.now > failed || members.is_partial_mesh() || is_first(),
+        "of several failed shards, only the first stands at once",
+    )?;
     let is_unheard = |node: &Member| {
         let is_rival = node.id != after.id && node.is_healthy() && !node.no_failover && node.repl_offset > 0;
         is_rival && node.offset_reported_at.is_some_and(|at| at < failed)
@@ -194,6 +223,31 @@ fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Che
             || !members.replicas_of(election.primary).any(is_unheard),
         "a replica stands early only if it knows the last offsets of the others",
     )
+}
+
+/// However slow the votes are, they come in time for some election.
+fn check_backoff(
+    cluster: &Cluster,
+    before: &Snapshot,
+    after: &Snapshot,
+    attempts: &mut Option<(Nanos, u32)>,
+) -> Checked {
+    let has_begun = after.election_epoch.is_some() && after.election_epoch != before.election_epoch;
+    let is_overtaken = !has_begun && after.next_election_at != before.next_election_at;
+    let can_win = cluster.election.as_ref().is_some_and(|election| !election.is_manual)
+        && cluster.members.tally().healthy_voters >= cluster.members.quorum();
+    if !can_win || is_overtaken || !cluster.is_quick_failover || before.primary != after.primary {
+        *attempts = None;
+    } else if has_begun {
+        let timeout = after.next_election_at.since(after.now);
+        let (first, count) = attempts.get_or_insert((timeout, 0));
+        *count += 1;
+        ensure(
+            *count <= ELECTIONS_PER_DOUBLING_MAX || timeout >= (*first + *first).min(LONG_ELECTION_TIMEOUT),
+            "a candidate whose elections keep expiring waits longer",
+        )?;
+    }
+    Ok(())
 }
 
 /// `cluster_state`, and the majority on which it rests.
@@ -238,6 +292,7 @@ fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed:
     let (nodes, me) = (cluster.members.in_places(), cluster.myself());
     if nodes.len() > COMPARED_MEMBERS_MAX || cluster.members.is_partial_mesh() {
         (observed.entries, observed.unique_at) = (Vec::new(), cluster.ticks);
+        observed.forgotten.clear();
         return Ok(());
     }
     let collides = |node: &Member| {
@@ -255,7 +310,7 @@ fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed:
         lasted <= cluster.options.node_timeouts(COLLISION_NODE_TIMEOUTS_MAX),
         "no two owners keep one epoch",
     )?;
-    let entries = || nodes.iter().map(Entry::of);
+    let entries = || nodes.iter().map(|node| Entry::of(node, me));
     if !entries().eq(observed.entries.iter().copied()) {
         let new: Vec<Entry> = entries().collect();
         let owned: usize = new.iter().map(|entry| entry.slots).sum();
@@ -263,9 +318,22 @@ fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed:
         if !observed.entries.is_empty() {
             check_arrivals(cluster, observed, after.meets > before.meets)?;
             check_changes(cluster, observed, &new, after.received > before.received)?;
+            check_granted_votes(cluster, &observed.entries, &new, before)?;
+            if after.received > before.received {
+                check_news(cluster, observed, &new)?;
+            }
         }
         (observed.entries, observed.own_slots) = (new, me.slots.clone());
     }
+    let is_returning = |id: &NodeId| {
+        cluster.forgotten.contains_key(id)
+            && cluster.unconfirmed_nodes.contains_key(id)
+            && !observed.unconfirmed.contains(id)
+    };
+    ensure(!observed.forgotten.iter().any(is_returning), "gossip does not bring a forgotten node back")?;
+    observed.forgotten.clear();
+    observed.forgotten.extend(cluster.forgotten.keys());
+    observed.own_host.clone_from(&me.host);
     observed.unconfirmed.clear();
     observed.unconfirmed.extend(cluster.unconfirmed_nodes.keys());
     Ok(())
@@ -295,10 +363,64 @@ fn check_arrivals(cluster: &Cluster, observed: &Observed, was_met: bool) -> Chec
     Ok(())
 }
 
+fn find(entries: &[Entry], id: NodeId) -> Option<Entry> {
+    entries.iter().find(|entry| entry.id == id).copied()
+}
+
+/// Compares two votes in a row for the place of one primary.
+fn check_granted_votes(cluster: &Cluster, old: &[Entry], new: &[Entry], before: &Snapshot) -> Checked {
+    let votes = old.iter().filter_map(|was| Some((was.vote?, find(new, was.id)?.vote?)));
+    for (earlier, later) in votes.filter(|(earlier, later)| earlier.candidate != later.candidate) {
+        ensure(cluster.last_vote_epoch > before.last_vote_epoch, "a node votes once in an epoch")?;
+        let may_win =
+            [old, new].iter().all(|table| find(table, earlier.candidate).is_some_and(|it| it.is_healthy));
+        // Otherwise a forced vote may lie between them.
+        let is_next = later.earlier_votes == earlier.earlier_votes.saturating_add(1);
+        ensure(
+            later.is_forced
+                || !(may_win && is_next)
+                || later.granted_at.since(earlier.granted_at) >= cluster.vote_lease(earlier),
+            "a candidate has time to win before its voter supports a rival",
+        )?;
+    }
+    Ok(())
+}
+
+/// What messages have changed about the peers.
+fn check_news(cluster: &Cluster, observed: &mut Observed, new: &[Entry]) -> Checked {
+    let (old, me) = (&observed.entries[..], cluster.myself());
+    // A handshake and the manager's table are believed as they are.
+    let is_gossip = !cluster.is_managed() && old.iter().all(|entry| entry.has_joined);
+    for (was, is) in old[1..].iter().filter_map(|was| Some((was, find(new, was.id)?))) {
+        if is_gossip && is.primary != was.primary {
+            let above = is.primary.and_then(|id| find(&new[1..], id)?.primary.filter(|_| id != is.id));
+            ensure(above != Some(is.id), "no two nodes count as replicas of each other")?;
+        }
+        if is_gossip && is.has_my_address {
+            ensure(
+                was.has_my_address || observed.own_host != me.host,
+                "no peer moves to this node's address",
+            )?;
+        }
+        if is.config_epoch != me.config_epoch || is.slots == 0 || is.id < me.id {
+            continue;
+        }
+        let rival = Some((is.id, is.config_epoch));
+        if is.config_epoch > was.config_epoch {
+            observed.rival = rival;
+        } else if observed.rival == rival && was.owes_pong && !is.owes_pong {
+            ensure(
+                observed.unique_at == cluster.ticks,
+                "a collision of epochs ends with the rival's next answer",
+            )?;
+        }
+    }
+    Ok(())
+}
+
 /// Without `has_heard`, the turn was that of a timer or of an operator.
 fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_heard: bool) -> Checked {
     let old = &observed.entries[..];
-    let find = |entries: &[Entry], id| entries.iter().find(|entry| entry.id == id).copied();
     let (my_old, my_new) = (old[0], new[0]);
     for was in &old[1..] {
         let Some(is) = find(new, was.id) else {

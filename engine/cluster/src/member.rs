@@ -35,6 +35,8 @@ pub enum JoinState {
 pub struct Vote {
     pub candidate: NodeId,
     pub granted_at: Mono,
+    /// An operator or a group has chosen the candidate, so no earlier vote could exclude it.
+    pub is_forced: bool,
     /// How often the vote was renewed while another candidate was waiting.
     pub renewals: u32,
     /// Earlier votes of this node since the primary failed.

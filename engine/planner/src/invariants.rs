@@ -9,6 +9,11 @@ type Checked = Result<(), &'static str>;
 impl Plan {
     /// The error states the invariant that is violated.
     pub fn check_invariants(&self, view: &View) -> Checked {
+        let is_delayed = self.gives_up_failovers && view.delays_giving_up_failovers;
+        ensure(
+            !self.steps.is_empty() || is_delayed || !can_drain_shard(view),
+            "a drain that nothing hinders makes progress",
+        )?;
         if self.is_settled() {
             return check_spread(view);
         }
@@ -75,6 +80,26 @@ fn check_step(step: &Step, view: &View) -> Checked {
         }
         _ => Ok(()),
     }
+}
+
+/// Whether whole shards are draining, and the others are ready for their slots.
+fn can_drain_shard(view: &View) -> bool {
+    let View { nodes, shards, policy, .. } = view;
+    let drains = |shard: &Shard| nodes[shard.primary].is_draining;
+    let is_ready = |shard: &Shard| {
+        let mut members = shard.members.iter().map(|node| &nodes[*node]);
+        members.len() == policy.copies
+            && members.all(|node| node.is_current_copy() && node.is_draining == drains(shard))
+            && !(shard.slots.is_empty() || shard.delays_moves || shard.activity.is_some())
+    };
+    let fits = |max: u64| {
+        policy.evicts && shards.iter().flat_map(|shard| &shard.slots).all(|(_, bytes)| *bytes < max / 2)
+    };
+    view.founder.is_none()
+        && shards.iter().any(drains)
+        && !shards.iter().all(drains)
+        && shards.iter().all(is_ready)
+        && nodes.iter().filter_map(|node| node.memory_bytes_max).min().is_none_or(fits)
 }
 
 fn check_spread(view: &View) -> Checked {

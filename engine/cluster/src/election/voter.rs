@@ -44,6 +44,7 @@ impl Cluster {
                     node.last_vote = Some(Box::new(Vote {
                         candidate,
                         granted_at: now,
+                        is_forced: request.message_flags.force_vote,
                         renewals,
                         earlier_votes,
                         other_candidate: None,

@@ -1,4 +1,4 @@
-//! What holds for the founding of a cluster, and for each round of the manager.
+//! What holds for the founding of a cluster, for its members, and for each round of the manager.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,10 @@ use squall_planner::Presence;
 use super::Management;
 use super::survey::Decision;
 use crate::invariants::{Checked, ensure};
-use crate::{Cluster, ClusterId, JoinState};
+use crate::{Cluster, ClusterId, JoinState, Member};
+
+/// Management notices a change of the table within so many ticks.
+const LAG_TICKS_MAX: u64 = 20;
 
 /// Management at the end of the last turn.
 #[derive(Default)]
@@ -17,25 +20,48 @@ pub(crate) struct Observed {
     followers: usize,
     /// Zero before the first turn.
     members: usize,
+    joined: usize,
+    received: u64,
+    /// It is at its `maxmemory`, and evicts nothing.
+    is_full: bool,
+    /// Each order to take slots advances it.
+    rests_until: Mono,
+    /// The tick since which this replica can neither be elected nor is about to take over.
+    stuck_since: Option<u64>,
     ticks: u64,
     decided_at: Mono,
 }
 
 impl Management {
-    pub(crate) fn check_invariants(&self, cluster: &Cluster, observed: &mut Observed) -> Checked {
+    /// `received` counts all messages of the bus.
+    pub(crate) fn check_invariants(
+        &self,
+        cluster: &Cluster,
+        received: u64,
+        observed: &mut Observed,
+    ) -> Checked {
         let decision = self.survey.as_ref().and_then(|survey| survey.decision.as_ref());
+        let is_full = self
+            .facts
+            .as_ref()
+            .is_some_and(|it| it.memory_bytes_max.is_some_and(|max| it.memory_bytes >= max));
+        let is_stuck =
+            self.facts.is_some() && self.without_majority_since.is_none() && is_unelectable(cluster);
         let after = Observed {
             cluster_id: cluster.membership.cluster_id(),
             followers: self.founding.followers.len(),
             members: cluster.members.len(),
+            joined: cluster.members.tally().joined,
+            received,
+            is_full: is_full && !cluster.options.policy().evicts,
+            rests_until: self.duties.rests_until,
+            stuck_since: is_stuck.then(|| observed.stuck_since.unwrap_or(cluster.ticks)),
             ticks: cluster.ticks,
             decided_at: decision.map_or(Mono(0), |decision| decision.at),
         };
         let before = std::mem::replace(observed, after);
         match before.cluster_id {
-            Some(id) => {
-                ensure(id.is_made_up() || observed.cluster_id == Some(id), "a node stays in its cluster")?
-            }
+            Some(id) => check_member(id, &before, observed)?,
             None if before.members > 0 => self.check_newcomer(cluster, &before)?,
             None => {}
         }
@@ -62,6 +88,37 @@ impl Management {
             && cluster.members.peers().any(|node| node.join_state == meeting);
         ensure(!(begins_to_join && has_keys), "a node with keys of its own joins no cluster by itself")
     }
+}
+
+/// A node that had the cluster `id` before this turn.
+fn check_member(id: ClusterId, before: &Observed, after: &Observed) -> Checked {
+    if after.cluster_id != Some(id) {
+        ensure(id.is_made_up(), "a node stays in its cluster")?;
+        let ends_handshake = after.received == before.received + 1
+            && after.joined > before.joined
+            && after.members - after.joined < before.members - before.joined;
+        ensure(!ends_handshake, "a stranger does not change the id of a cluster")?;
+    }
+    ensure(
+        !(before.is_full && after.is_full) || after.rests_until <= before.rests_until,
+        "a full node takes no slots from the manager",
+    )?;
+    ensure(
+        after.stuck_since.is_none_or(|since| after.ticks - since <= LAG_TICKS_MAX),
+        "no replica waits for an election that cannot happen",
+    )
+}
+
+/// Whether this replica could serve its shard and hears all nodes that are left, but most voters are gone for good.
+fn is_unelectable(cluster: &Cluster) -> bool {
+    let members = &cluster.members;
+    let is_lost_voter = |node: &Member| node.is_voter() && node.has_vanished();
+    members.my_primary().is_some_and(is_lost_voter)
+        && cluster.replication.has_synced
+        && cluster.group.is_none()
+        && !(cluster.options.no_failover || cluster.is_forgotten() || members.is_partial_mesh())
+        && members.iter().all(|node| node.is_healthy() || node.has_vanished())
+        && 2 * members.owners().filter(|node| is_lost_voter(node)).count() > members.voter_count()
 }
 
 fn check_decision(Decision { at, census, reports, plan }: &Decision, cluster: &Cluster) -> Checked {

@@ -21,7 +21,7 @@ pub(super) struct Duties {
     /// A replica that this primary has dismissed, and until when it may still obey.
     dismissed: Option<(NodeId, Mono)>,
     /// No further slots are taken before this, for `cluster-rebalance-rate`.
-    rests_until: Mono,
+    pub(super) rests_until: Mono,
     group_search_until: Mono,
 }
 

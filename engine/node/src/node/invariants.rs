@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_cluster::{NodeId, ShardId};
-use squall_commands::Engine;
+use squall_commands::{Engine, Role};
 
 use super::subsystems::Subsystems;
 use super::{Node, site_invariants};
@@ -19,6 +19,8 @@ pub struct Observed {
     groups: Rc<RefCell<squall_group::Observed>>,
     member: Option<Member>,
     cluster: squall_cluster::Observed,
+    /// The limit for the output of a bus link, or what a link still held from before that was lowered.
+    bus_bytes_max: Option<u64>,
     place: Option<Place>,
     site: site_invariants::Observed,
     proxy: crate::proxy::Observed,
@@ -39,6 +41,9 @@ struct Place {
     id: NodeId,
     primary: Option<NodeId>,
     shard: Option<ShardId>,
+    /// The end of a primary's stream.
+    offset: Option<u64>,
+    waiting_set_slots: usize,
     is_loaded: bool,
 }
 
@@ -61,6 +66,7 @@ impl Node {
         check_group(engine, subsystems, observed)?;
         if let Some(state) = subsystems.cluster_state.running() {
             state.cluster.check_invariants(&mut observed.cluster)?;
+            check_bus(engine, subsystems, &mut observed.bus_bytes_max)?;
             check_cluster(engine, subsystems, state, &mut observed.place)?;
         }
         site_invariants::check(engine, subsystems, &mut observed.site)?;
@@ -103,6 +109,20 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     )
 }
 
+fn check_bus(engine: &Engine, subsystems: &Subsystems, bytes_max: &mut Option<u64>) -> Checked {
+    let before = bytes_max.take();
+    let limit = engine.config.cluster_link_sendbuf_bytes_max;
+    if limit == 0 {
+        return Ok(());
+    }
+    let longest = subsystems.effects.links.waiting_on_bus().fold(limit, u64::max);
+    *bytes_max = Some(longest);
+    ensure(
+        before.is_none_or(|before| longest <= before.max(limit)),
+        "no bus link grows beyond cluster-link-sendbuf-limit",
+    )
+}
+
 fn check_cluster(
     engine: &Engine,
     subsystems: &Subsystems,
@@ -118,9 +138,20 @@ fn check_cluster(
         cluster.has_writes_paused() == subsystems.replication.cluster_failover_started,
         "writes pause for as long as a manual failover lasts",
     )?;
-    let after =
-        Place { id: me.id, primary: me.primary, shard: me.shard, is_loaded: state.is_dataset_reported };
+    let after = Place {
+        id: me.id,
+        primary: me.primary,
+        shard: me.shard,
+        is_loaded: state.is_dataset_reported,
+        offset: (engine.data.role == Role::Primary && engine.data.propagation.feeds_replicas)
+            .then(|| subsystems.replication.offset()),
+        waiting_set_slots: state.set_slot.waiting.len(),
+    };
     let before = last.replace(after).unwrap_or(Place { is_loaded: false, ..after });
+    if after.waiting_set_slots > before.waiting_set_slots && after.offset.is_some() {
+        let awaited = state.set_slot.waiting.last().map(|request| request.offset);
+        ensure(awaited > before.offset, "a SETSLOT that waits for replicas is in their stream")?;
+    }
     if after.primary.is_some()
         && after.primary != before.primary
         && after.shard != before.shard
