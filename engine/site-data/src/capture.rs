@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use bytes::BytesMut;
-use squall_dataset::table::{Command, Flag, Footprint, Group, Handler, Part};
+use squall_dataset::table::{Command, Footprint, Group, Handler, Part};
 use squall_dataset::{CommandError, CommandResult, ElementChange, KeyChange};
 use squall_resp::{Args, encode_command};
 use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Step, Undo};
@@ -15,7 +15,7 @@ use crate::definitions::{Definitions, in_force};
 use crate::deletes::Named;
 use crate::edits;
 use crate::elements::{content_of, expiry_of, kind_of, len_of};
-use crate::expiry::{EXPIRY_AT_RISK, guards_expired_keys};
+use crate::expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
 use crate::numbers::COUNTER_MAX;
 use crate::site::{SiteData, site_slot};
 
@@ -294,7 +294,7 @@ impl SiteData<'_> {
             let name = call.args.at(found.index);
             // Admission does not know all keys of a script.
             if guards_expired_keys(self.data)
-                && command.flags.has(Flag::DenyOom)
+                && may_begin_key(command, &found)
                 && self.site.unconfirmed_expiry(self.data, db, name).is_some()
             {
                 return Err(CommandError::line(EXPIRY_AT_RISK));

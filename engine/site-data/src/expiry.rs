@@ -4,6 +4,7 @@
 use squall_clock::UnixMs;
 use squall_dataset::Dataset;
 use squall_dataset::removal::Removal;
+use squall_dataset::table::{Command, Flag, FoundKey, KeyFlag};
 use squall_site::{Change, Key};
 use squall_store::{Entry, SweepProgress};
 
@@ -111,6 +112,11 @@ impl SiteData<'_> {
 #[inline]
 pub fn guards_expired_keys(data: &Dataset) -> bool {
     data.config.site_refuse_writes && !is_cache(data)
+}
+
+/// Whether a command that changes a part of this key creates it if it is missing. SMOVE does, and needs no memory for it.
+pub fn may_begin_key<H>(command: &Command<H>, key: &FoundKey) -> bool {
+    command.flags.has(Flag::DenyOom) || key.flags.has(KeyFlag::Insert)
 }
 
 impl Site {

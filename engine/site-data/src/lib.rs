@@ -47,7 +47,7 @@ mod values;
 
 pub use capture::SiteCommand;
 pub use check::{SlotScan, different_keys};
-pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys};
+pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
 pub use recovery::RecoveryProgress;

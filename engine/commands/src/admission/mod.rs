@@ -12,7 +12,7 @@ use squall_clock::Nanos;
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
 use squall_memcached::Command as Name;
 use squall_resp::Protocol;
-use squall_site_data::{EXPIRY_AT_RISK, guards_expired_keys, site_slot};
+use squall_site_data::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key, site_slot};
 
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
@@ -261,11 +261,13 @@ fn check_expired_keys(
 ) -> Result<(), Admission> {
     const WAIT_MS_MAX: u64 = 3_000;
     const RETRY_DELAY: Nanos = Nanos::from_millis(20);
-    let may_begin = |call: &&Call<'_>| match call.row.footprint {
-        Footprint::Within(_) => call.has(Flag::DenyOom),
-        _ => call.row.command.group == Group::Scripting,
-    };
-    let names = request.calls().iter().filter(may_begin).flat_map(Call::key_names);
+    let names = request.calls().iter().flat_map(|call| {
+        let begun = call.keys().iter().filter(|key| match call.row.footprint {
+            Footprint::Within(_) => may_begin_key(call.row.command, key),
+            _ => call.row.command.group == Group::Scripting,
+        });
+        begun.map(|key| call.args.at(key.index))
+    });
     let Some(at) = names.filter_map(|name| site.as_ref()?.unconfirmed_expiry(data, db, name)).min() else {
         return Ok(());
     };

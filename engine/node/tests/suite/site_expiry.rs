@@ -397,6 +397,19 @@ fn a_value_that_leaves_the_file_leaves_its_name() {
 }
 
 #[test]
+fn a_site_that_refuses_writes_moves_no_member_to_a_set_that_may_be_prolonged() {
+    let mesh = &mut sites(2);
+    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SADD from a; SADD to b; EXPIRE to 2");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    mesh.run(seconds(5));
+    for write in ["SMOVE from to a", "EVAL redis.call('SMOVE','from','to','a') 0"] {
+        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
+    }
+    assert_eq!(say(mesh, B, "SMOVE to from b"), "0");
+}
+
+#[test]
 fn a_site_that_refuses_writes_begins_no_key_anew_that_may_be_prolonged() {
     let mesh = &mut sites(2);
     say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET n 5 PX 5");
