@@ -24,7 +24,7 @@ fn slot(key: &[u8]) -> usize {
     slot_of(key).index()
 }
 
-fn digest(db: usize, entry: &Entry) -> u64 {
+pub(crate) fn digest(db: usize, entry: &Entry) -> u64 {
     let mut hasher = Xxh3::with_seed(db as u64);
     [&entry.digest()[..], &expiry_of(entry).unwrap_or(0).to_be_bytes(), entry.key()]
         .iter()

@@ -72,7 +72,7 @@ pub(crate) struct Evictions {
 /// The keys of a batch that may have been evicted here, and whether the batch begins each anew.
 pub(crate) type Missing<'a> = BTreeMap<(usize, &'a [u8]), bool>;
 
-fn id(key: Key<'_>) -> u64 {
+pub(crate) fn id(key: Key<'_>) -> u64 {
     xxh3_64_with_seed(key.name, key.db as u64)
 }
 

@@ -13,7 +13,8 @@
 //!   those that must; `rewrites`: what is remembered of them; `late_writes`: what they lack;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
-//! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES.
+//! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES;
+//! - `invariants`: what tests and the simulator check after each turn.
 #![forbid(unsafe_code)]
 
 mod author;
@@ -27,6 +28,7 @@ mod elements;
 mod eviction;
 mod expired_keys;
 mod expiry;
+mod invariants;
 mod keys;
 mod late_writes;
 mod list_effects;
@@ -48,6 +50,7 @@ mod values;
 pub use capture::SiteCommand;
 pub use check::{SlotScan, different_keys};
 pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
+pub use invariants::{Histories, ObservedKeys};
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
 pub use recovery::RecoveryProgress;

@@ -1,6 +1,8 @@
 //! What holds for the ledger of a dataset, and for the versions of what was written last. Tests and the simulator check it.
 
-use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector};
+use std::collections::BTreeMap;
+
+use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector, Versions};
 
 pub(crate) type Checked = Result<(), &'static str>;
 
@@ -20,6 +22,20 @@ impl Ledger {
             bytes += account.log.bytes_of(usize::MAX);
         }
         ensure(bytes == self.log_and_backlog_bytes(), "the size of the log is that of its batches")
+    }
+}
+
+impl Versions {
+    /// Only concurrent values lie side by side, and a writer has seen its own.
+    pub fn check_invariants(&self, key: Key<'_>) -> Checked {
+        let (mut kinds, mut are_concurrent) = (BTreeMap::new(), true);
+        self.for_each_element(key, |kind, _, Element { values, .. }| {
+            for (at, writer) in values.iter().map(|value| value.version.writer).enumerate() {
+                are_concurrent &= *kinds.entry(writer).or_insert(kind) == kind
+                    && values[..at].iter().all(|other| other.version.writer != writer);
+            }
+        });
+        ensure(are_concurrent, "a writer has one type in a key, and one value in an element")
     }
 }
 

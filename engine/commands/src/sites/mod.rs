@@ -9,6 +9,6 @@ mod ranges;
 
 pub use commands::COMMANDS;
 pub use squall_site_data::{
-    LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, RecoveryProgress, SiteData, SiteRange, SlotScan, different_keys,
-    record_name,
+    Histories, LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, ObservedKeys, RecoveryProgress, SiteData, SiteRange,
+    SlotScan, different_keys, record_name,
 };

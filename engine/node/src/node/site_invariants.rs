@@ -1,6 +1,8 @@
 //! What holds for the primary of a site between two turns.
 
+use squall_clock::Mono;
 use squall_commands::Engine;
+use squall_commands::sites::{Histories, ObservedKeys};
 use squall_site::{VersionVector, Writer};
 
 use super::invariants::{Checked, ensure};
@@ -10,6 +12,8 @@ use crate::site::Reach;
 /// What the checks remember of one process.
 #[derive(Default)]
 pub(super) struct Observed {
+    histories: Histories,
+    next_tick: Mono,
     writers: Vec<ObservedWriter>,
     /// How far the log and the stream of a site's primary went.
     reach: Option<Reach>,
@@ -18,6 +22,7 @@ pub(super) struct Observed {
 #[derive(Default)]
 struct ObservedWriter {
     id: Writer,
+    keys: Option<ObservedKeys>,
     exchange: squall_site::Observed,
     /// Batches that are followed until they count as safe, and a place in the log and the stream before the last one.
     seen: Option<VersionVector>,
@@ -26,7 +31,7 @@ struct ObservedWriter {
 
 impl Observed {
     pub fn for_another_process(&self) -> Observed {
-        Observed::default()
+        Observed { histories: self.histories.clone(), ..Observed::default() }
     }
 }
 
@@ -37,15 +42,20 @@ pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Obs
     let reach = observed
         .reach
         .replace(Reach { log: persistence.log.position().0, offset: replication.shown_offset() });
+    let has_ticked = std::mem::replace(&mut observed.next_tick, primary.next_tick) != primary.next_tick;
     for (place, writer) in primary.writers.iter().enumerate() {
         let id = writer.exchange.writer();
         match observed.writers.iter().position(|it| it.id == id) {
             Some(found) => observed.writers.swap(place, found),
             None => observed.writers.insert(place, ObservedWriter { id, ..ObservedWriter::default() }),
         }
-        let ObservedWriter { exchange, seen, unsafe_from, .. } = &mut observed.writers[place];
+        let ObservedWriter { keys, exchange, seen, unsafe_from, .. } = &mut observed.writers[place];
         let state = engine.site.as_ref().and_then(|site| site.range(writer.slots)?.state());
         writer.exchange.check_invariants(state, exchange, now)?;
+        if let Some(site) = engine.site.as_ref().filter(|_| !engine.scripts.is_suspended()) {
+            let keys = keys.get_or_insert_with(|| ObservedKeys::among(&observed.histories));
+            keys.check(&engine.data, site, writer.slots, has_ticked)?;
+        }
         let Some(ledger) = state.map(|state| &state.ledger) else { continue };
         let seen = seen.get_or_insert_with(|| ledger.seen.clone());
         if let Some(Reach { log, offset }) = unsafe_from.take_if(|_| writer.exchange.is_secured(seen)) {

@@ -36,6 +36,10 @@ struct Snapshot {
     /// Another site is about to fork, or this one is.
     awaits_fork: bool,
     needs_fork: bool,
+    /// The size of the log, the backlog and the versions.
+    used_bytes: u64,
+    /// Up to this size, nothing has to leave the log.
+    kept_bytes: u64,
 }
 
 impl Exchange {
@@ -50,6 +54,9 @@ impl Exchange {
             is_syncing: self.sync.is_some(),
             awaits_fork: peers().any(|peer| peer.will_fork),
             needs_fork: self.memory.needs_fork(),
+            used_bytes: state
+                .map_or(0, |it| it.ledger.log_and_backlog_bytes() + it.versions.memory_bytes() as u64),
+            kept_bytes: state.map_or(0, |state| kept_bytes(self, state)),
         };
         let state = state.filter(|_| self.joins.is_none());
         let Some(before) = observed.last.replace(after).filter(|last| last.writer == self.writer) else {
@@ -93,6 +100,15 @@ impl Observed {
         self.agreed.unite(&ledger.agreed);
         self.dropped.unite(&ledger.dropped);
     }
+}
+
+/// Zero where versions may be forced stable, since their batches then leave the log.
+fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &State) -> u64 {
+    let is_forcing = |peer: &Peer| peer.status.as_ref().is_some_and(|it| it.stable != it.agreed);
+    if memory.is_half_full(0) || ledger.stable != ledger.agreed || peers.values().any(is_forcing) {
+        return 0;
+    }
+    memory.backlog_bytes_max.min(memory.log_room_bytes())
 }
 
 /// This site has just asked for a dataset.
@@ -182,6 +198,9 @@ fn check_stability(
     }
     if before.needs_fork || after.needs_fork {
         return Ok(());
+    }
+    if ledger.seen == old.seen && before.used_bytes <= before.kept_bytes.min(after.kept_bytes) {
+        ensure(ledger.dropped == old.dropped, "batches leave the log only for want of room")?;
     }
     if before.awaits_fork && after.awaits_fork {
         ensure(

@@ -53,7 +53,7 @@ pub(super) struct Memory {
     pub version_bytes: u64,
     /// The same, also while some are being dropped.
     last_version_bytes: u64,
-    backlog_bytes_max: u64,
+    pub backlog_bytes_max: u64,
     /// How many ticks have found the versions above the limit.
     excess_ticks: u32,
     /// Versions are forced stable once in a tick.

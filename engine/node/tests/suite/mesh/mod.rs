@@ -22,6 +22,8 @@ pub struct Mesh {
     opened: usize,
     /// The servers before this one do not reach the others.
     border: Option<usize>,
+    /// Common to the servers that restart as sites, so that their keys are compared.
+    sites: Observed,
 }
 
 pub struct Server {
@@ -102,8 +104,14 @@ impl Mesh {
     /// Several servers that differ only in their ports. Full synchronisations start at once, and there are no automatic
     /// saves.
     pub fn of(count: usize, settings: &[&str]) -> Mesh {
-        let mut mesh =
-            Mesh { now: START, servers: Vec::new(), wires: BTreeMap::new(), opened: 0, border: None };
+        let mut mesh = Mesh {
+            now: START,
+            servers: Vec::new(),
+            wires: BTreeMap::new(),
+            opened: 0,
+            border: None,
+            sites: Observed::default(),
+        };
         for at in 0..count {
             let own = port(at);
             let common = [
@@ -136,6 +144,9 @@ impl Mesh {
         disk.fail_at = None;
         let mut again = Server::start(settings.clone(), disk, starts.wrapping_add(50), self.now);
         again.settings = server.settings.clone();
+        if !again.node.config().site_id.is_empty() {
+            again.observed = self.sites.for_another_process();
+        }
         self.servers[at] = again;
         self.run(Nanos::ZERO);
     }
