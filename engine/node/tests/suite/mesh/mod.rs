@@ -104,14 +104,8 @@ impl Mesh {
     /// Several servers that differ only in their ports. Full synchronisations start at once, and there are no automatic
     /// saves.
     pub fn of(count: usize, settings: &[&str]) -> Mesh {
-        let mut mesh = Mesh {
-            now: START,
-            servers: Vec::new(),
-            wires: BTreeMap::new(),
-            opened: 0,
-            border: None,
-            sites: Observed::default(),
-        };
+        let (servers, wires, sites) = Default::default();
+        let mut mesh = Mesh { now: START, servers, wires, opened: 0, border: None, sites };
         for at in 0..count {
             let own = port(at);
             let common = [
