@@ -2,7 +2,7 @@
 //! an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`: types of values;
-//! - `tls`: groups of parameters that are applied together;
+//! - `tls`: groups of parameters that are applied together; `shards`: several nodes in one server;
 //! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
@@ -19,6 +19,7 @@ pub mod modules;
 mod parameters;
 pub mod rewrite;
 mod series;
+mod shards;
 mod sites;
 mod stored;
 mod tls;
@@ -40,6 +41,7 @@ pub use kinds::{MemoryShare, Words};
 pub use parameters::Config;
 use parameters::PARAMETERS;
 pub use series::{CompactionPolicy, DefaultRule};
+pub use shards::Shard;
 pub use sites::SitePeer;
 use stored::STORED;
 pub use values::{OutputLimit, OutputLimits, SavePoint, ShutdownWish};
@@ -128,7 +130,10 @@ impl Parameter {
 
     /// The current value, as CONFIG GET shows it.
     pub fn show(&self, config: &Config) -> String {
-        (self.show)(config)
+        match config.shard {
+            Some(_) if self.name == "cluster-enabled" => (self.show)(&config.of_server()),
+            _ => (self.show)(config),
+        }
     }
 
     /// Sets the value from the words of a line in redis.conf.
@@ -175,7 +180,7 @@ impl Config {
     /// The number of databases. In a cluster, the whole ones exist in any case.
     pub fn database_count(&self) -> usize {
         let last_whole = self.cluster_whole_databases.last().copied().unwrap_or(0);
-        match self.cluster_enabled {
+        match self.has_cluster_bus() {
             true => (self.cluster_databases as usize).max(last_whole + 1),
             false => self.databases as usize,
         }
@@ -215,7 +220,7 @@ impl Config {
             }
         }
         let (name, port) = self.client_port_of_members();
-        if self.cluster_enabled && self.bus_port().is_none() {
+        if self.has_cluster_bus() && self.bus_port().is_none() {
             conflicts.push(format!(
                 "{name} {port}: the port of the cluster's bus would be {BUS_PORT_OFFSET} above it, and there is none. Choose a \
                  port up to {}, or say which with 'cluster-port'",
@@ -223,7 +228,7 @@ impl Config {
             ));
         }
         conflicts.extend(self.seeds_conflict().map(str::to_owned));
-        let databases = if self.cluster_enabled { self.cluster_databases } else { self.databases };
+        let databases = if self.has_cluster_bus() { self.cluster_databases } else { self.databases };
         if self.memcached_database >= databases {
             conflicts.push(format!(
                 "'memcached-database' is {}, but the last database is {}",
@@ -239,12 +244,13 @@ impl Config {
             shared.map(|port| format!("port {port} cannot serve both Memcached's and Redis's clients")),
         );
         conflicts.extend(self.site_conflict().map(str::to_owned));
+        conflicts.extend(self.shards_conflict());
         conflicts
     }
 
     /// Why this node cannot be part of a cluster that runs itself.
     fn seeds_conflict(&self) -> Option<&'static str> {
-        if !self.cluster_enabled && (self.cluster_groups || !self.cluster_seeds.is_empty()) {
+        if !self.has_cluster_bus() && (self.cluster_groups || !self.cluster_seeds.is_empty()) {
             Some("'cluster-seeds' and 'cluster-groups' need 'cluster-enabled yes'")
         } else if self.cluster_groups && ![2, 4, 6].contains(&self.cluster_replicas) {
             Some(
@@ -289,6 +295,9 @@ impl Config {
     /// The port of the cluster bus: `cluster-port`, or the client port plus 10000. `None` if that exceeds
     /// 65535.
     pub fn bus_port(&self) -> Option<u16> {
+        if let Some(shard) = self.shard {
+            return self.bus_port_of_shard(shard.index);
+        }
         match self.cluster_port {
             0 => self.client_port_of_members().1.checked_add(BUS_PORT_OFFSET),
             port => Some(port),

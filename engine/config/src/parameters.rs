@@ -9,6 +9,7 @@ use crate::choices::*;
 use crate::events::*;
 use crate::kinds::*;
 use crate::series::*;
+use crate::shards::{Shard, ShardCount};
 use crate::sites::*;
 use crate::values::*;
 use crate::{Parameter, Properties, Property};
@@ -34,6 +35,8 @@ macro_rules! parameters {
             pub renamed_commands: Vec<(String, String)>,
             /// Messages about ignored lines, for the log.
             pub ignored_lines: Vec<String>,
+            /// Set for each node of a server with several shards.
+            pub shard: Option<Shard>,
         }
 
         impl Default for Config {
@@ -46,6 +49,7 @@ macro_rules! parameters {
                     users: Vec::new(),
                     renamed_commands: Vec::new(),
                     ignored_lines: Vec::new(),
+                    shard: None,
                 }
             }
         }
@@ -210,6 +214,10 @@ parameters! {
     syslog_facility: SyslogFacility = SyslogFacility::Local0, "syslog-facility", OneOf, Immutable;
     /// Number of threads, including the command thread. The others do the clients' I/O and TLS.
     io_threads: u32 = 1, "io-threads", Integer::within(1, 128);
+    /// Number of shards, each with a thread that executes commands; `auto` is one for each core. Squall only.
+    shards: Option<u16> = Some(1), "shards", ShardCount, Immutable;
+    /// In a cluster, the first of the ports at which other nodes reach the shards; 0 is the one after `port`. Squall only.
+    shards_port: u16 = 0, "shards-port", PORT, Immutable;
     /// Elements from which a read runs off the command thread, if `io-threads` is above 1. Squall only.
     slow_read_elements_min: u32 = 5_000, "slow-read-min-elements", Integer::from(1);
     /// Turn transparent huge pages off. With `no`, the server asks Linux for them.

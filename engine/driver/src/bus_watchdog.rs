@@ -92,8 +92,8 @@ impl BusWatchdog {
 
 /// Reports for as long as the server runs.
 pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
-    let pause =
-        driver.inspect(|node| node.config().cluster_enabled.then(|| driver.bus_watchdog.report_alive(node)));
+    let pause = driver
+        .inspect(|node| node.config().has_cluster_bus().then(|| driver.bus_watchdog.report_alive(node)));
     if let Some(pause) = pause
         && driver.host.spawn_watchdog(watch_thread(Arc::downgrade(&driver.bus_watchdog.0)))
     {

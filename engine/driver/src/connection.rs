@@ -37,11 +37,11 @@ pub(crate) enum ConnectionKind {
 }
 
 /// The task of one connection.
-pub(crate) struct Connection<H: Host> {
+pub(crate) struct Connection<H: Host, S: Stream> {
     driver: Rc<Driver<H>>,
     kind: ConnectionKind,
     notify: Rc<Notify>,
-    stream: H::Stream,
+    stream: S,
     /// Input that the node has not taken yet. It needs no memory while it is empty.
     buffered_input: BytesMut,
     /// Whether the node accepts input.
@@ -83,13 +83,13 @@ impl From<io::Error> for Interrupt {
     }
 }
 
-impl<H: Host> Connection<H> {
+impl<H: Host, S: Stream> Connection<H, S> {
     pub fn new(
         driver: Rc<Driver<H>>,
         kind: ConnectionKind,
         notify: Rc<Notify>,
-        stream: H::Stream,
-    ) -> Connection<H> {
+        stream: S,
+    ) -> Connection<H, S> {
         Connection {
             driver,
             kind,
@@ -104,12 +104,12 @@ impl<H: Host> Connection<H> {
     }
 
     /// The same, with a writing side that the bus watchdog shares.
-    pub fn with_shared_writer(self, shared_writer: Option<Arc<SharedWriter>>) -> Connection<H> {
+    pub fn with_shared_writer(self, shared_writer: Option<Arc<SharedWriter>>) -> Connection<H, S> {
         Connection { shared_writer, ..self }
     }
 
     /// The same, for a client that another thread has served until now.
-    pub fn with_earlier_input(self, input: BytesMut) -> Connection<H> {
+    pub fn with_earlier_input(self, input: BytesMut) -> Connection<H, S> {
         Connection { buffered_input: input, is_certificate_known: true, ..self }
     }
 
@@ -293,7 +293,7 @@ impl<H: Host> Connection<H> {
     }
 }
 
-impl<H: Host> Future for Connection<H> {
+impl<H: Host, S: Stream> Future for Connection<H, S> {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {

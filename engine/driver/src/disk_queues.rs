@@ -7,7 +7,9 @@ use std::io;
 use std::rc::Rc;
 
 use squall_net::{Disk, DiskFile, Host, OpenMode};
-use squall_node::{DiskDone, DiskError, DiskOp, DiskQueue, DiskRequest, DiskResult, FileId, OpenFor};
+use squall_node::{
+    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, FileId, OpenFor,
+};
 
 use crate::driver::Driver;
 use crate::notify::Notify;
@@ -17,6 +19,8 @@ type File<H> = <<H as Host>::Disk as Disk>::File;
 pub(crate) struct DiskQueues<H: Host> {
     queues: BTreeMap<DiskQueue, Queue>,
     files: RefCell<BTreeMap<FileId, File<H>>>,
+    /// Where relative paths start, within `dir`. Empty for `dir` itself.
+    folder: String,
 }
 
 #[derive(Default)]
@@ -25,8 +29,8 @@ struct Queue {
     notify: Notify,
 }
 
-impl<H: Host> Default for DiskQueues<H> {
-    fn default() -> DiskQueues<H> {
+impl<H: Host> DiskQueues<H> {
+    pub fn new(folder: String) -> DiskQueues<H> {
         let disk_queues = [
             DiskQueue::Load,
             DiskQueue::Snapshot,
@@ -36,11 +40,9 @@ impl<H: Host> Default for DiskQueues<H> {
             DiskQueue::Meta,
         ];
         let queues = disk_queues.into_iter().map(|queue| (queue, Queue::default())).collect();
-        DiskQueues { queues, files: RefCell::default() }
+        DiskQueues { queues, files: RefCell::default(), folder }
     }
-}
 
-impl<H: Host> DiskQueues<H> {
     pub fn request(&self, request: DiskRequest) {
         let queue = &self.queues[&request.queue];
         queue.requests.borrow_mut().push_back(request);
@@ -67,7 +69,7 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
             queue.notify.notified().await;
             continue;
         };
-        let result = perform(&driver.host, &driver.disk_queues, op)
+        let result = perform(&driver.host, &driver.disk_queues, ticket.owner, op)
             .await
             .map_err(|error| DiskError { kind: error.kind(), message: error.to_string() });
         driver.turn_after_pause(|node, now| node.disk_done(DiskDone { ticket, result }, now)).await;
@@ -76,8 +78,20 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
     }
 }
 
-async fn perform<H: Host>(host: &H, disk_queues: &DiskQueues<H>, op: DiskOp) -> io::Result<DiskResult> {
-    let disk = host.disk();
+async fn perform<H: Host>(
+    host: &H,
+    disk_queues: &DiskQueues<H>,
+    owner: DiskOwner,
+    op: DiskOp,
+) -> io::Result<DiskResult> {
+    let (disk, folder) = (host.disk(), &disk_queues.folder);
+    let place = |path: String| match &path[..] {
+        _ if folder.is_empty() || path.starts_with('/') => path,
+        // The server has these once.
+        _ if matches!(owner, DiskOwner::AclFile | DiskOwner::ConfigFile) => path,
+        "." => folder.clone(),
+        _ => format!("{folder}/{path}"),
+    };
     match op {
         DiskOp::Open { file, path, mode } => {
             let mode = match mode {
@@ -85,7 +99,7 @@ async fn perform<H: Host>(host: &H, disk_queues: &DiskQueues<H>, op: DiskOp) -> 
                 OpenFor::Appending => OpenMode::Append,
                 OpenFor::Replacing => OpenMode::Truncate,
             };
-            let opened = disk.open(&path, mode).await?;
+            let opened = disk.open(&place(path), mode).await?;
             disk_queues.files.borrow_mut().insert(file, opened);
         }
         DiskOp::Len { file } => return Ok(DiskResult::Len(disk_queues.file(file)?.len().await?)),
@@ -98,11 +112,11 @@ async fn perform<H: Host>(host: &H, disk_queues: &DiskQueues<H>, op: DiskOp) -> 
         DiskOp::Close { file } => {
             disk_queues.files.borrow_mut().remove(&file);
         }
-        DiskOp::Rename { from, to } => disk.rename(&from, &to).await?,
-        DiskOp::Remove { path } => disk.remove(&path).await?,
-        DiskOp::List { path } => return Ok(DiskResult::Names(disk.list(&path).await?)),
-        DiskOp::CreateDir { path } => disk.create_dir(&path).await?,
-        DiskOp::SyncDir { path } => disk.sync_dir(&path).await?,
+        DiskOp::Rename { from, to } => disk.rename(&place(from), &place(to)).await?,
+        DiskOp::Remove { path } => disk.remove(&place(path)).await?,
+        DiskOp::List { path } => return Ok(DiskResult::Names(disk.list(&place(path)).await?)),
+        DiskOp::CreateDir { path } => disk.create_dir(&place(path)).await?,
+        DiskOp::SyncDir { path } => disk.sync_dir(&place(path)).await?,
     }
     Ok(DiskResult::Done)
 }

@@ -18,6 +18,7 @@ use crate::connection::{Connection, ConnectionKind};
 use crate::disk_queues::DiskQueues;
 use crate::listeners::Listeners;
 use crate::notify::{Either, Notify, select};
+use crate::shards::mailbox::{self, Mailboxes};
 use crate::timer::Timer;
 use crate::tls;
 use crate::workers::{self, Workers};
@@ -33,6 +34,7 @@ pub(crate) struct Driver<H: Host> {
     links: RefCell<BTreeMap<LinkId, Rc<Notify>>>,
     /// Other threads, which serve the clients that are not in `clients`.
     pub workers: Workers,
+    pub mailboxes: Mailboxes,
     pub listeners: Listeners,
     pub disk_queues: DiskQueues<H>,
     pub timer: Timer,
@@ -60,7 +62,13 @@ struct Exit {
 }
 
 impl<H: Host> Driver<H> {
-    pub fn new(host: H, node: Node, log: Box<dyn Fn(LogLine<'_>)>) -> Driver<H> {
+    pub fn new(
+        host: H,
+        node: Node,
+        log: Box<dyn Fn(LogLine<'_>)>,
+        folder: String,
+        mailboxes: Mailboxes,
+    ) -> Driver<H> {
         Driver {
             turn_began: Cell::new(host.now()),
             host,
@@ -69,8 +77,9 @@ impl<H: Host> Driver<H> {
             clients: RefCell::default(),
             links: RefCell::default(),
             workers: Workers::default(),
+            mailboxes,
             listeners: Listeners::default(),
-            disk_queues: DiskQueues::default(),
+            disk_queues: DiskQueues::new(folder),
             timer: Timer::default(),
             bus_watchdog: BusWatchdog::default(),
             pause: Pause::default(),
@@ -204,14 +213,23 @@ impl<H: Host> Driver<H> {
         if self.workers.are_in_use() {
             return workers::open_client(self, stream);
         }
-        let notify = Rc::new(Notify::default());
         let (peer, local) = (stream.peer(), stream.local());
+        self.host.spawn(self.client_connection(stream, |node, now| node.client_opened(peer, local, now)));
+    }
+
+    /// Lets `open` tell the node of a client, and returns the task that serves it.
+    pub fn client_connection<S: Stream>(
+        self: &Rc<Self>,
+        stream: S,
+        open: impl FnOnce(&mut Node, Now) -> ClientId,
+    ) -> Connection<H, S> {
+        let notify = Rc::new(Notify::default());
         let id = self.turn(|node, now| {
-            let id = node.client_opened(peer, local, now);
+            let id = open(node, now);
             self.clients.borrow_mut().insert(id, notify.clone());
             id
         });
-        self.host.spawn(Connection::new(self.clone(), ConnectionKind::Client(id), notify, stream));
+        Connection::new(self.clone(), ConnectionKind::Client(id), notify, stream)
     }
 
     /// A client whose connection another thread has served until now. `input` is what the node has not taken yet.
@@ -289,6 +307,12 @@ impl<H: Host> Driver<H> {
                 let call = Dial { address: Address { host, port }, source, uses_tls };
                 self.host.spawn(dial(self.clone(), link, notify, call));
             }
+            Effect::ConnectShard { link, shard } => {
+                let notify = Rc::new(Notify::default());
+                self.links.borrow_mut().insert(link, notify.clone());
+                self.host.spawn(mailbox::dial(self.clone(), link, notify, shard));
+            }
+            Effect::SignalShard { shard, signal } => self.mailboxes.signal(shard, signal),
             Effect::Resolve(name) => {
                 let driver = self.clone();
                 self.host.spawn(async move {
@@ -312,12 +336,17 @@ impl<H: Host> Driver<H> {
             }
             Effect::Stall(duration) => self.stall(now, duration),
             Effect::Exit { status } => {
-                self.pause.until.set(Some(Mono(u64::MAX)));
-                self.exit.status.set(Some(status));
-                self.workers.end();
-                self.exit.notify.notify();
+                self.mailboxes.exit(status);
+                self.exit(status);
             }
         }
+    }
+
+    pub fn exit(&self, status: i32) {
+        self.pause.until.set(Some(Mono(u64::MAX)));
+        self.exit.status.set(Some(status));
+        self.workers.end();
+        self.exit.notify.notify();
     }
 
     fn stall(self: &Rc<Self>, now: Now, duration: Nanos) {

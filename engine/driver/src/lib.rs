@@ -7,7 +7,7 @@
 //! ([`connection`]). Other tasks accept connections ([`listeners`]), run disk operations ([`disk_queues`]) and call the
 //! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
 //! translates the configuration for the host. [`bus_watchdog`] answers for a busy node from a thread of its own.
-//! [`sentinel`] drives a Sentinel instead of a node.
+//! [`sentinel`] drives a Sentinel instead of a node, and [`shards`] starts several nodes as one server.
 #![forbid(unsafe_code)]
 
 mod bus_watchdog;
@@ -17,6 +17,7 @@ mod driver;
 mod listeners;
 mod notify;
 pub mod sentinel;
+mod shards;
 mod socket;
 mod timer;
 mod tls;
@@ -26,13 +27,13 @@ use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
 use squall_net::Host;
-use squall_node::NodeOptions;
 pub use squall_node::{
     CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
     Probe, Probes, ProcessInfo, ReplicationStatus,
 };
 
 use driver::Driver;
+pub use shards::{Launcher, start_shards};
 pub use tls::tls_settings;
 
 /// What a server is started with.
@@ -58,15 +59,10 @@ pub struct RunningServer<H: Host> {
     driver: Rc<Driver<H>>,
 }
 
-/// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks.
+/// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks. It has one shard,
+/// whatever `shards` says: see [`start_shards`].
 pub fn start<H: Host>(host: H, options: ServerOptions) -> RunningServer<H> {
-    let mut seed = [0; 32];
-    host.entropy(&mut seed);
-    let ServerOptions { config, environment, log } = options;
-    let node = Node::new(NodeOptions { config, seed, environment }, host.now());
-    let driver = Rc::new(Driver::new(host, node, log));
-    driver.start();
-    RunningServer { driver }
+    Launcher::default().start(host, options)
 }
 
 impl<H: Host> RunningServer<H> {

@@ -23,6 +23,8 @@ pub(crate) struct Listeners {
     notify: Notify,
     /// Notified when a request has been carried out.
     pub applied: Notify,
+    /// The same, for the task that reads the mail of other shards.
+    pub applied_for_shards: Notify,
 }
 
 /// A listener with a running task.
@@ -69,6 +71,7 @@ async fn apply<H: Host>(driver: &Rc<Driver<H>>, wish: Vec<ListenRequest>) {
     }
     driver.turn_after_pause(|node, now| node.listened(now)).await;
     driver.listeners.applied.notify();
+    driver.listeners.applied_for_shards.notify();
 }
 
 /// Closes some listeners, and waits until they are gone.
@@ -132,6 +135,7 @@ async fn accept_all<H: Host>(
                 let serves = open.request.borrow().purpose;
                 match serves {
                     ListenFor::Clients => driver.open_client(stream),
+                    ListenFor::AllShards => driver.mailboxes.assign(stream),
                     ListenFor::Bus => driver.open_bus_link(stream),
                     ListenFor::Metrics => driver.open_metrics_link(stream),
                 }

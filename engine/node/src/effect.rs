@@ -15,6 +15,7 @@ pub use crate::links::LinkId;
 use crate::links::Links;
 use crate::probes::{Probe, Probes};
 use crate::reply_gate::ReplyGate;
+use crate::shards::ShardSignal;
 
 /// An open file, named by the node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -43,6 +44,16 @@ pub enum Effect {
         source: Option<String>,
         /// Whether to use TLS.
         tls: bool,
+    },
+    /// Like `Connect`, in memory, to another shard of this server. That one is told with `shard_link_opened`.
+    ConnectShard {
+        link: LinkId,
+        shard: u16,
+    },
+    /// Call `shard_signal` at another shard of this server. Signals to one shard keep their order.
+    SignalShard {
+        shard: u16,
+        signal: ShardSignal,
     },
     /// Look up the addresses of this name, then report `resolved`.
     Resolve(String),
@@ -79,6 +90,8 @@ pub struct ListenRequest {
 pub enum ListenFor {
     /// Clients: report `client_opened`.
     Clients,
+    /// Clients of a server with several shards: report `client_opened` to the one that has fewest.
+    AllShards,
     /// Other nodes of the cluster: report `link_accepted`.
     Bus,
     /// Readers of metrics: report `metrics_accepted`.

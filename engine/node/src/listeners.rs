@@ -131,17 +131,21 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
         optional,
         purpose: serves,
     };
-    let bus_port = if config.cluster_enabled { bus_port(config) } else { 0 };
+    let bus_port = if config.has_cluster_bus() { bus_port(config) } else { 0 };
+    let shard_port =
+        config.shard.filter(|it| !it.has_fixed_slots).map_or(0, |it| config.port_of_shard(it.index));
+    let clients = if config.shard.is_some() { ListenFor::AllShards } else { ListenFor::Clients };
     let sentinel_port = if config.group_members.is_empty() { 0 } else { config.group_sentinel_port };
     let mut requests = Vec::new();
     let places = [
-        (&config.bind, config.port, false, ListenFor::Clients),
-        (&config.bind, config.tls_port, true, ListenFor::Clients),
-        (&config.bind, config.proxy_port, false, ListenFor::Clients),
-        (&config.bind, config.tls_proxy_port, true, ListenFor::Clients),
-        (&config.bind, sentinel_port, false, ListenFor::Clients),
-        (&config.bind, config.memcached_port, false, ListenFor::Clients),
-        (&config.bind, config.tls_memcached_port, true, ListenFor::Clients),
+        (&config.bind, config.port, false, clients),
+        (&config.bind, config.tls_port, true, clients),
+        (&config.bind, config.proxy_port, false, clients),
+        (&config.bind, config.tls_proxy_port, true, clients),
+        (&config.bind, sentinel_port, false, clients),
+        (&config.bind, config.memcached_port, false, clients),
+        (&config.bind, config.tls_memcached_port, true, clients),
+        (&config.bind, shard_port, config.tls_cluster, ListenFor::Clients),
         (&config.bind, bus_port, config.tls_cluster, ListenFor::Bus),
         (&config.metrics_bind, config.metrics_port, false, ListenFor::Metrics),
     ];
@@ -161,8 +165,10 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
             mode: config.unixsocketperm,
             group: config.unixsocketgroup.clone(),
         };
-        requests.push(request(place, false, ListenFor::Clients));
+        requests.push(request(place, false, clients));
     }
+    requests
+        .retain(|it| config.is_first_shard() || matches!(it.purpose, ListenFor::Clients | ListenFor::Bus));
     requests
 }
 

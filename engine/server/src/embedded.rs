@@ -1,16 +1,14 @@
 //! A server on a thread of the calling program.
 #![allow(clippy::disallowed_methods, reason = "it starts a thread, and looks for a free port")]
 
-use std::cell::RefCell;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
-use std::rc::Rc;
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 
 use squall_clock::Nanos;
-use squall_driver::{CONFIG_READER, Config, LogLevel, ProcessInfo, ServerOptions, start};
+use squall_driver::{CONFIG_READER, Config, Launcher, LogLevel, ProcessInfo, ServerOptions, start_shards};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use tempfile::TempDir;
@@ -132,18 +130,28 @@ async fn serve(
     stopped: oneshot::Receiver<()>,
 ) {
     // Until the server has started.
-    let warnings = Rc::new(RefCell::new(Some(Vec::new())));
+    let warnings = Arc::new(Mutex::new(Some(Vec::new())));
+    let take_warnings = || warnings.lock().ok()?.take();
     let kept = warnings.clone();
-    let log = Box::new(move |line: squall_driver::LogLine<'_>| match line.level {
+    let log = move |line: squall_driver::LogLine<'_>| match line.level {
         LogLevel::Warning => {
             tracing::warn!("{}", line.message);
-            kept.borrow_mut().iter_mut().for_each(|lines| lines.push(line.message.to_owned()));
+            if let Ok(Some(lines)) = kept.lock().as_deref_mut() {
+                lines.push(line.message.to_owned());
+            }
         }
         LogLevel::Notice => tracing::info!("{}", line.message),
         _ => tracing::debug!("{}", line.message),
-    });
-    let environment = ProcessInfo { process_id: std::process::id(), ..ProcessInfo::default() };
-    let running = start(host.clone(), ServerOptions { config, environment, log });
+    };
+    let (cores, node_log) = (thread::available_parallelism().map_or(1, usize::from), log.clone());
+    let start = move |host, config, launcher: Launcher| {
+        let environment = ProcessInfo { process_id: std::process::id(), ..ProcessInfo::default() };
+        launcher.start(host, ServerOptions { config, environment, log: Box::new(node_log.clone()) })
+    };
+    let running = match start_shards(host.clone(), config, cores, &log, start).await {
+        Ok(running) => running,
+        Err(complaint) => return drop(report.send(Err(io::Error::other(complaint)))),
+    };
     let life = async {
         if !running.listening().await {
             return std::future::pending().await;
@@ -151,14 +159,14 @@ async fn serve(
         while !running.inspect(|node| node.is_ready()) {
             host.sleep_until(host.now().mono + LOADING_POLL).await;
         }
-        warnings.take();
+        take_warnings();
         let _ = report.send(Ok(()));
         let _ = stopped.await;
         running.terminate().await;
         host.sleep_until(host.now().mono + SHUTDOWN_TIME_MAX).await;
     };
     futures_util::future::select(std::pin::pin!(running.exited()), std::pin::pin!(life)).await;
-    if let Some(lines) = warnings.take() {
+    if let Some(lines) = take_warnings() {
         let _ = report.send(Err(io::Error::other(lines.join(" "))));
     }
 }

@@ -8,6 +8,8 @@ use crate::{CommandError, CommandResult, Config};
 /// Set by the node. Depending on it, commands are rejected or postponed.
 #[derive(Clone, Default, Debug)]
 pub struct NodeStatus {
+    /// With `shards`: the host under which the routes name the nodes of this server.
+    pub own_host: String,
     /// Set on a replica while the link to its primary is down. With `replica-serve-stale-data no`, most
     /// commands are answered with `-MASTERDOWN`.
     pub primary_link_down: bool,

@@ -96,6 +96,9 @@ impl ClusterPart {
         if !engine.config.cluster_enabled {
             return;
         }
+        if let Some(shard) = engine.config.shard.filter(|shard| shard.has_fixed_slots) {
+            return crate::shards::set_fixed_routes(engine, shard);
+        }
         engine.routing = Some(Box::new(Routing::default()));
         let path = engine.config.cluster_config_file.clone();
         *self = ClusterPart::Reading(StateFile::read(effects, DiskOwner::NodesConf, path));
@@ -127,7 +130,7 @@ impl ClusterPart {
 
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         match self.protocol() {
-            None if engine.config.cluster_enabled => Err("the cluster configuration is not loaded yet"),
+            None if engine.config.has_cluster_bus() => Err("the cluster configuration is not loaded yet"),
             Some(cluster) if cluster.membership().is_drained() => Err("this node is drained"),
             Some(cluster) if cluster.is_outside() => Err("this node has not joined a cluster"),
             Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),

@@ -12,6 +12,11 @@ pub(crate) fn options(config: &Config) -> Options {
     let or = |announced: u16, actual: u16| if announced == 0 { actual } else { announced };
     let plain = or(config.cluster_announce_port, config.port);
     let encrypted = or(config.cluster_announce_tls_port, config.tls_port);
+    let (client, other_client) = match config.shard {
+        Some(shard) => (config.port_of_shard(shard.index), 0),
+        None if config.tls_cluster => (encrypted, plain),
+        None => (plain, encrypted),
+    };
     let management = management(config);
     Options {
         node_timeout: Nanos::from_millis(config.cluster_node_timeout_ms),
@@ -32,11 +37,7 @@ pub(crate) fn options(config: &Config) -> Options {
         full_mesh_nodes_max: config.cluster_full_mesh_nodes_max as usize,
         formats_nodes_conf: true,
         announced_host: config.cluster_announce_ip.clone(),
-        ports: Ports {
-            client: if config.tls_cluster { encrypted } else { plain },
-            bus: or(config.cluster_announce_bus_port, bus_port(config)),
-            other_client: if config.tls_cluster { plain } else { encrypted },
-        },
+        ports: Ports { client, bus: or(config.cluster_announce_bus_port, bus_port(config)), other_client },
         announced: Announced {
             hostname: config.cluster_announce_hostname.clone(),
             human_name: config.cluster_announce_human_nodename.clone(),
@@ -51,9 +52,9 @@ pub(crate) fn options(config: &Config) -> Options {
 }
 
 fn management(config: &Config) -> Option<ManagementOptions> {
-    // The bus of a seed lies as far from its port as this node's does.
-    let offset =
-        bus_port(config).wrapping_sub(if config.tls_cluster { config.tls_port } else { config.port });
+    // The bus of a seed lies as far from its port as this server's does. Of several shards, the first is the seed.
+    let bus = config.shard.and(config.bus_port_of_shard(0)).unwrap_or(bus_port(config));
+    let offset = bus.wrapping_sub(if config.tls_cluster { config.tls_port } else { config.port });
     let seeds = config.cluster_seeds.iter().map(|(host, port)| Address::new(host, port.wrapping_add(offset)));
     (!config.cluster_seeds.is_empty()).then(|| ManagementOptions {
         seeds: seeds.collect(),

@@ -403,7 +403,7 @@ impl ProcessControl for Subsystems {
             return Err(CommandError::line("ERR Errors trying to SHUTDOWN. Check logs."));
         }
         session.reply_later();
-        shutdown::begin(engine, self, options, Some(session.id));
+        shutdown::begin(engine, self, options, None, Some(session.id));
         Ok(())
     }
 
@@ -416,6 +416,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        shutdown::restart(engine, self, Restart { delay, is_orderly: orderly }, session.id);
+        let restart = Restart { delay, is_orderly: orderly };
+        shutdown::begin(engine, self, ShutdownOptions::default(), Some(restart), Some(session.id));
     }
 }

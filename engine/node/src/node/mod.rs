@@ -4,7 +4,7 @@
 //! - `timers`: what is due when; `scheduler`: long work, in slices;
 //! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
-//! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shutdown`: work that concerns several subsystems.
+//! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
 //!
 //! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
 
@@ -21,6 +21,7 @@ mod readiness;
 mod requests;
 mod scheduler;
 mod scripts;
+mod shards;
 mod shared_settings;
 mod shutdown;
 mod site;
@@ -269,6 +270,15 @@ impl Node {
     /// A new connection. If it is refused, its output is the error, and it is closed afterwards.
     pub fn client_opened(&mut self, peer: String, local: String, now: Now) -> ClientId {
         self.input(now, |engine, subsystems| requests::opened(engine, subsystems, peer, local))
+    }
+
+    /// A connection of `Effect::ConnectShard`, which is served as a client's.
+    pub fn shard_link_opened(&mut self, from: u16, now: Now) -> ClientId {
+        self.input(now, |engine, _| shards::link_opened(engine, from))
+    }
+
+    pub fn shard_signal(&mut self, from: u16, signal: crate::ShardSignal, now: Now) {
+        self.input(now, |engine, subsystems| subsystems.shard_signal(engine, from, signal));
     }
 
     /// Takes what can be used of `input`. The rest is an incomplete request, or requests that must wait while

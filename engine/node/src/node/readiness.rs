@@ -20,13 +20,18 @@ pub(crate) struct IndexNotes {
 impl Subsystems {
     /// Whether the node listens, and has read the dataset and nodes.conf. These happen in any order.
     pub(super) fn has_started(&self) -> bool {
-        self.is_up && self.listeners.has_begun() && !matches!(self.cluster_state, ClusterPart::Reading(_))
+        self.is_up
+            && self.starting_shards == 0
+            && self.listeners.has_begun()
+            && !matches!(self.cluster_state, ClusterPart::Reading(_))
     }
 
     /// The last log line of a start.
-    pub(super) fn log_readiness(&mut self) {
-        if self.has_started() {
-            self.effects.notice("Ready to accept connections");
+    pub(super) fn log_readiness(&mut self, engine: &Engine) {
+        match engine.config.is_first_shard() {
+            _ if !self.has_started() => {}
+            true => self.effects.notice("Ready to accept connections"),
+            false => self.effects.signal_first_shard(crate::ShardSignal::Started),
         }
     }
 

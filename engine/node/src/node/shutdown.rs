@@ -2,6 +2,8 @@
 //! `shutdown-timeout` to catch up, and meanwhile only writes wait; with FAILOVER a replica takes over this primary's
 //! slots; the dataset is saved if wanted; the append-only file is synced; the process exits. Without FORCE the shutdown
 //! is cancelled if the save fails, and with SAFE if slots would be left without a server.
+//!
+//! Of several shards, each takes these steps, and the first exits when all have. If one cancels, all go on.
 
 use squall_clock::{Mono, Nanos};
 use squall_cluster::Cluster;
@@ -12,6 +14,7 @@ use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::Effect;
 use crate::persistence::SaveFor;
+use crate::shards::{self, ShardSignal};
 
 /// The process has to start again after its exit (`DEBUG RESTART`, `DEBUG CRASH-AND-RECOVER`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,6 +35,8 @@ pub(crate) struct Shutdown {
     stage: Stage,
     /// The final snapshot has been written.
     is_saved: bool,
+    /// At the first shard: the others that are ready to exit.
+    stopped_shards: u16,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,6 +58,8 @@ enum Stage {
     Saving,
     /// Until the append-only file is durable.
     SyncingLog,
+    /// Until it begins this shutdown, exits, or cancels.
+    WaitingForFirstShard,
     Exiting,
 }
 
@@ -70,36 +77,81 @@ impl Shutdown {
             }
             // After the deadline, the cluster's own timeouts apply.
             Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
-            Stage::Saving | Stage::SyncingLog | Stage::Exiting => None,
+            Stage::Saving | Stage::SyncingLog | Stage::WaitingForFirstShard | Stage::Exiting => None,
         }
     }
 }
 
-/// Starts a shutdown. One that is under way starts again with the new options.
+/// Starts a shutdown of the server. One that is under way starts again with the new options.
 pub(crate) fn begin(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
     options: ShutdownOptions,
+    restart: Option<Restart>,
     client: Option<ClientId>,
 ) {
+    if !engine.config.is_first_shard() {
+        subsystems.effects.signal_first_shard(ShardSignal::ShutdownAsked(options, restart));
+        return enter(engine, subsystems, options, client).stage = Stage::WaitingForFirstShard;
+    }
+    if restart.is_some_and(|restart| !restart.is_orderly) {
+        return exit(subsystems, restart);
+    }
     subsystems.effects.warning("User requested shutdown...");
+    subsystems.shutdown_attempt += 1;
+    let begun = ShardSignal::ShutdownBegun { attempt: subsystems.shutdown_attempt, options };
+    subsystems.effects.signal_other_shards(&engine.config, &begun);
+    enter(engine, subsystems, options, client).restart = restart;
+}
+
+/// The first shard has begun a shutdown.
+pub(crate) fn follow(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    attempt: u64,
+    options: ShutdownOptions,
+) {
+    subsystems.shutdown_attempt = attempt;
+    enter(engine, subsystems, options, None);
+    if subsystems.must_stay(options) {
+        cancel(engine, subsystems);
+    }
+}
+
+fn enter<'s>(
+    engine: &mut Engine,
+    subsystems: &'s mut Subsystems,
+    options: ShutdownOptions,
+    client: Option<ClientId>,
+) -> &'s mut Shutdown {
     engine.clients.reroute_blocked_requests(&mut engine.data);
     let earlier = subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients);
     let clients = earlier.chain(client).collect();
-    subsystems.shutdown =
-        Some(Shutdown { options, clients, restart: None, stage: Stage::Asked, is_saved: false });
     if client.is_none() {
+        subsystems.due.mark(Phase::Shutdown);
+    }
+    subsystems.shutdown.insert(Shutdown {
+        options,
+        clients,
+        restart: None,
+        stage: Stage::Asked,
+        is_saved: false,
+        stopped_shards: 0,
+    })
+}
+
+pub(crate) fn shard_stopped(subsystems: &mut Subsystems, attempt: u64) {
+    if let Some(shutdown) = subsystems.shutdown.as_mut().filter(|_| attempt == subsystems.shutdown_attempt) {
+        shutdown.stopped_shards += 1;
         subsystems.due.mark(Phase::Shutdown);
     }
 }
 
-/// `DEBUG RESTART`, and `CRASH-AND-RECOVER`, which loses what has not been written.
-pub(crate) fn restart(engine: &mut Engine, subsystems: &mut Subsystems, wanted: Restart, client: ClientId) {
-    if !wanted.is_orderly {
-        return exit(subsystems, Some(wanted));
+/// Another shard goes on, so this one does too.
+pub(crate) fn cancelled(engine: &mut Engine, subsystems: &mut Subsystems, attempt: u64) {
+    if attempt == subsystems.shutdown_attempt && subsystems.shutdown.is_some() {
+        cancel(engine, subsystems);
     }
-    begin(engine, subsystems, ShutdownOptions::default(), Some(client));
-    subsystems.shutdown.as_mut().expect("it has begun").restart = Some(wanted);
 }
 
 /// Takes every step that is possible now.
@@ -107,6 +159,16 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     let Some(shutdown) = &subsystems.shutdown else { return };
     let (now, options, restart) = (engine.data.now.mono, shutdown.options, shutdown.restart);
     match shutdown.stage {
+        // The shard that was asked could not know of this one's script.
+        Stage::Asked
+            if engine.scripts.is_suspended()
+                && options.save != Some(false)
+                && engine.config.shard.is_some() =>
+        {
+            if engine.scripts.exceeds_busy_threshold(&engine.data) {
+                refuse(engine, subsystems, "a script is running: use SCRIPT KILL or SHUTDOWN NOSAVE");
+            }
+        }
         Stage::Asked if subsystems.group_state.leads() && !options.now => {
             // Without another member that has the stream, nobody can take over.
             let deadline = subsystems.give_up_leading(engine, None, None).unwrap_or(now);
@@ -158,11 +220,18 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         }
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
-            if subsystems.note_end_for_group(engine, keeps_all) {
+            if !engine.config.is_first_shard() {
+                subsystems
+                    .effects
+                    .signal_first_shard(ShardSignal::Stopped { attempt: subsystems.shutdown_attempt });
+                set_stage(subsystems, Stage::WaitingForFirstShard);
+            } else if shutdown.stopped_shards == shards::other_count(&engine.config)
+                && subsystems.note_end_for_group(engine, keeps_all)
+            {
                 exit(subsystems, restart);
             }
         }
-        Stage::Saving | Stage::SyncingLog | Stage::Exiting => {}
+        Stage::Saving | Stage::SyncingLog | Stage::WaitingForFirstShard | Stage::Exiting => {}
     }
 }
 
@@ -216,9 +285,8 @@ fn refuse(engine: &mut Engine, subsystems: &mut Subsystems, reason: &str) {
 
 /// `SHUTDOWN ABORT`. False if there was no shutdown.
 pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
-    let Some(shutdown) = &subsystems.shutdown else { return false };
-    if shutdown.stage == Stage::Saving {
-        subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
+    if subsystems.shutdown.as_ref().is_none_or(|shutdown| shutdown.stage == Stage::WaitingForFirstShard) {
+        return false;
     }
     subsystems.effects.notice("Shutdown manually aborted.");
     cancel(engine, subsystems);
@@ -226,6 +294,14 @@ pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
 }
 
 fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
+    if subsystems.shutdown.as_ref().is_some_and(|shutdown| shutdown.stage == Stage::Saving) {
+        subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
+    }
+    let signal = ShardSignal::ShutdownCancelled { attempt: subsystems.shutdown_attempt };
+    match engine.config.is_first_shard() {
+        true => subsystems.effects.signal_other_shards(&engine.config, &signal),
+        false => subsystems.effects.signal_first_shard(signal),
+    }
     for id in subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients) {
         subsystems
             .effects
@@ -254,7 +330,7 @@ impl Subsystems {
         if self.must_stay(options) {
             return;
         }
-        begin(engine, self, options, None);
+        begin(engine, self, options, None, None);
     }
 
     /// Whether SAFE forbids the exit because slots would be without a server. With FAILOVER that is decided after the

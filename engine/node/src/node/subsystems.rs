@@ -31,6 +31,7 @@ use crate::persistence::{Outcome, Persistence, SaveFor};
 use crate::prefetch::Prefetcher;
 use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
+use crate::shards;
 use crate::site::{LostValues, SitePrimary};
 use crate::tls::{Certificates, TlsReload};
 
@@ -56,7 +57,10 @@ pub(crate) struct Subsystems {
     /// Readers of the page for Prometheus.
     pub metrics: Metrics,
     pub shutdown: Option<Shutdown>,
+    pub shutdown_attempt: u64,
     pub restart: Option<Restart>,
+    /// At the first of several shards: the others that are still loading.
+    pub starting_shards: u16,
     pub log_reload: Option<LogReload>,
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
@@ -97,7 +101,13 @@ impl Subsystems {
             migrate_jobs: MigrateJobs::default(),
             metrics: Metrics::default(),
             shutdown: None,
+            shutdown_attempt: 0,
             restart: None,
+            starting_shards: if engine.config.is_first_shard() {
+                shards::other_count(&engine.config)
+            } else {
+                0
+            },
             log_reload: None,
             config_rewrite: None,
             acl_file: AclFile::default(),
@@ -169,7 +179,7 @@ impl Subsystems {
             self.replication.start(engine, &mut self.effects);
         }
         self.cluster_loaded(engine);
-        self.log_readiness();
+        self.log_readiness(engine);
     }
 
     pub fn disk_done(&mut self, engine: &mut Engine, done: DiskDone) {

@@ -106,10 +106,19 @@ impl PeerLink {
         } else {
             config.tls_cluster
         };
-        effects.connect(id, to.host.clone(), to.port, source, tls);
+        // A client chooses the address of MIGRATE, and must not get a link that needs no login.
+        let shard = crate::shards::index_at(engine, &to).filter(|_| purpose != Purpose::Migrate);
+        match shard {
+            Some(shard) => {
+                effects.links.add(id);
+                effects.push(Effect::ConnectShard { link: id, shard });
+            }
+            None => effects.connect(id, to.host.clone(), to.port, source, tls),
+        }
         let login = effects.links.output_mut(id).expect("the link was just added").tail();
         let mut put = |args: &[&[u8]]| encode_command(login, args.iter().copied());
         match (purpose, config.masteruser.as_bytes(), config.masterauth.as_bytes()) {
+            _ if shard.is_some() => {}
             // MIGRATE brings its own credentials, which must not be this server's.
             (Purpose::Migrate, ..) => {}
             (Purpose::ForeignSlotMigration(Some(secret)), ..) => {

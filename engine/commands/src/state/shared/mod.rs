@@ -141,5 +141,5 @@ impl Content {
 
 #[inline]
 pub(crate) fn has_proxy_port(config: &Config) -> bool {
-    config.proxy_port != 0 || config.tls_proxy_port != 0
+    config.proxy_port != 0 || config.tls_proxy_port != 0 || config.shard.is_some()
 }

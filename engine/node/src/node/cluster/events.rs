@@ -113,6 +113,7 @@ impl Subsystems {
             cluster_state.routes_version = Some(version);
             cluster_state.routes_changes += 1;
             engine.node_status.expected_nodes = identity::expected_nodes(cluster);
+            engine.node_status.own_host.clone_from(&cluster.myself().host);
             let mut routing = routes::routing(cluster, &engine.config);
             if awaits_successor {
                 routing.paused_slots.extend(cluster.myself().slots.iter());

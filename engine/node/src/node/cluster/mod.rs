@@ -179,7 +179,7 @@ impl Subsystems {
                 if !engine.data.loading {
                     self.cluster_state.reconcile_slots(engine, &mut self.effects);
                 }
-                self.log_readiness();
+                self.log_readiness(engine);
             }
             Err(error) => {
                 let path = &engine.config.cluster_config_file;

@@ -220,7 +220,11 @@ impl World {
             Effect::LoadCertificates(_) => self.certificates_read += 1,
             Effect::Resolve(name) => unreachable!("no test has the seed {name}"),
             Effect::Connect { link, .. } => self.links.push(link),
-            Effect::Stall(_) | Effect::UseThreads(_) | Effect::RunSlowReads => {}
+            Effect::Stall(_)
+            | Effect::UseThreads(_)
+            | Effect::RunSlowReads
+            | Effect::ConnectShard { .. }
+            | Effect::SignalShard { .. } => {}
             Effect::WakeLink(_) | Effect::CloseLink(_) => {}
         }
     }

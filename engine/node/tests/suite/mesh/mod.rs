@@ -555,6 +555,8 @@ impl Mesh {
             | Effect::Stall(_)
             | Effect::UseThreads(_)
             | Effect::RunSlowReads
+            | Effect::ConnectShard { .. }
+            | Effect::SignalShard { .. }
             | Effect::LoadCertificates(_) => {}
         }
     }

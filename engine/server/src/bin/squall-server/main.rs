@@ -29,7 +29,7 @@ use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{RunningServer, ServerOptions, start};
+use squall_server::{Launcher, RunningServer, ServerOptions, start_shards};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -155,15 +155,23 @@ async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, S
     let supervisor = daemon::Supervisor::new(&config);
     let mut observer = Observer::new(&config);
     let environment = observer.observe();
-    let running = start(host.clone(), ServerOptions { config, environment, log: Box::new(log::write) });
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let start = move |host: RealHost, config, launcher: Launcher| {
+        let options = ServerOptions { config, environment: environment.clone(), log: Box::new(log::write) };
+        let running = launcher.start(host.clone(), options);
+        host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
+        running
+    };
+    let running = start_shards(host.clone(), config, cores, &log::write, start)
+        .await
+        .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     watch_signals(&host, &running).map_err(|error| format!("signals cannot be caught: {error}"))?;
     host.spawn(observe(host.clone(), running.clone(), observer, supervisor));
-    host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
     if running.listening().await {
         daemon::report_service(launch);
     }
     let status = running.exited().await;
-    let restart = running.inspect(|node| node.restart().map(|restart| (restart, node.config().clone())));
+    let restart = running.inspect(|node| node.restart().map(|restart| (restart, node.config().of_server())));
     Ok(Ended { status, restart })
 }
 
