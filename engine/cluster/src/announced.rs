@@ -21,17 +21,28 @@ pub struct Announced {
     pub client_tls_port: u16,
     /// `availability-zone`, with `cluster-seeds`.
     pub zone: String,
+    /// With `shards`. Nodes of one host that have the same run in one process.
+    pub first_shard_port: u16,
 }
 
 /// Each message is compared, and its texts are mostly empty. `==` passes the dangling pointer of an empty string to
 /// `memcmp`, which is slow with it on processors with AVX-512. So bytes are compared one by one.
 impl PartialEq for Announced {
     fn eq(&self, other: &Announced) -> bool {
-        let Announced { hostname, human_name, client_ipv4, client_ipv6, client_port, client_tls_port, zone } =
-            self;
+        let Announced {
+            hostname,
+            human_name,
+            client_ipv4,
+            client_ipv6,
+            client_port,
+            client_tls_port,
+            zone,
+            first_shard_port,
+        } = self;
         let same = |mine: &str, theirs: &str| mine.bytes().eq(theirs.bytes());
         same(hostname, &other.hostname)
             && same(human_name, &other.human_name)
+            && *first_shard_port == other.first_shard_port
             && same(zone, &other.zone)
             && same(client_ipv4, &other.client_ipv4)
             && same(client_ipv6, &other.client_ipv6)
@@ -48,6 +59,7 @@ impl Announced {
             Extension::ClientIpv4(text) => self.client_ipv4.clone_from(text),
             Extension::ClientIpv6(text) => self.client_ipv6.clone_from(text),
             Extension::Zone(text) => self.zone.clone_from(text),
+            Extension::FirstShardPort(port) => self.first_shard_port = *port,
             Extension::ClientPort(port) => self.client_port = *port,
             Extension::ClientTlsPort(port) => self.client_tls_port = *port,
             Extension::Forgotten { .. }
@@ -68,6 +80,7 @@ impl Announced {
             set_port(self.client_port).map(Extension::ClientPort),
             set_port(self.client_tls_port).map(Extension::ClientTlsPort),
             set_text(&self.zone).map(Extension::Zone),
+            set_port(self.first_shard_port).map(Extension::FirstShardPort),
         ];
         extensions.into_iter().flatten()
     }
@@ -80,7 +93,11 @@ impl Announced {
             ("client-ipv6", &self.client_ipv6),
             ("availability-zone", &self.zone),
         ];
-        let ports = [("client-tcp-port", self.client_port), ("client-tls-port", self.client_tls_port)];
+        let ports = [
+            ("client-tcp-port", self.client_port),
+            ("client-tls-port", self.client_tls_port),
+            ("first-shard-port", self.first_shard_port),
+        ];
         for (name, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
             write!(line, ",{name}={text}").expect("a string takes everything");
         }
@@ -99,6 +116,7 @@ impl Announced {
             "availability-zone" => value.clone_into(&mut self.zone),
             "client-tcp-port" => self.client_port = port()?,
             "client-tls-port" => self.client_tls_port = port()?,
+            "first-shard-port" => self.first_shard_port = port()?,
             _ => {}
         }
         Ok(())
@@ -118,7 +136,7 @@ mod tests {
             Extension::ClientIpv6,
             Extension::Zone,
         ];
-        let ports = [Extension::ClientPort(1), Extension::ClientTlsPort(1)];
+        let ports = [Extension::ClientPort(1), Extension::ClientTlsPort(1), Extension::FirstShardPort(1)];
         for extension in texts.map(|text| text("a".to_owned())).into_iter().chain(ports) {
             let mut announced = Announced::default();
             announced.apply_extension(&extension);

@@ -12,10 +12,9 @@ fn is_silent(node: &Node) -> bool {
 impl Layout<'_> {
     /// Whether a third of the nodes, or a whole zone of several, is silent.
     pub fn stands_still_in_outage(&mut self) -> bool {
-        let nodes = &self.view.nodes;
-        let mut of_zones = vec![(0, 0); self.free.len()];
-        for (node, zone) in
-            nodes.iter().zip(&self.zones).filter(|(node, _)| node.presence != Presence::Superseded)
+        let (nodes, zones) = (&self.view.nodes, self.view.domains(1));
+        let mut of_zones = vec![(0, 0); nodes.len()];
+        for (node, zone) in nodes.iter().zip(&zones).filter(|(node, _)| node.presence != Presence::Superseded)
         {
             of_zones[*zone].0 += 1;
             of_zones[*zone].1 += usize::from(is_silent(node));
@@ -25,7 +24,7 @@ impl Layout<'_> {
             node.is_zone_named && all > 1 && silent == all
         };
         let (all, silent) = of_zones.iter().fold((0, 0), |sum, zone| (sum.0 + zone.0, sum.1 + zone.1));
-        let what = match nodes.iter().zip(&self.zones).find(is_dark) {
+        let what = match nodes.iter().zip(&zones).find(is_dark) {
             Some((node, _)) => format!("the zone {} is silent", node.zone),
             None if silent * 3 >= all => format!("{silent} of {all} nodes are silent"),
             None => return false,

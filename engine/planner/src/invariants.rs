@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::layout::SHARDS_FOR_FAILOVER;
 use crate::{Node, Plan, Presence, SLOT_WEIGHT, Shard, Step, View};
 
 type Checked = Result<(), &'static str>;
+
+const COPIES_LIE_APART: &str = "the copies of a shard lie in different processes";
 
 impl Plan {
     /// The error states the invariant that is violated.
@@ -37,9 +40,14 @@ fn check_step(step: &Step, view: &View) -> Checked {
     let copies = |shard: &Shard| shard.members.iter().filter(|node| nodes[**node].is_current_copy()).count();
     match step {
         Step::Form { nodes: new } => {
+            ensure(new.iter().all(|node| view.is_apart(*node, new.iter().copied())), COPIES_LIE_APART)?;
             ensure(new.iter().all(|node| !nodes[*node].has_keys), "only empty nodes form a shard")
         }
-        Step::Add { node, .. } => ensure(!nodes[*node].has_keys, "only an empty node joins a shard"),
+        Step::Add { node, shard } => {
+            let staying = shards[*shard].members.iter().copied().filter(|other| nodes[*other].stays());
+            ensure(view.is_apart(*node, staying), COPIES_LIE_APART)?;
+            ensure(!nodes[*node].has_keys, "only an empty node joins a shard")
+        }
         Step::Release { node, shard } if nodes[*node].is_current_copy() => ensure(
             shards[*shard].slots.is_empty() || copies(&shards[*shard]) > policy.copies,
             "a copy is added before one is removed",
@@ -108,9 +116,9 @@ fn check_spread(view: &View) -> Checked {
     if !nodes.iter().all(Node::stays) || serving().any(|shard| shard.members.len() < policy.copies) {
         return Ok(());
     }
-    let mut primaries: BTreeMap<&str, usize> = BTreeMap::new();
-    serving().for_each(|shard| *primaries.entry(&nodes[shard.primary].zone).or_default() += 1);
-    let beside = |node: &usize| primaries.get(nodes[*node].zone.as_str()).copied().unwrap_or(0);
+    let (domains, mut primaries) = (view.domains(SHARDS_FOR_FAILOVER), vec![0; nodes.len()]);
+    serving().for_each(|shard| primaries[domains[shard.primary]] += 1);
+    let beside = |node: &usize| primaries[domains[*node]];
     ensure(
         serving().all(|shard| shard.members.iter().all(|node| beside(node) + 1 >= beside(&shard.primary))),
         "no handover would spread the primaries of a settled cluster better",

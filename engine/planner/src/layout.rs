@@ -2,18 +2,17 @@
 //! to this.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use crate::step::{Plan, Step};
 use crate::view::{Node, Presence, Shard, View};
 
 /// A failed primary is replaced by the vote of a majority of the primaries, unless its shard is a group.
-const SHARDS_FOR_FAILOVER: usize = 3;
+pub(crate) const SHARDS_FOR_FAILOVER: usize = 3;
 
 pub(crate) struct Layout<'v> {
     pub view: &'v View,
     pub plan: Plan,
-    /// The zone of each node, as a number.
+    /// The zone of each node, as a number, or what stands in for it: see [`View::domains`].
     pub zones: Vec<usize>,
     /// The shards that stay, and those that give their slots and nodes away.
     pub staying: Vec<usize>,
@@ -22,18 +21,16 @@ pub(crate) struct Layout<'v> {
     pub missing_shards: usize,
     /// For each zone: its nodes that are present, empty and without work.
     pub free: Vec<Vec<usize>>,
+    /// The members of a shard, or the first of a new one, that need a node of a process which has no free one.
+    pub lacks_process: Option<Vec<usize>>,
     /// For each shard: whether the plan has a step for it.
     has_step: Vec<bool>,
 }
 
 impl<'v> Layout<'v> {
     pub fn new(view: &'v View) -> Layout<'v> {
-        let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
-        let number = |node: &'v Node| {
-            let next = numbers.len();
-            *numbers.entry(&node.zone).or_insert(next)
-        };
-        let zones = view.nodes.iter().map(number).collect();
+        let zones = view.domains(view.policy.copies);
+        let free = vec![Vec::new(); zones.iter().max().map_or(0, |last| last + 1)];
         let mut layout = Layout {
             view,
             plan: Plan::default(),
@@ -41,7 +38,8 @@ impl<'v> Layout<'v> {
             staying: Vec::new(),
             leaving: Vec::new(),
             missing_shards: 0,
-            free: vec![Vec::new(); numbers.len()],
+            free,
+            lacks_process: None,
             has_step: vec![false; view.shards.len()],
         };
         layout.choose_shards();
@@ -74,7 +72,8 @@ impl<'v> Layout<'v> {
                 }
             }
         }
-        let mut allowed = ((usable + silent_without_work) / copies).max(1);
+        let separable = self.separable_shards();
+        let mut allowed = ((usable + silent_without_work) / copies).min(separable).max(1);
         if !view.policy.has_groups {
             // The loss of a node is no reason to give up failovers, not even during a drain.
             let overdue = view.nodes.iter().filter(|node| node.presence == Presence::Overdue).count();
@@ -98,7 +97,7 @@ impl<'v> Layout<'v> {
         self.staying.sort_unstable();
         self.leaving =
             shards.into_iter().filter(|shard| self.staying.binary_search(shard).is_err()).collect();
-        self.missing_shards = (usable / copies).max(1).saturating_sub(self.staying.len());
+        self.missing_shards = (usable / copies).min(separable).max(1).saturating_sub(self.staying.len());
         if self.staying.len() + self.missing_shards < SHARDS_FOR_FAILOVER
             && copies > 1
             && !view.policy.has_groups

@@ -5,7 +5,8 @@
 //! - `view`, `step`: input and output;
 //! - `layout`: how many shards there should be, and which of them stay;
 //! - `failures`: silent nodes, and slots without a copy;
-//! - `placement`: which node belongs to which shard; `zones`: how well a shard is spread;
+//! - `placement`: which node belongs to which shard; `zones`: how well a shard is spread; `processes`: nodes that
+//!   fail together;
 //! - `primaries`: which member leads; `balance`: which shard has which slots.
 //!
 //! Invariants:
@@ -20,6 +21,7 @@ mod invariants;
 mod layout;
 mod placement;
 mod primaries;
+mod processes;
 mod step;
 mod view;
 mod zones;

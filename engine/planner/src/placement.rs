@@ -20,7 +20,10 @@ impl Layout<'_> {
         self.release_draining_nodes();
         let crowded: Vec<usize> =
             self.staying.iter().copied().filter(|shard| self.crowding(*shard, None, None) > 0).collect();
-        if missing > 0 {
+        self.release_copies_that_share_a_process();
+        if let Some(members) = self.lacks_process.take() {
+            self.free_node_apart_from(&members);
+        } else if missing > 0 {
             self.release_surplus(missing.saturating_sub(self.free_count()));
         } else if crowded.is_empty() || is_calm && self.plan.steps.is_empty() && !self.mend_zones(&crowded) {
             match self.view.policy.has_groups {
@@ -120,6 +123,10 @@ impl Layout<'_> {
                     missing -= 1;
                     self.step(&[shard], Step::Add { node, shard });
                 }
+                None if self.lacks_other_process(&members) => {
+                    self.warn(format!("the shard of {name} lacks a copy, and no other server has a free node"));
+                    self.lacks_process.get_or_insert(members);
+                }
                 None if self.free_count() > 0 => {
                     self.warn(format!("the shard of {name} lacks a copy, and fits the maxmemory of no free node"));
                 }
@@ -138,15 +145,24 @@ impl Layout<'_> {
         let mut primaries = vec![0; self.free.len()];
         self.staying.iter().for_each(|shard| primaries[self.zones[self.view.shards[*shard].primary]] += 1);
         let (mut missing, mut free) = (self.missing_shards, self.free_count());
-        while missing > 0 && free >= copies {
+        // Then `processes` frees and exchanges the nodes for a new shard.
+        let shares_processes = self.view.has_shared_processes();
+        while missing > 0 && (free >= copies || shares_processes) {
             let founder =
                 self.view.founder.filter(|founder| self.free[self.zones[*founder]].contains(founder));
             founder.inspect(|founder| self.free[self.zones[*founder]].retain(|node| node != founder));
             let mut nodes: Vec<usize> = founder.into_iter().collect();
             while nodes.len() < copies {
-                nodes.extend(self.take_free(&nodes, 0));
+                let Some(node) = self.take_free(&nodes, 0) else {
+                    self.warn(format!("a new shard needs free nodes of {copies} servers"));
+                    self.put_back(&nodes);
+                    self.lacks_process.get_or_insert(nodes);
+                    return 1;
+                };
+                nodes.push(node);
             }
-            let is_crowded = crowding(nodes.iter().map(|node| self.zones[*node]), copies) > 0;
+            let is_crowded =
+                !shares_processes && crowding(nodes.iter().map(|node| self.zones[*node]), copies) > 0;
             if is_crowded && self.view.founder.is_none() && (!is_calm || self.exchange_for_new_shard(&nodes))
             {
                 // The exchange, or the calm that it needs, comes first. No further node has to be freed for that.
@@ -177,8 +193,9 @@ impl Layout<'_> {
         true
     }
 
-    fn fits(&self, node: usize, shard: usize) -> bool {
+    pub fn fits(&self, node: usize, shard: usize) -> bool {
         self.view.nodes[node].memory_bytes_max.is_none_or(|max| max >= self.copy_bytes(shard))
+            && self.view.is_apart(node, self.staying_members(shard))
     }
 
     /// The `maxmemory` that a copy of the shard needs. The sizes of slots are old estimates, and those of a full cache may add
@@ -201,7 +218,7 @@ impl Layout<'_> {
     }
 
     /// A primary hands over first. Outside a group that is an election, which needs slots.
-    fn release(&mut self, node: usize, shard: usize) {
+    pub fn release(&mut self, node: usize, shard: usize) {
         let is_heir = |other: &usize| *other != node && self.view.nodes[*other].is_current_copy();
         let heir = self.staying_members(shard).find(is_heir);
         match heir.filter(|_| node == self.view.shards[shard].primary) {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::layout::Layout;
+use crate::layout::{Layout, SHARDS_FOR_FAILOVER};
 use crate::step::Step;
 
 /// A replica that could take over: its shard, and the node.
@@ -14,18 +14,19 @@ impl Layout<'_> {
         if !self.plan.is_settled() {
             return;
         }
-        let mut counts = vec![0; self.free.len()];
+        let domains = self.view.domains(SHARDS_FOR_FAILOVER);
+        let mut counts = vec![0; domains.iter().max().map_or(0, |last| last + 1)];
         // For each zone: the heirs of its primaries.
-        let mut heirs: Vec<Vec<Heir>> = vec![Vec::new(); self.free.len()];
+        let mut heirs: Vec<Vec<Heir>> = vec![Vec::new(); counts.len()];
         for shard in self.staying.iter().copied().filter(|shard| self.has_slots(*shard)) {
-            let zone = self.zones[self.view.shards[shard].primary];
+            let zone = domains[self.view.shards[shard].primary];
             counts[zone] += 1;
-            let others = self.staying_members(shard).filter(|node| self.zones[*node] != zone);
+            let others = self.staying_members(shard).filter(|node| domains[*node] != zone);
             heirs[zone].extend(others.filter(|_| self.is_calm(shard)).map(|node| (shard, node)));
         }
-        while let Some((from, (shard, node))) = self.next_handover(&counts, &heirs) {
+        while let Some((from, (shard, node))) = Self::next_handover(&domains, &counts, &heirs) {
             counts[from] -= 1;
-            counts[self.zones[node]] += 1;
+            counts[domains[node]] += 1;
             heirs[from].retain(|(other, _)| *other != shard);
             match self.view.nodes[node].is_steady {
                 true => self.step(&[shard], Step::HandOver { node, shard }),
@@ -39,14 +40,14 @@ impl Layout<'_> {
 
     /// The last link of the shortest chain of handovers from a zone to one with at least two primaries fewer, and the
     /// zone in which that link begins.
-    fn next_handover(&self, counts: &[usize], heirs: &[Vec<Heir>]) -> Option<(usize, Heir)> {
+    fn next_handover(domains: &[usize], counts: &[usize], heirs: &[Vec<Heir>]) -> Option<(usize, Heir)> {
         let levels: BTreeSet<usize> = counts.iter().copied().filter(|count| *count >= 2).collect();
         for level in levels.into_iter().rev() {
             let mut is_reached: Vec<bool> = counts.iter().map(|count| *count >= level).collect();
             let mut zones: VecDeque<usize> = (0..counts.len()).filter(|zone| is_reached[*zone]).collect();
             while let Some(from) = zones.pop_front() {
                 for (shard, node) in &heirs[from] {
-                    let to = self.zones[*node];
+                    let to = domains[*node];
                     if counts[to] + 2 <= level {
                         return Some((from, (*shard, *node)));
                     }

@@ -1,5 +1,7 @@
 //! What the planner knows of a cluster. Nodes and shards are named by their places in the view.
 
+use std::collections::BTreeMap;
+
 /// What a slot weighs beside its keys, in bytes. So a cluster without data is even in its number of slots.
 pub const SLOT_WEIGHT: u64 = 64;
 
@@ -54,6 +56,8 @@ pub struct Node {
     pub zone: String,
     /// The zone is `availability-zone`, and not just the node's machine.
     pub is_zone_named: bool,
+    /// Set if other nodes may run in the same process, which have the same.
+    pub process: Option<String>,
     pub presence: Presence,
     pub is_draining: bool,
     /// It has its shard's data, and follows the changes. A primary has.
@@ -86,6 +90,37 @@ pub struct Shard {
     pub activity: Option<String>,
     /// It takes part in a migration, has not measured its slots yet, or rests after a move.
     pub delays_moves: bool,
+}
+
+impl View {
+    /// The failure domain of each node, as a number. That is its zone. If there are fewer than `wanted`, and nodes share
+    /// processes, it is its process.
+    pub(crate) fn domains(&self, wanted: usize) -> Vec<usize> {
+        let numbered = |name: fn(&Node) -> &str| -> Vec<usize> {
+            let mut numbers = BTreeMap::new();
+            let number = |node| {
+                let next = numbers.len();
+                *numbers.entry(name(node)).or_insert(next)
+            };
+            self.nodes.iter().map(number).collect()
+        };
+        let zones = numbered(|node| &node.zone);
+        match self.has_shared_processes() && zones.iter().all(|zone| zone + 1 < wanted) {
+            true => numbered(|node| node.process.as_ref().unwrap_or(&node.name)),
+            false => zones,
+        }
+    }
+
+    pub(crate) fn has_shared_processes(&self) -> bool {
+        self.nodes.iter().any(|node| node.process.is_some())
+    }
+
+    /// Whether none of these other nodes runs in the process of `node`.
+    pub(crate) fn is_apart(&self, node: usize, others: impl IntoIterator<Item = usize>) -> bool {
+        let process = &self.nodes[node].process;
+        process.is_none()
+            || others.into_iter().all(|other| other == node || self.nodes[other].process != *process)
+    }
 }
 
 impl Node {

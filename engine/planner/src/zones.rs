@@ -33,15 +33,24 @@ impl Layout<'_> {
     }
 
     /// Takes the free node that suits these members best, and has room for `bytes`. Of equally good zones, that with the
-    /// most free nodes gives it, so that the last ones do not all lie in one zone.
+    /// most free nodes gives it, so that the last ones do not all lie in one zone. The same holds for processes.
     pub fn take_free(&mut self, members: &[usize], bytes: u64) -> Option<usize> {
         let nodes = &self.view.nodes;
-        let fits = |node: &usize| nodes[*node].memory_bytes_max.is_none_or(|max| max >= bytes);
+        let fits = |node: &usize| {
+            nodes[*node].memory_bytes_max.is_none_or(|max| max >= bytes)
+                && self.view.is_apart(*node, members.iter().copied())
+        };
         let zones = self.free.iter().enumerate().filter(|(_, free)| free.iter().rev().any(fits));
         let (zone, free) = zones.min_by_key(|(zone, free)| {
             (members.iter().filter(|node| self.zones[**node] == *zone).count(), Reverse(free.len()))
         })?;
-        let place = free.iter().rposition(fits)?;
+        let mut place = free.iter().rposition(fits)?;
+        if nodes[free[place]].process.is_some() {
+            let beside =
+                |node: usize| free.iter().filter(|other| !self.view.is_apart(node, [**other])).count();
+            place =
+                (0..=place).filter(|place| fits(&free[*place])).max_by_key(|place| beside(free[*place]))?;
+        }
         Some(self.free[zone].remove(place))
     }
 

@@ -159,7 +159,10 @@ impl Survey {
     fn node_in_view(&self, cluster: &Cluster, node: &Member) -> Node {
         let is_zone_named = !node.announced.zone.is_empty();
         let zone = if is_zone_named { &node.announced.zone } else { &node.host };
-        let known = Node { name: name_of(node), zone: zone.clone(), is_zone_named, ..Node::default() };
+        let port = node.announced.first_shard_port;
+        let process = (port != 0).then(|| format!("{}:{port}", node.host));
+        let known =
+            Node { name: name_of(node), zone: zone.clone(), is_zone_named, process, ..Node::default() };
         let Some(report) = self.reports.get(&node.id) else {
             return Node { presence: self.presence_of(cluster, node), ..known };
         };

@@ -9,6 +9,7 @@
 //! type 4  a secret (Redis 8): 40 hexadecimal digits
 //! type 6  client port; type 7 the one with TLS (Valkey): | port 2 | 0 6 |
 //! type 0x5351 `availability-zone` of a node with `cluster-seeds` (Squall): text as above
+//! type 0x5352 the port of the first shard in the same process (Squall): as type 6
 //! ```
 //!
 //! Unknown extensions are skipped, because newer servers may send more of them, and because Redis and Valkey
@@ -34,9 +35,11 @@ pub enum Extension {
     ClientPort(u16),
     ClientTlsPort(u16),
     Zone(String),
+    FirstShardPort(u16),
     Unknown(u16),
 }
 
+const FIRST_SHARD_PORT_TYPE: u16 = SQUALL_TYPE + 1;
 /// Length of an extension's own header.
 const EXTENSION_HEADER_BYTES: usize = 8;
 /// Longest text; other servers limit hostnames to it.
@@ -54,13 +57,14 @@ impl Extension {
             Extension::ClientPort(_) => 6,
             Extension::ClientTlsPort(_) => 7,
             Extension::Zone(_) => SQUALL_TYPE,
+            Extension::FirstShardPort(_) => FIRST_SHARD_PORT_TYPE,
             Extension::Unknown(number) => *number,
         }
     }
 
     /// Whether only Valkey and Squall nodes give this number this meaning.
     pub(crate) fn is_valkey_only(&self) -> bool {
-        matches!(self.number(), 4..=7 | SQUALL_TYPE)
+        matches!(self.number(), 4..=7 | SQUALL_TYPE | FIRST_SHARD_PORT_TYPE)
     }
 
     pub(crate) fn encode(&self, output: &mut BytesMut) {
@@ -83,7 +87,9 @@ impl Extension {
             }
             Extension::Secret(secret) => output.put_slice(&secret.text()),
             Extension::Shard(shard) => output.put_slice(&shard.text()),
-            Extension::ClientPort(port) | Extension::ClientTlsPort(port) => output.put_u16(*port),
+            Extension::ClientPort(port)
+            | Extension::ClientTlsPort(port)
+            | Extension::FirstShardPort(port) => output.put_u16(*port),
             Extension::Unknown(_) => {}
         }
         let len = (output.len() - start).next_multiple_of(8);
@@ -120,6 +126,7 @@ impl Extension {
             6 => Extension::ClientPort(port(content)?),
             7 => Extension::ClientTlsPort(port(content)?),
             SQUALL_TYPE => Extension::Zone(text(content)?),
+            FIRST_SHARD_PORT_TYPE => Extension::FirstShardPort(port(content)?),
             _ => return None,
         })
     }

@@ -45,6 +45,7 @@ pub(crate) fn options(config: &Config) -> Options {
             client_ipv6: config.cluster_announce_client_ipv6.clone(),
             client_port: config.cluster_announce_client_port,
             client_tls_port: config.cluster_announce_client_tls_port,
+            first_shard_port: config.shard.map_or(0, |_| config.port_of_shard(0)),
             zone: if management.is_some() { zone_label(&config.availability_zone) } else { String::new() },
         },
         management,

@@ -40,6 +40,13 @@ impl Model {
         self.set_free(self.view.nodes.len() - 1);
     }
 
+    pub fn start_server(&mut self, number: usize, zone: usize, shards: usize) {
+        for _ in 0..shards {
+            self.start_node(zone);
+            self.view.nodes.last_mut().unwrap().process = Some(format!("p{number}"));
+        }
+    }
+
     /// The node is gone for good, and a replica has taken over.
     pub fn lose(&mut self, node: usize, presence: Presence) {
         self.view.nodes[node].presence = presence;
@@ -81,8 +88,11 @@ impl Model {
 
     pub fn describe(&self) -> String {
         let node = |node: &usize| {
-            let Node { name, zone, presence, is_draining, .. } = &self.view.nodes[*node];
-            format!("{name} in {zone} {presence:?}{}", if *is_draining { " draining" } else { "" })
+            let Node { name, zone, process, presence, is_draining, .. } = &self.view.nodes[*node];
+            format!(
+                "{name} in {zone} {process:?} {presence:?}{}",
+                if *is_draining { " draining" } else { "" }
+            )
         };
         let line = |shard: &Shard| {
             let members: Vec<String> = shard.members.iter().map(node).collect();

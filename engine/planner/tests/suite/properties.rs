@@ -143,6 +143,50 @@ fn with_a_spare_node_copies_lie_in_different_zones_wherever_the_zones_allow_it()
 }
 
 #[test]
+fn servers_with_several_nodes_give_each_shard_at_most_one_and_are_used_fully() {
+    for seed in 0..600 {
+        let copies = 2 + seed as usize % 2;
+        let mut model = Model::new(seed, copies, false, SLOTS);
+        let (zones, size, is_even) = (1 + model.below(4), 3 + model.below(4), model.below(2) == 0);
+        model.mishaps = [0, 30][model.below(2)];
+        let (mut servers, founders) = (Vec::new(), copies + model.below(2));
+        for number in 0..founders + 4 {
+            if number >= founders && servers.len() > copies && model.below(2) == 0 {
+                let is_lost = servers.len() > 3 && is_even && model.below(2) == 0;
+                let (gone, _) = servers.remove(model.below(servers.len()));
+                for node in 0..model.view.nodes.len() {
+                    match model.view.nodes[node].process == Some(format!("p{gone}")) {
+                        true if is_lost => {
+                            model.view.nodes[node].is_zone_named = false;
+                            model.lose(node, Presence::Overdue)
+                        }
+                        is_gone => model.view.nodes[node].is_draining = is_gone,
+                    }
+                }
+            } else {
+                let shards = if is_even { size } else { 3 + model.below(6) };
+                model.start_server(number, number % zones, shards);
+                servers.push((number, shards));
+            }
+            if number + 1 < founders {
+                continue;
+            }
+            let last = model.settle();
+            let what = format!("seed {seed}: {last:?}\n{}", model.describe());
+            let usable = |most: usize| servers.iter().map(|(_, shards)| most.min(*shards)).sum::<usize>();
+            assert!(last.is_settled() && model.view.nodes.len() == usable(usize::MAX), "{what}");
+            for Shard { members, .. } in model.serving() {
+                let processes =
+                    BTreeSet::from_iter(members.iter().map(|node| &model.view.nodes[*node].process));
+                assert!(processes.len() == members.len() && members.len() >= copies, "{what}");
+            }
+            let one_more = model.serving().count() + 1;
+            assert!(usable(one_more) < one_more * copies, "{what}");
+        }
+    }
+}
+
+#[test]
 fn four_thousand_nodes_form_in_few_rounds() {
     let mut model = Model::new(1, 2, false, 16_384);
     (0..4_000).for_each(|node| model.start_node(node % 3));
