@@ -1,8 +1,9 @@
-//! What the threads of one server hand each other: new connections, the nodes' signals, and the exit.
+//! What the threads of one server hand each other: new connections, wake-ups, the nodes' signals, and the exit.
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Waker;
 
 use squall_net::{DetachedStream, Host, Stream};
 use squall_node::{LinkId, Node, ShardSignal};
@@ -14,16 +15,34 @@ use crate::driver::Driver;
 use crate::notify::Notify;
 
 pub(crate) enum Mail {
-    Client(DetachedStream),
-    Link { from: u16, stream: MemoryStream },
-    Signal { from: u16, signal: ShardSignal },
-    Exit { status: i32 },
+    /// The task of a link that has input.
+    Wake(Waker),
+    /// With the number of drained shards that have passed it on.
+    Client(DetachedStream, usize),
+    Link {
+        from: u16,
+        stream: MemoryStream,
+    },
+    Signal {
+        from: u16,
+        signal: ShardSignal,
+    },
+    Exit {
+        status: i32,
+    },
 }
 
 struct Mailbox {
     sender: UnboundedSender<Mail>,
     /// Those that it serves, and those on their way to it.
     clients: AtomicUsize,
+}
+
+impl Mailbox {
+    fn add_client(&self, stream: DetachedStream, hops: usize) {
+        self.clients.fetch_add(1, Ordering::Relaxed);
+        let _ = self.sender.send(Mail::Client(stream, hops));
+    }
 }
 
 /// One shard's way to all of them. Without several shards it is empty.
@@ -53,8 +72,7 @@ impl Mailboxes {
     pub fn assign(&self, stream: impl Stream) {
         let fewest = self.all.iter().min_by_key(|it| it.clients.load(Ordering::Relaxed));
         if let Some((mailbox, stream)) = fewest.zip(stream.detach().ok()) {
-            mailbox.clients.fetch_add(1, Ordering::Relaxed);
-            let _ = mailbox.sender.send(Mail::Client(stream));
+            mailbox.add_client(stream, 0);
         }
     }
 
@@ -76,7 +94,8 @@ pub(crate) async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: R
     if notify.is_closed() {
         return;
     }
-    let (near, stream) = MemoryStream::pair();
+    let of = |shard: u16| &driver.mailboxes.all[usize::from(shard)].sender;
+    let [near, stream] = MemoryStream::between(of(driver.mailboxes.own), of(to));
     driver.mailboxes.send(to, Mail::Link { from: driver.mailboxes.own, stream });
     driver.turn(|node, now| node.link_opened(link, near.local(), now));
     Connection::new(driver, ConnectionKind::Link(link), notify, near).await;
@@ -90,7 +109,8 @@ pub(crate) async fn receive<H: Host>(driver: Rc<Driver<H>>, mut inbox: Unbounded
     while let Some(mail) = inbox.recv().await {
         driver.pause_over().await;
         match mail {
-            Mail::Client(stream) => driver.host.spawn(serve_client(driver.clone(), stream)),
+            Mail::Wake(task) => task.wake(),
+            Mail::Client(stream, hops) => driver.host.spawn(serve_client(driver.clone(), stream, hops)),
             Mail::Link { from, stream } => driver
                 .host
                 .spawn(driver.client_connection(stream, |node, now| node.shard_link_opened(from, now))),
@@ -100,13 +120,19 @@ pub(crate) async fn receive<H: Host>(driver: Rc<Driver<H>>, mut inbox: Unbounded
     }
 }
 
-async fn serve_client<H: Host>(driver: Rc<Driver<H>>, stream: DetachedStream) {
-    match driver.host.adopt(stream) {
-        Ok(stream) => {
-            let (peer, local) = (stream.peer(), stream.local());
-            driver.client_connection(stream, |node, now| node.client_opened(peer, local, now)).await;
+async fn serve_client<H: Host>(driver: Rc<Driver<H>>, stream: DetachedStream, hops: usize) {
+    let (all, own) = (&driver.mailboxes.all, usize::from(driver.mailboxes.own));
+    let is_drained = driver.inspect(|node| node.cluster().is_some_and(|it| it.membership().is_drained()));
+    if is_drained && hops < all.len() {
+        all[(own + 1) % all.len()].add_client(stream, hops + 1);
+    } else {
+        match driver.host.adopt(stream) {
+            Ok(stream) => {
+                let (peer, local) = (stream.peer(), stream.local());
+                driver.client_connection(stream, |node, now| node.client_opened(peer, local, now)).await;
+            }
+            Err(error) => driver.turn(|node, now| node.accept_failed(&error.to_string(), now)),
         }
-        Err(error) => driver.turn(|node, now| node.accept_failed(&error.to_string(), now)),
     }
-    driver.mailboxes.all[usize::from(driver.mailboxes.own)].clients.fetch_sub(1, Ordering::Relaxed);
+    all[own].clients.fetch_sub(1, Ordering::Relaxed);
 }
