@@ -33,7 +33,7 @@ const EVENTS_MAX: usize = 64;
 /// The requests of a load.
 pub struct Load<'a> {
     /// `__rand_int__` in a word stands for twelve digits: a random number below a million for each request.
-    /// `__rand_big__` is one below [`LARGE_NUMBERS`].
+    /// `__rand_big__` is one below [`LARGE_NUMBERS`], and `__rand_few__` one below a hundred.
     pub command: &'a [&'a str],
     /// Requests in a batch.
     pub pipeline: u32,

@@ -18,6 +18,7 @@ pub mod proxy;
 mod scripts;
 mod search;
 mod series_and_filters;
+mod shards;
 pub mod sites;
 mod snapshot;
 mod soak;
@@ -79,6 +80,8 @@ pub enum Part {
     Groups,
     /// CPU time through proxy-port, beside Twemproxy (`nutcracker`), which has to be installed, with the first peer
     Proxy,
+    /// Two and eight shards on two cores, beside one shard, and the peers with I/O threads
+    Shards,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
     /// Merging concurrent writes of one key after a partition
@@ -156,6 +159,7 @@ impl Part {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Shards => shards::columns(comparison),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
             Part::Soak => soak::COLUMNS.map(str::to_owned).to_vec(),
@@ -168,6 +172,7 @@ impl Part {
         match self {
             Part::Commands => commands::measure(comparison),
             Part::Memory => memory::measure(comparison),
+            Part::Shards => shards::measure(comparison),
             Part::Proxy => proxy::measure(comparison),
             Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),
