@@ -7,8 +7,8 @@ use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, site_swarm,
-    swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, shard_swarm,
+    site_swarm, swarm,
 };
 use crate::report::recording::Recording;
 
@@ -309,6 +309,12 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         title: "Each seed generates a group, a cluster or a primary with sentinels, and plain clients at proxy-port",
         is_clustered: true,
         draw: proxy_swarm::draw,
+    },
+    GeneratedScenario {
+        name: "shard-swarm",
+        title: "Each seed generates a server whose number of shards changes, or a cluster of such servers, clients and faults",
+        is_clustered: false,
+        draw: shard_swarm::draw,
     },
     GeneratedScenario {
         name: SITE_SWARM,

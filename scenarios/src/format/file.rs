@@ -386,6 +386,16 @@ impl Scenario {
         self.cluster.is_some_and(|spec| spec.formed == ClusterFormation::ByItself)
     }
 
+    /// Whether some server is given `shards`, at its start or by an order.
+    pub(crate) fn has_shards(&self) -> bool {
+        let restarts = self.operator.iter().filter_map(|step| match &step.get_ref().order {
+            Order::Restart { config, .. } => Some(config),
+            _ => None,
+        });
+        let nodes = self.nodes.iter().map(|node| &node.get_ref().config);
+        nodes.chain(restarts).chain([&self.server]).any(|config| config.contains_key("shards"))
+    }
+
     /// Whether the cluster runs itself.
     pub(crate) fn is_managed(&self) -> bool {
         self.forms_by_itself() || self.server.contains_key("cluster-seeds")

@@ -1,6 +1,7 @@
 //! Scenarios generated from a seed: [`swarm`] without a cluster, [`cluster_swarm`] with one, [`group_swarm`] with a
 //! group, [`cluster_group_swarm`] with a cluster of groups, [`managed_swarm`] with one that runs itself,
-//! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients. Some of their seeds use a template in place of
+//! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`.
+//! Some of their seeds use a template in place of
 //! random faults, and `lasting` gives all of them faults that do not heal.
 
 pub mod cluster_group_swarm;
@@ -12,6 +13,7 @@ pub mod managed_swarm;
 pub(crate) mod own_setup;
 pub mod proxy_swarm;
 pub mod sentinel_swarm;
+pub mod shard_swarm;
 pub mod site_swarm;
 pub mod swarm;
 mod templates;

@@ -189,7 +189,7 @@ pub(super) fn draw_each(
 }
 
 /// In half of the families, settings of the append-only file, and of how a replica loads a dataset.
-fn durability(rng: &mut ChaCha8Rng) -> BTreeMap<String, Setting> {
+pub(super) fn durability(rng: &mut ChaCha8Rng) -> BTreeMap<String, Setting> {
     let text = |text: &str| Setting::Text(text.to_owned());
     let mut drawn = BTreeMap::new();
     if chance(rng, 0.5) {
@@ -237,7 +237,7 @@ fn zones(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) -> (Ve
     (zones.to_vec(), vec![Route { between, link }])
 }
 
-fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
+pub(super) fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
     let mut groups = Vec::new();
     let kinds = [
         ("g", WorkloadKind::Appends),

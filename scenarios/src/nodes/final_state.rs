@@ -47,7 +47,9 @@ impl FinalState {
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
         check_at_rest(scenario, &states)?;
         let mut datasets = Vec::new();
-        for node in &mut nodes {
+        // A server with shards has no one offset. Its sampler compares the digests of each shard.
+        let has_replicas = states.iter().any(|(_, state)| !state.is_primary);
+        for node in nodes.iter_mut().filter(|_| has_replicas || !scenario.has_shards()) {
             let name = node.node.clone();
             let sample = node.dataset(&name).await;
             datasets.push(sample.ok_or_else(|| format!("{name} does not return its digest"))?);

@@ -1,16 +1,20 @@
 //! Starts the machines of a scenario. In a simulated world, a node's machine runs the production server and a sampler
 //! of its state. In every testbed, a client's machine runs a client of the workload.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
-use squall_driver::{LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start};
+use squall_driver::{
+    Config, Launcher, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start_shards,
+};
 use squall_net::Host;
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
 use crate::format::file::{NodeSpec, Scenario, Setting};
+use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::invariants;
 use crate::nodes::roles::Registration;
@@ -34,14 +38,27 @@ impl ReachedProbes {
     }
 }
 
-/// A server process. Its probes are saved when it ends for any reason.
+/// What `shards auto` finds on a simulated machine.
+const CORES: usize = 4;
+
 struct ServerProcess {
-    running: RunningServer<ServerHost>,
+    host: SimHost,
+    samples: Samples,
     probes: ReachedProbes,
-    _registration: Registration,
+    has_cluster_sites: bool,
+    has_programs: bool,
+    nodes: RefCell<Vec<ObservedNode>>,
 }
 
-impl Drop for ServerProcess {
+/// Its probes are saved when its process ends for any reason.
+struct ObservedNode {
+    running: RunningServer<ServerHost>,
+    probes: ReachedProbes,
+    _registration: Option<Registration>,
+    _dataset: Option<Rc<DatasetObserver>>,
+}
+
+impl Drop for ObservedNode {
     fn drop(&mut self) {
         // A panic may leave the node in an inconsistent state, and the run has failed anyway.
         if !std::thread::panicking() {
@@ -163,52 +180,97 @@ pub(crate) fn server_program(
     let config = scenario.parsed_config(spec);
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
-    let has_programs = !scenario.programs.is_empty();
+    let (has_programs, has_shards) = (!scenario.programs.is_empty(), scenario.has_shards());
     Rc::new(move |host: SimHost| {
-        let (config, samples, reached) = (config.clone(), samples.clone(), reached.clone());
-        let with_tls = ServerHost::new(&host, &tls);
+        let (config, with_tls) = (config.clone(), ServerHost::new(&host, &tls));
+        let process = Rc::new(ServerProcess {
+            host: host.clone(),
+            samples: samples.clone(),
+            probes: reached.clone(),
+            has_cluster_sites,
+            has_programs,
+            nodes: RefCell::default(),
+        });
         Box::pin(async move {
-            let (world, name) = (host.world().clone(), host.name());
-            let has_logged = Rc::new(Cell::new(false));
-            let logs = Rc::clone(&has_logged);
-            let log = move |line: LogLine<'_>| match line.level {
-                LogLevel::Notice | LogLevel::Warning => {
-                    logs.set(true);
-                    world
-                        .annotate(&name, format_args!("log {} {:?} {}", line.role, line.level, line.message));
-                }
-                _ => world.trace(&name, format_args!("log {} {:?} {}", line.role, line.level, line.message)),
+            let running = if has_shards {
+                let shared = SendWrapper::new(process.clone());
+                let launch = move |host, config, launcher| shared.start_node(host, config, launcher);
+                start_shards(with_tls, config, CORES, &|line| _ = log(&host, line), launch).await
+            } else {
+                Ok(process.start_node(with_tls, config, Launcher::default()))
             };
-            let boot_id = host.world().boot_id(host.machine());
-            let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
-            let running = start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
-            let offsets = samples.offsets.as_ref().map(|offsets| offsets.observer(&host));
-            let parts = samples.shards.observer(host.name());
-            let dataset = has_programs.then(|| samples.datasets.observer(&host, &running));
-            let (observer, world) =
-                (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
-            let check = invariants::observer(&samples.invariants, &host);
-            running.observe(move |server, now| {
-                check(server);
-                if let Some(observer) = observer.upgrade() {
-                    observer.observe(server, world.now(), has_logged.take());
+            let status = match running {
+                Ok(running) => running.exited().await,
+                Err(complaint) => {
+                    host.world().annotate(&host.name(), format_args!("log M Warning {complaint}"));
+                    1
                 }
-                offsets.iter().for_each(|observe| observe(server, now));
-                parts(server, now);
-            });
-            let inspector =
-                DirectInspector::new(running.clone(), samples.roles.is_clustered() || has_cluster_sites);
-            let watched = inspector.clone();
-            let registration = samples.roles.register(host.name(), Rc::new(move || watched.read_state()));
-            let process = ServerProcess { running, probes: reached, _registration: registration };
-            host.spawn(sample_periodically(host.clone(), inspector, samples));
-            let status = process.running.exited().await;
-            drop(process);
+            };
+            drop(process.nodes.take());
             if status != 0 {
                 restart_after_exit(&host);
             }
         }) as Process
     })
+}
+
+impl ServerProcess {
+    /// Starts the server's node, or one of its shards, with all that observes it.
+    fn start_node(
+        &self,
+        with_tls: ServerHost,
+        config: Config,
+        launcher: Launcher,
+    ) -> RunningServer<ServerHost> {
+        let ServerProcess { host, samples, .. } = self;
+        let (has_logged, is_first, is_shard) =
+            (Rc::new(Cell::new(false)), config.is_first_shard(), config.shard.is_some());
+        let (logs, logging_host) = (Rc::clone(&has_logged), host.clone());
+        let log = move |line: LogLine<'_>| logs.set(log(&logging_host, line) || logs.get());
+        let boot_id = host.world().boot_id(host.machine());
+        let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
+        let running = launcher.start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
+        // These follow one replication stream for each machine.
+        let offsets = samples.offsets.as_ref().filter(|_| !is_shard).map(|offsets| offsets.observer(host));
+        let parts = (!is_shard).then(|| samples.shards.observer(host.name()));
+        let dataset = (self.has_programs && !is_shard).then(|| samples.datasets.observer(host, &running));
+        let (observer, world) =
+            (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
+        let check = invariants::observer(&samples.invariants, host);
+        running.observe(move |server, now| {
+            check(server);
+            if let Some(observer) = observer.upgrade() {
+                observer.observe(server, world.now(), has_logged.take());
+            }
+            offsets.iter().for_each(|observe| observe(server, now));
+            parts.iter().for_each(|observe| observe(server, now));
+        });
+        let inspector =
+            DirectInspector::new(running.clone(), samples.roles.is_clustered() || self.has_cluster_sites);
+        let watched = inspector.clone();
+        let registration =
+            is_first.then(|| samples.roles.register(host.name(), Rc::new(move || watched.read_state())));
+        let node = ObservedNode {
+            running: running.clone(),
+            probes: self.probes.clone(),
+            _registration: registration,
+            _dataset: dataset,
+        };
+        self.nodes.borrow_mut().push(node);
+        host.spawn(sample_periodically(host.clone(), inspector, samples.clone()));
+        running
+    }
+}
+
+/// Returns whether the line is one for reports, and not only for the trace.
+fn log(host: &SimHost, line: LogLine<'_>) -> bool {
+    let text = format_args!("log {} {:?} {}", line.role, line.level, line.message);
+    let is_notable = matches!(line.level, LogLevel::Notice | LogLevel::Warning);
+    match is_notable {
+        true => host.world().annotate(&host.name(), text),
+        false => host.world().trace(&host.name(), text),
+    }
+    is_notable
 }
 
 /// Restarts the machine's process after the delay, unless it has been started by then.

@@ -1,0 +1,150 @@
+//! Servers with `shards`. Most seeds have one, which restarts with other numbers of shards and crashes while it moves its
+//! keys. The others have a cluster, which loses whole servers.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance, seeded_rng};
+use squall_sim::{
+    DiskFault, DiskOp, Fault, FaultStep, Size, Span, Workload, WorkloadKind, WriteConfirmation,
+};
+
+use super::swarm::{self, expect_zero, pick, unspanned};
+use crate::format::file::{
+    Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
+};
+
+/// Generates the scenario of a seed.
+pub fn draw(seed: u64) -> Scenario {
+    let rng = &mut seeded_rng(seed, "shard swarm", 0);
+    let scenario = if seed.is_multiple_of(5) { cluster(rng, seed) } else { alone(rng, seed) };
+    Scenario { links: swarm::links(rng), ..scenario }
+}
+
+fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
+    const LASTING_MS: u64 = 12_000;
+    let (node, names, lasting) = (|| "a".to_owned(), ["a".to_owned()], Span::from_millis(LASTING_MS));
+    let shards = |rng: &mut ChaCha8Rng| settings([("shards", *pick(rng, &["1", "2", "3", "auto", "7"]))]);
+    let is_synced = chance(rng, 0.7);
+    let mut server = swarm::durability(rng);
+    server.extend(shards(rng));
+    server.extend(settings([("appendonly", "yes")]));
+    if is_synced {
+        server.extend(settings([("appendfsync", "always"), ("no-appendfsync-on-rewrite", "no")]));
+    }
+    let mut clients = swarm::client_groups(rng, &names);
+    clients.push(writers(&names, None));
+    clients.extend(swarm::mixed_command_clients(rng, &names));
+    swarm::spread_over_databases(rng, &mut clients);
+    let (mut operator, mut faults) = (swarm::maintenance(rng, &names, lasting), Vec::new());
+    for round in 0..3 {
+        let at = 1_000 + round * 3_500 + below(rng, 1_000);
+        let order = match chance(rng, 0.8) {
+            true => Order::Restart { node: node(), config: shards(rng) },
+            false => Order::SendOnce { node: node(), words: vec!["DEBUG".to_owned(), "RESTART".to_owned()] },
+        };
+        operator.push(OperatorStep { at: Span::from_millis(at), order });
+        // With a slow disk, the crash falls between the steps of the resharding.
+        let mut state =
+            DiskFault { latency: Some(Span::from_millis(1 + below(rng, 10))), ..DiskFault::default() };
+        match below(rng, 8) {
+            0 => state.capacity = Some(Size(below(rng, 256 << 10))),
+            1 => state.fails = vec![*pick(rng, &[DiskOp::Sync, DiskOp::Append])],
+            _ => {}
+        }
+        faults.push(step(at, 1_500, Fault::Disk { node: node(), state }));
+        if chance(rng, 0.7) {
+            faults.push(step(at + 1 + below(rng, 800), 200, crash(rng, node(), is_synced)));
+        }
+    }
+    operator.sort_by_key(|step| step.at);
+    let zeros = ["lost-writes", "missing-deliveries", "non-linearizable-keys", "memory-limit-violations"];
+    Scenario {
+        server,
+        nodes: vec![unspanned(NodeSpec { keys: *pick(rng, &[0, 500]), ..node_named("a") })],
+        expectations: zeros.map(expect_zero).map(unspanned).into(),
+        ..swarm::scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(30))
+    }
+}
+
+/// One server is away at a time, for longer than clients may have to wait.
+fn cluster(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
+    let names: Vec<String> = ["a", "b", "c", "d"].map(str::to_owned)[..3 + below(rng, 2) as usize].into();
+    let shards = *pick(rng, &[2, 4]);
+    let server = settings([
+        ("shards", &shards.to_string()),
+        ("cluster-enabled", "yes"),
+        ("cluster-seeds", "a:6379 b:6379"),
+        ("cluster-expect", &(shards * names.len()).to_string()),
+        ("cluster-node-timeout", "1000"),
+        ("cluster-replace-after", pick::<&str>(rng, &["4s", "10m"])),
+        ("appendonly", "yes"),
+        ("appendfsync", "always"),
+    ]);
+    let wait =
+        WriteConfirmation { replicas: 1, within: Span::from_millis(300), on_disks: true, in_script: false };
+    // A shard without its replica confirms no write, and one that fails over may lose those that it has not confirmed.
+    let wait = chance(rng, 0.5).then_some(wait);
+    let expected = match wait {
+        Some(_) => expect_zero("lost-writes"),
+        None => Expectation { at_most: Some(Bound::Text("10s".to_owned())), ..expect_zero("longest-outage") },
+    };
+    let clients = vec![writers(&names, wait)];
+    let node = pick(rng, &names).clone();
+    let fault = match below(rng, 4) {
+        0 => Fault::Pause { node },
+        1 => Fault::PowerLoss { node, empty_disk: true },
+        _ => crash(rng, node, true),
+    };
+    let faults = vec![step(1_000 + below(rng, 2_000), 12_000, fault)];
+    Scenario {
+        server,
+        nodes: names.iter().map(|name| unspanned(node_named(name))).collect(),
+        expectations: vec![unspanned(expected)],
+        ..swarm::scenario_of_course(
+            seed,
+            clients,
+            faults,
+            Vec::new(),
+            Span::from_secs(16),
+            Span::from_secs(90),
+        )
+    }
+}
+
+/// Their keys lie in all shards.
+fn writers(names: &[String], wait: Option<WriteConfirmation>) -> ClientGroup {
+    let work = Workload {
+        keys: 50,
+        rate: 20.0,
+        wait,
+        ..Workload::on_nodes(WorkloadKind::Appends, names.to_vec(), 500)
+    };
+    ClientGroup { name: "w".to_owned(), count: 3, work }
+}
+
+fn crash(rng: &mut ChaCha8Rng, node: String, may_lose_power: bool) -> Fault {
+    match may_lose_power && chance(rng, 0.5) {
+        true => Fault::PowerLoss { node, empty_disk: false },
+        false => Fault::Crash { node },
+    }
+}
+
+fn step(at_ms: u64, lasting_ms: u64, fault: Fault) -> FaultStep {
+    FaultStep { at: Span::from_millis(at_ms), lasting: Some(Span::from_millis(lasting_ms)), fault }
+}
+
+fn settings<const N: usize>(lines: [(&str, &str); N]) -> BTreeMap<String, Setting> {
+    lines.map(|(name, value)| (name.to_owned(), Setting::Text(value.to_owned()))).into()
+}
+
+fn node_named(name: &str) -> NodeSpec {
+    NodeSpec {
+        name: name.to_owned(),
+        replica_of: None,
+        keys: 0,
+        config: BTreeMap::new(),
+        binary: None,
+        is_generated: false,
+    }
+}
