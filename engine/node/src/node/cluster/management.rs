@@ -26,7 +26,10 @@ impl Subsystems {
             has_keys: !engine.data.keyspace.is_empty(),
             is_deleting: !lost_slots.is_empty(),
             memory_bytes: engine.counted_bytes() as u64,
-            memory_bytes_max: Some(engine.config.maxmemory_bytes).filter(|max| *max > 0),
+            memory_bytes_max: Some(
+                engine.config.maxmemory_bytes / engine.config.shard.map_or(1, |it| it.count.into()),
+            )
+            .filter(|max| *max > 0),
             group: group.or(self.group_state.is_configured().then(GroupFacts::default)),
         };
         let facts = (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts);

@@ -13,6 +13,8 @@ use tikv_jemalloc_ctl::{Access, AsName, epoch, stats};
 
 /// How often the fragmentation is measured, and during a pass the load of the thread.
 const CHECK_PERIOD: Nanos = Nanos::from_millis(100);
+/// The same for each of several shards, whose wake-ups add up.
+const SHARD_CHECK_PERIOD: Nanos = Nanos::from_secs(1);
 /// After passes that gain nothing, the next one waits twice as many checks, up to this number.
 const FUTILE_CHECKS_MAX: u32 = 300;
 /// Units of work between two looks at the clock: some tens of microseconds.
@@ -91,8 +93,9 @@ impl Fragmentation {
 pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>) {
     // What the last pass has left, and how many checks have to pass before the same is tried again.
     let (mut left_bytes, mut patience, mut waited) = (0, 0, 0);
+    let period = running.inspect(|node| node.config().shard.map_or(CHECK_PERIOD, |_| SHARD_CHECK_PERIOD));
     loop {
-        host.sleep_until(host.now().mono + CHECK_PERIOD).await;
+        host.sleep_until(host.now().mono + period).await;
         let (is_on, ignored_bytes) =
             running.inspect(|node| (node.config().active_defrag, node.config().active_defrag_ignore_bytes));
         // These two figures are cheap, and are renewed for INFO as often.
