@@ -1,7 +1,7 @@
 //! Disk operations of the node. One task for each queue runs its operations one after another. The queues share the
 //! open files.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
@@ -21,6 +21,8 @@ pub(crate) struct DiskQueues<H: Host> {
     files: RefCell<BTreeMap<FileId, File<H>>>,
     /// Where relative paths start, within `dir`. Empty for `dir` itself.
     folder: String,
+    /// Requests that are waiting or running.
+    unfinished: Cell<usize>,
 }
 
 #[derive(Default)]
@@ -40,13 +42,31 @@ impl<H: Host> DiskQueues<H> {
             DiskQueue::Meta,
         ];
         let queues = disk_queues.into_iter().map(|queue| (queue, Queue::default())).collect();
-        DiskQueues { queues, files: RefCell::default(), folder }
+        DiskQueues { queues, files: RefCell::default(), folder, unfinished: Cell::new(0) }
     }
 
     pub fn request(&self, request: DiskRequest) {
         let queue = &self.queues[&request.queue];
         queue.requests.borrow_mut().push_back(request);
         queue.notify.notify();
+        self.unfinished.set(self.unfinished.get() + 1);
+    }
+
+    pub async fn execute(&self, host: &H, DiskRequest { ticket, op, .. }: DiskRequest) -> DiskDone {
+        let result = perform(host, self, ticket.owner, op).await;
+        DiskDone {
+            ticket,
+            result: result.map_err(|error| DiskError { kind: error.kind(), message: error.to_string() }),
+        }
+    }
+
+    /// Closes all files, unless a request is unfinished.
+    pub fn close_if_idle(&self) -> bool {
+        let is_idle = self.unfinished.get() == 0;
+        if is_idle {
+            self.files.take();
+        }
+        is_idle
     }
 
     fn file(&self, id: FileId) -> io::Result<File<H>> {
@@ -65,14 +85,13 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
     let queue = &driver.disk_queues.queues[&queue];
     loop {
         let request = queue.requests.borrow_mut().pop_front();
-        let Some(DiskRequest { ticket, op, .. }) = request else {
+        let Some(request) = request else {
             queue.notify.notified().await;
             continue;
         };
-        let result = perform(&driver.host, &driver.disk_queues, ticket.owner, op)
-            .await
-            .map_err(|error| DiskError { kind: error.kind(), message: error.to_string() });
-        driver.turn_after_pause(|node, now| node.disk_done(DiskDone { ticket, result }, now)).await;
+        let done = driver.disk_queues.execute(&driver.host, request).await;
+        driver.turn_after_pause(|node, now| node.disk_done(done, now)).await;
+        driver.disk_queues.unfinished.set(driver.disk_queues.unfinished.get() - 1);
         // If operations finish at once, this task must not run without a break.
         driver.host.yield_now().await;
     }

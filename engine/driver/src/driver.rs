@@ -16,9 +16,10 @@ use crate::LogLine;
 use crate::bus_watchdog::{BusWatchdog, SharedWriter};
 use crate::connection::{Connection, ConnectionKind};
 use crate::disk_queues::DiskQueues;
-use crate::listeners::Listeners;
+use crate::listeners::{Held, Listeners};
 use crate::notify::{Either, Notify, select};
 use crate::shards::mailbox::{self, Mailboxes};
+use crate::shards::promotion::Succession;
 use crate::timer::Timer;
 use crate::tls;
 use crate::workers::{self, Workers};
@@ -36,12 +37,15 @@ pub(crate) struct Driver<H: Host> {
     pub workers: Workers,
     pub mailboxes: Mailboxes,
     pub listeners: Listeners,
+    /// Set while open ports pass to this driver, or from it.
+    pub held_listeners: RefCell<Option<Held<H>>>,
+    pub succession: Succession<H>,
     pub disk_queues: DiskQueues<H>,
     pub timer: Timer,
     pub bus_watchdog: BusWatchdog,
     pause: Pause,
     exit: Exit,
-    log: Box<dyn Fn(LogLine<'_>)>,
+    pub log: Box<dyn Fn(LogLine<'_>)>,
     pub observer: OnceCell<Observer>,
 }
 
@@ -79,6 +83,8 @@ impl<H: Host> Driver<H> {
             workers: Workers::default(),
             mailboxes,
             listeners: Listeners::default(),
+            held_listeners: RefCell::default(),
+            succession: Succession::new(),
             disk_queues: DiskQueues::new(folder),
             timer: Timer::default(),
             bus_watchdog: BusWatchdog::default(),
@@ -168,6 +174,10 @@ impl<H: Host> Driver<H> {
                 Effect::CloseClient(id) if self.workers.close(id) => node.client_closed(id, now),
                 Effect::UseThreads(threads) => workers::resize(self, node, threads, now),
                 Effect::RunSlowReads => workers::run_slow_reads(self, node),
+                Effect::Exit { .. } if node.restart().is_some_and(|restart| restart.reshards) => {
+                    self.succession.has_begun.set(true);
+                    self.succession.notify.notify();
+                }
                 effect => self.perform(effect, now),
             }
         }
@@ -342,8 +352,19 @@ impl<H: Host> Driver<H> {
         }
     }
 
-    pub fn exit(&self, status: i32) {
+    /// Asks all connections to end. True if there are no clients any more.
+    pub fn close_connections(&self) -> bool {
+        let clients = self.clients.borrow();
+        clients.values().chain(self.links.borrow().values()).for_each(|notify| notify.close());
+        clients.is_empty()
+    }
+
+    pub fn pause_for_good(&self) {
         self.pause.until.set(Some(Mono(u64::MAX)));
+    }
+
+    pub fn exit(&self, status: i32) {
+        self.pause_for_good();
         self.exit.status.set(Some(status));
         self.workers.end();
         self.exit.notify.notify();

@@ -33,7 +33,7 @@ pub use squall_node::{
 };
 
 use driver::Driver;
-pub use shards::{Launcher, start_shards};
+pub use shards::{Launcher, check_layout, start_shards};
 pub use tls::tls_settings;
 
 /// What a server is started with.
@@ -57,6 +57,8 @@ pub struct LogLine<'a> {
 /// A running server. A clone is another handle to the same server, which goes on when all handles are dropped.
 pub struct RunningServer<H: Host> {
     driver: Rc<Driver<H>>,
+    /// This handle passes from a promoted replica to the first of its shards.
+    follows: bool,
 }
 
 /// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks. It has one shard,
@@ -66,54 +68,61 @@ pub fn start<H: Host>(host: H, options: ServerOptions) -> RunningServer<H> {
 }
 
 impl<H: Host> RunningServer<H> {
+    fn driver(&self) -> &Rc<Driver<H>> {
+        self.driver.succession.next.get().filter(|_| self.follows).unwrap_or(&self.driver)
+    }
+
     /// Waits until clients can connect. False if the server has ended before.
     pub async fn listening(&self) -> bool {
-        self.driver.listening().await
+        self.driver().listening().await
     }
 
     /// Waits for the exit, and returns the exit status. Nothing is served afterwards.
     pub async fn exited(&self) -> i32 {
-        self.driver.exited().await
+        self.driver.exited().await;
+        self.driver().exited().await
     }
 
     /// Asks for an orderly shutdown, as SIGTERM does. During a pause the request waits.
     pub async fn terminate(&self) {
-        self.driver.turn_after_pause(|node, now| node.terminate(now)).await;
+        self.driver.succession.settled(&self.driver.host).await;
+        self.driver().turn_after_pause(|node, now| node.terminate(now)).await;
     }
 
     /// The same, as SIGINT does.
     pub async fn interrupt(&self) {
-        self.driver.turn_after_pause(|node, now| node.interrupt(now)).await;
+        self.driver.succession.settled(&self.driver.host).await;
+        self.driver().turn_after_pause(|node, now| node.interrupt(now)).await;
     }
 
     /// Updates what INFO shows about the process.
     pub fn set_environment(&self, environment: ProcessInfo) {
-        self.driver.turn(|node, _| node.set_environment(environment));
+        self.driver().turn(|node, _| node.set_environment(environment));
     }
 
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
     pub fn defragment(&self, defrag: &mut Defrag) -> bool {
-        self.driver.continue_turn().0.defragment(defrag)
+        self.driver().continue_turn().0.defragment(defrag)
     }
 
     /// Updates what INFO shows about defragmentation, which has run for `elapsed` since the last report.
     pub fn report_defrag(&self, progress: DefragProgress, elapsed: Nanos) {
-        self.driver.continue_turn().0.report_defrag(progress, elapsed);
+        self.driver().continue_turn().0.report_defrag(progress, elapsed);
     }
 
     /// Reads the node between two turns.
     pub fn inspect<R>(&self, look: impl FnOnce(&Node) -> R) -> R {
-        self.driver.inspect(look)
+        self.driver().inspect(look)
     }
 
     /// Shows the node to `observer` at the end of every turn from now on. Only the first observer is kept.
     pub fn observe(&self, observer: impl Fn(&Node, Now) + 'static) {
-        self.driver.observer.get_or_init(|| Box::new(observer));
+        self.driver().observer.get_or_init(|| Box::new(observer));
     }
 }
 
 impl<H: Host> Clone for RunningServer<H> {
     fn clone(&self) -> RunningServer<H> {
-        RunningServer { driver: self.driver.clone() }
+        RunningServer { driver: self.driver.clone(), follows: self.follows }
     }
 }

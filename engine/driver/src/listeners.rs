@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 use squall_net::{Address, Endpoint, Host, Listener, Stream};
-use squall_node::{ListenAddress, ListenFor, ListenRequest};
+use squall_node::{Config, ListenAddress, ListenFor, ListenRequest, listen_requests};
 
 use crate::driver::Driver;
 use crate::notify::{Either, Notify, select};
@@ -40,6 +40,33 @@ impl Listeners {
     }
 }
 
+/// Open ports that no node serves. Clients wait in their backlogs.
+pub(crate) type Held<H> = BTreeMap<Endpoint, <H as Host>::Listener>;
+
+/// Opens the TCP ports of a node before it exists.
+pub(crate) async fn hold<H: Host>(host: &H, config: &Config) -> Result<Held<H>, String> {
+    let mut held = BTreeMap::new();
+    for request in listen_requests(config) {
+        let endpoint = endpoint(&request);
+        if port_of(&endpoint).is_none() || held.contains_key(&endpoint) {
+            continue;
+        }
+        match host.listen(&endpoint, request.backlog).await {
+            Ok(listener) => _ = held.insert(endpoint, listener),
+            Err(error) if request.optional && error.kind() != std::io::ErrorKind::AddrInUse => {}
+            Err(error) => return Err(format!("Could not listen on {}: {error}", request.address)),
+        }
+    }
+    Ok(held)
+}
+
+/// Stops accepting, and leaves the ports open.
+pub(crate) async fn release<H: Host>(driver: &Rc<Driver<H>>) -> Held<H> {
+    driver.held_listeners.replace(Some(BTreeMap::new()));
+    close(driver, |_| true).await;
+    driver.held_listeners.take().unwrap_or_default()
+}
+
 pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
     loop {
         let wish = driver.listeners.requests.borrow_mut().pop_front();
@@ -66,6 +93,7 @@ async fn apply<H: Host>(driver: &Rc<Driver<H>>, wish: Vec<ListenRequest>) {
             None => has_all &= listen(driver, endpoint, request).await || request.optional,
         }
     }
+    driver.held_listeners.take();
     if has_all {
         close(driver, |open| !is_wished(open)).await;
     }
@@ -104,7 +132,12 @@ fn port_of(endpoint: &Endpoint) -> Option<u16> {
 
 /// Starts to listen. If that fails, the node is told why.
 async fn listen<H: Host>(driver: &Rc<Driver<H>>, endpoint: &Endpoint, request: &ListenRequest) -> bool {
-    match driver.host.listen(endpoint, request.backlog).await {
+    let held = driver.held_listeners.borrow_mut().as_mut().and_then(|held| held.remove(endpoint));
+    let opened = match held {
+        Some(listener) => Ok(listener),
+        None => driver.host.listen(endpoint, request.backlog).await,
+    };
+    match opened {
         Ok(listener) => {
             let open =
                 Rc::new(OpenListener { request: RefCell::new(request.clone()), notify: Notify::default() });
@@ -148,7 +181,10 @@ async fn accept_all<H: Host>(
             }
         }
     }
-    drop(listener);
+    match &mut *driver.held_listeners.borrow_mut() {
+        Some(held) => _ = held.insert(endpoint.clone(), listener),
+        None => drop(listener),
+    }
     driver.listeners.open.borrow_mut().remove(&endpoint);
     driver.listeners.notify.notify();
 }

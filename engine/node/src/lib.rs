@@ -9,6 +9,7 @@
 //! - `slice`: the size of long work; `snapshot`, `key_copy`: the dataset and single keys, for a file or another server;
 //! - `cluster`: this node's part in a cluster; `group`: its part in a group that elects its primary;
 //! - `site`: the primary of a site among the other sites;
+//! - `resharding`: the data of a server, divided among another number of shards;
 //! - `participation`: when these parts begin;
 //! - `admission`: which connections are accepted; `listeners`: addresses to listen on; `tls`: certificates;
 //! - `reply_gate`: replies that wait for the disk or for the group; `links`: what waits to be sent to other servers;
@@ -47,6 +48,7 @@ mod probes;
 mod proxy;
 mod replication;
 mod reply_gate;
+pub mod resharding;
 mod shards;
 mod site;
 mod slice;

@@ -14,6 +14,8 @@ use squall_net::real::RealHost;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
+use crate::shard_directory;
+
 /// Another process may take a free port before the server has it.
 const PORT_ATTEMPTS: usize = 5;
 const LOADING_POLL: Nanos = Nanos::from_millis(1);
@@ -77,6 +79,7 @@ impl Embedded {
     fn spawn(config: Config, directory: TempDir) -> io::Result<Embedded> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, config.port));
         let ((stop, stopped), (report, reported)) = (oneshot::channel(), mpsc::channel());
+        let lock = shard_directory::lock(&config).map_err(io::Error::other)?;
         let thread = thread::Builder::new()
             .name(format!("squall-{}", config.port))
             .stack_size(8 << 20)
@@ -84,6 +87,7 @@ impl Embedded {
                 let served = RealHost::run(PathBuf::from(&config.dir), async |host| {
                     serve(host, config, &report, stopped).await
                 });
+                drop(lock);
                 served.unwrap_or_else(|error| _ = report.send(Err(error)));
             })?;
         let server = Embedded { address, stop: Some(stop), thread: Some(thread), _directory: directory };
@@ -148,10 +152,11 @@ async fn serve(
         let environment = ProcessInfo { process_id: std::process::id(), ..ProcessInfo::default() };
         launcher.start(host, ServerOptions { config, environment, log: Box::new(node_log.clone()) })
     };
-    let running = match start_shards(host.clone(), config, cores, &log, start).await {
+    let running = match start_shards(host.clone(), config.clone(), cores, &log, start).await {
         Ok(running) => running,
         Err(complaint) => return drop(report.send(Err(io::Error::other(complaint)))),
     };
+    shard_directory::remove_empty_folders(&config);
     let life = async {
         if !running.listening().await {
             return std::future::pending().await;

@@ -4,6 +4,8 @@
 #![forbid(unsafe_code)]
 
 mod embedded;
+#[doc(hidden)]
+pub mod shard_directory;
 
 pub use embedded::Embedded;
 pub use squall_driver::*;

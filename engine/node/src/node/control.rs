@@ -416,7 +416,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        let restart = Restart { delay, is_orderly: orderly };
+        let restart = Restart { delay, is_orderly: orderly, reshards: false };
         shutdown::begin(engine, self, ShutdownOptions::default(), Some(restart), Some(session.id));
     }
 }

@@ -63,6 +63,7 @@ impl Subsystems {
         if engine.scripts.is_suspended() {
             return;
         }
+        self.exit_if_promoted(engine);
         self.queue_for_cursor(CursorUser::Save);
         if engine.data.role == Role::Primary && std::mem::take(&mut engine.data.has_replayed_clock_reading) {
             self.persistence.log.scheduled |= engine.config.appendonly;

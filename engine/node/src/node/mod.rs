@@ -4,7 +4,7 @@
 //! - `timers`: what is due when; `scheduler`: long work, in slices;
 //! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
-//! - `config_set`, `cron`, `log_reload`, `readiness`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
+//! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
 //!
 //! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
 
@@ -19,6 +19,7 @@ mod loopback;
 mod memcached;
 mod readiness;
 mod requests;
+mod resharding;
 mod scheduler;
 mod scripts;
 mod shards;
@@ -66,11 +67,7 @@ pub struct Node {
 impl Node {
     /// A node that starts to listen and to load its dataset. Poll its effects.
     pub fn new(options: NodeOptions, now: Now) -> Node {
-        let mut engine = Engine::new(options.config, options.seed, now);
-        engine.process_info = options.environment;
-        let mut subsystems = Subsystems::new(&mut engine);
-        subsystems.start(&mut engine);
-        Node { engine, subsystems }
+        Node::with_part(options, None, now)
     }
 
     /// False if `poll_effect` has nothing, as after most turns.

@@ -22,6 +22,8 @@ pub struct Restart {
     pub delay: Nanos,
     /// Whether data and the current configuration are kept.
     pub is_orderly: bool,
+    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes on.
+    pub reshards: bool,
 }
 
 /// Exit status of a restart. A supervisor that does not know it restarts the process as after a fault.
@@ -97,7 +99,12 @@ pub(crate) fn begin(
     if restart.is_some_and(|restart| !restart.is_orderly) {
         return exit(subsystems, restart);
     }
-    subsystems.effects.warning("User requested shutdown...");
+    subsystems.effects.warning(match restart {
+        Some(Restart { reshards: true, .. }) => {
+            "This primary closes its connections, and divides its data among the shards"
+        }
+        _ => "User requested shutdown...",
+    });
     subsystems.shutdown_attempt += 1;
     let begun = ShardSignal::ShutdownBegun { attempt: subsystems.shutdown_attempt, options };
     subsystems.effects.signal_other_shards(&engine.config, &begun);
@@ -314,7 +321,9 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
 impl Subsystems {
     /// A signal asks for the shutdown.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
-        if self.shutdown.is_some() || self.slow_script.holds_end_back(engine, wish) {
+        let is_ending =
+            self.shutdown.as_ref().is_some_and(|it| it.restart.is_none_or(|restart| !restart.reshards));
+        if is_ending || self.slow_script.holds_end_back(engine, wish) {
             return;
         }
         self.effects.warning("Received a signal to terminate, scheduling shutdown...");

@@ -13,6 +13,7 @@ use squall_group::Record;
 use super::cron::Cron;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
+use super::resharding::Promotion;
 use super::scheduler::Scheduler;
 use super::scripts::SlowScript;
 use super::shared_settings::SharedFile;
@@ -31,6 +32,7 @@ use crate::persistence::{Outcome, Persistence, SaveFor};
 use crate::prefetch::Prefetcher;
 use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
+use crate::resharding::Part;
 use crate::shards;
 use crate::site::{LostValues, SitePrimary};
 use crate::tls::{Certificates, TlsReload};
@@ -62,6 +64,9 @@ pub(crate) struct Subsystems {
     /// At the first of several shards: the others that are still loading.
     pub starting_shards: u16,
     pub log_reload: Option<LogReload>,
+    /// The data to start with, in the place of the files.
+    pub given_part: Option<Box<Part>>,
+    pub promotion: Promotion,
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
     pub shared_file: SharedFile,
@@ -109,6 +114,8 @@ impl Subsystems {
                 0
             },
             log_reload: None,
+            given_part: None,
+            promotion: Promotion::default(),
             config_rewrite: None,
             acl_file: AclFile::default(),
             shared_file: SharedFile::default(),
@@ -164,7 +171,10 @@ impl Subsystems {
             return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
         }
         self.group_state.start(engine, &mut self.effects);
-        self.persistence.start_loading(engine, &mut self.effects);
+        match self.given_part.take() {
+            Some(part) => self.start_with_part(engine, *part),
+            None => self.persistence.start_loading(engine, &mut self.effects),
+        }
     }
 
     /// The dataset is loaded.

@@ -123,6 +123,7 @@ impl Subsystems {
                 Phase::Role if self.replication.has_role_change() => {
                     self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
                     self.follow_role_in_site(engine);
+                    self.exit_if_promoted(engine);
                     self.due.mark(Phase::Flush);
                 }
                 Phase::Role => {}

@@ -16,6 +16,11 @@ impl Persistence {
         order: BackupOrder,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        if engine.config.shard.is_some() {
+            return Err(CommandError::line(
+                "ERR BACKUP would copy only one shard of this server. Use squall-server --backup",
+            ));
+        }
         let (backup, requester) = (&mut self.backup, session.ticket());
         let mut wait_for = |ordered: Result<(), &str>| {
             ordered

@@ -211,6 +211,12 @@ pub fn shard_in(nodes_conf: &str) -> Option<(String, Vec<(u16, u16)>)> {
     Some((shard.to_string(), ranges.map(|(first, last)| (first.number(), last.number())).collect()))
 }
 
+/// Whether the node with this nodes.conf has no slots and knows no other: it was drained, or has never joined.
+pub fn is_in_no_cluster(nodes_conf: &str) -> bool {
+    let cluster = Cluster::restore(Options::default(), [0; 32], nodes_conf, Now::default());
+    cluster.is_ok_and(|cluster| cluster.members().count() == 1 && cluster.myself().slots.is_empty())
+}
+
 /// The nodes.conf of a new node that knows no other, and has these slots.
 pub fn nodes_conf_with(ranges: &[(u16, u16)], seed: [u8; 32], now: Now) -> String {
     let mut slots = SlotSet::default();

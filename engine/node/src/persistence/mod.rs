@@ -23,6 +23,7 @@ use squall_store::rdb::{Aux, Loaded, NO_DATASET_ID};
 
 use crate::effect::{DiskDone, Effects};
 use crate::probes::Probe;
+pub use aof::first_log;
 pub(crate) use aof::{AppendLog, LogPosition, Recorded};
 use aof::{LoadStep, LogLoad, LogLoaded, Replayed};
 use backup::Backup;
@@ -122,6 +123,13 @@ impl Persistence {
         engine.data.loading = true;
         self.loading_from = engine.data.now.mono;
         self.log_loading = Some(Box::new(LogLoad::begin(engine, effects)));
+    }
+
+    /// The dataset of the append-only file is in memory already.
+    pub fn resume_log(&mut self, engine: &mut Engine, effects: &mut Effects, aux: Aux) {
+        let mut load = Box::new(LogLoad::begin(engine, effects));
+        load.in_memory = Some(aux);
+        self.log_loading = Some(load);
     }
 
     pub fn is_saving(&self) -> bool {

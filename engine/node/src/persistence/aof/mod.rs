@@ -1,7 +1,7 @@
 //! The append-only file: the commands that have changed the dataset, in Redis 7's multi-part format. A directory holds
 //! a base, increments, and a manifest that names them.
 //!
-//! - `manifest`: which files there are; `annotation`, `scanner`: their content;
+//! - `manifest`: which files there are; `annotation`, `scanner`: their content; `first_log`: those of a new shard;
 //! - `load`, `replay`: loading at start; `load::damaged_tail`: a torn or damaged end;
 //! - `writer`: appends, syncs, and which output has to wait; `unsynced_note`: after a failed sync; `time_notes`: when
 //!   commands were written; `reader`: the log as a backup reads it;
@@ -13,6 +13,7 @@
 mod annotation;
 mod cleanup;
 mod command_encoder;
+mod first_log;
 mod info;
 mod load;
 pub(super) mod manifest;
@@ -37,6 +38,7 @@ use crate::persistence::save::SaveTarget;
 use crate::probes::Probe;
 use cleanup::{Cleanup, IncrementSizes};
 pub(crate) use command_encoder::CommandEncoder;
+pub use first_log::first_log;
 pub(crate) use load::{LoadStep, LogLoad, LogLoaded, Replayed};
 use manifest::LogFile;
 pub(crate) use manifest::Manifest;

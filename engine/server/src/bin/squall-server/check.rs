@@ -1,5 +1,6 @@
 //! `squall-server --check-rdb FILE` and `--check-aof [--fix] FILE|MANIFEST`: whether a server could load these files.
-//! `--fix` cuts off a damaged end of the last file, and keeps what it cuts off beside it.
+//! `--fix` cuts off a damaged end of the last file, and keeps what it cuts off beside it. In a directory with
+//! shards, the usual name stands for that file of each shard.
 #![allow(clippy::disallowed_methods, reason = "files are checked without a host")]
 
 use std::fs::{self, File, OpenOptions};
@@ -7,6 +8,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use squall_node::check::{FileCheck, FileKind, FileReport, files_of_manifest};
+use squall_node::resharding::Layout;
 
 use crate::log;
 
@@ -22,6 +24,27 @@ pub struct Task {
 
 /// Prints the result. True if everything can be loaded, after a repair if there was one.
 pub fn run(task: &Task) -> Result<bool, String> {
+    let Some(paths) = paths_in_shards(&task.path) else { return check_dataset(task) };
+    paths
+        .into_iter()
+        .try_fold(true, |are_whole, path| Ok(check_dataset(&Task { path, ..task.clone() })? && are_whole))
+}
+
+/// The files that a placeholder stands for.
+fn paths_in_shards(path: &Path) -> Option<Vec<PathBuf>> {
+    let placeholder = Layout::PLACEHOLDER.as_bytes();
+    if fs::metadata(path).ok()?.len() != placeholder.len() as u64 || fs::read(path).ok()? != placeholder {
+        return None;
+    }
+    let path = std::path::absolute(path).ok()?;
+    path.ancestors().skip(1).take(2).find_map(|directory| {
+        let layout = Layout::parse(&fs::read(directory.join(Layout::FILE)).ok()?).ok()?;
+        let name = path.strip_prefix(directory).ok()?;
+        Some(layout.folders().iter().map(|folder| directory.join(folder).join(name)).collect())
+    })
+}
+
+fn check_dataset(task: &Task) -> Result<bool, String> {
     let files = match task.kind {
         FileKind::Rdb => vec![task.path.clone()],
         FileKind::Log => files_of_log(&task.path)?,

@@ -1,5 +1,5 @@
 //! A lock on nodes.conf, because two processes that share one file would use one node id. nodes.conf is replaced as a
-//! whole, so the lock is on a file beside it. It ends with the process.
+//! whole, so the lock is on a file beside it. It ends with the process. Of several shards, the first has this file.
 
 use std::fs::{File, TryLockError};
 

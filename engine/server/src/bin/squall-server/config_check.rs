@@ -32,6 +32,9 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         {
             faults.push(format!("TLS: {error}"));
         }
+        if Path::new(&config.dir).is_dir() {
+            faults.extend(squall_server::check_layout(host.disk(), &config, crate::cores()).await.err());
+        }
         faults.extend(of_ports(&host, &config).await);
         faults
     });
@@ -97,7 +100,11 @@ fn shown(path: &Path) -> String {
 async fn of_ports(host: &RealHost, config: &Config) -> Vec<String> {
     let mut faults = Vec::new();
     let mut runs_already = None;
-    for request in listen_requests(config) {
+    let requests = match config.shard_count(crate::cores()) {
+        1 => listen_requests(config),
+        count => (0..count).flat_map(|index| listen_requests(&config.for_shard(index, count))).collect(),
+    };
+    for request in requests {
         // The socket file of a server that runs stays untouched.
         let ListenAddress::Tcp { host: name, port, .. } = &request.address else { continue };
         let endpoint = Endpoint::Tcp(Address { host: name.clone(), port: *port });

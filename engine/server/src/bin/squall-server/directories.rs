@@ -6,6 +6,7 @@ use std::path::Path;
 use rustix::fs::{Access, Mode, OFlags, access, open};
 use rustix::io::Errno;
 use squall_node::Config;
+use squall_node::resharding::Layout;
 
 use crate::command_line;
 
@@ -19,8 +20,14 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
         return Vec::new();
     }
     let mut directories = vec![base.to_owned()];
-    directories
-        .extend(config.appendonly.then(|| base.join(&config.appenddirname)).filter(|path| path.exists()));
+    let folders = Layout::of(config, config.shard_count(crate::cores())).folders();
+    directories.extend(
+        folders.iter().filter(|it| !it.is_empty()).map(|it| base.join(it)).filter(|path| path.exists()),
+    );
+    if config.appendonly {
+        let logs = directories.clone().into_iter().map(|folder| folder.join(&config.appenddirname));
+        directories.extend(logs.filter(|path| path.exists()));
+    }
     let complaint = |path: &std::path::PathBuf| {
         let error = unwritable(path)?;
         Some(format!(

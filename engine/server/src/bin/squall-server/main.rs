@@ -29,7 +29,7 @@ use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{Launcher, RunningServer, ServerOptions, start_shards};
+use squall_server::{Launcher, RunningServer, ServerOptions, shard_directory, start_shards};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -132,6 +132,8 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
         log::say(LogLevel::Warning, &warning);
     }
     let _lock = cluster_lock::take(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
+    let _shards_lock =
+        shard_directory::lock(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     let _pidfile = daemon::write_pidfile(config);
     loop {
         let ended = RealHost::run(".", async |host| run(host, config.clone(), launch).await)
@@ -142,6 +144,10 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
             *config = in_force;
         }
     }
+}
+
+fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// How a server has ended.
@@ -155,16 +161,16 @@ async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, S
     let supervisor = daemon::Supervisor::new(&config);
     let mut observer = Observer::new(&config);
     let environment = observer.observe();
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let start = move |host: RealHost, config, launcher: Launcher| {
         let options = ServerOptions { config, environment: environment.clone(), log: Box::new(log::write) };
         let running = launcher.start(host.clone(), options);
         host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
         running
     };
-    let running = start_shards(host.clone(), config, cores, &log::write, start)
+    let running = start_shards(host.clone(), config.clone(), cores(), &log::write, start)
         .await
         .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
+    shard_directory::remove_empty_folders(&config);
     watch_signals(&host, &running).map_err(|error| format!("signals cannot be caught: {error}"))?;
     host.spawn(observe(host.clone(), running.clone(), observer, supervisor));
     if running.listening().await {

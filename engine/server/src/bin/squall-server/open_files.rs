@@ -55,6 +55,11 @@ pub fn clients_max(config: &Config) -> u64 {
 /// Files that are not clients' connections.
 fn reserved(config: &Config) -> u64 {
     let workers = u64::from(config.io_threads).saturating_sub(1);
-    let nodes = if config.cluster_enabled { NODES } else { 0 };
-    OWN_FILES + workers * FILES_PER_WORKER + nodes * FILES_PER_NODE
+    let nodes = if config.has_cluster_bus() { NODES } else { 0 };
+    let shards = match (config.shard, config.shards) {
+        (Some(shard), _) => shard.count,
+        (_, Some(count)) => count,
+        _ => config.shard_count(crate::cores()),
+    };
+    u64::from(shards) * (OWN_FILES + nodes * FILES_PER_NODE) + workers * FILES_PER_WORKER
 }

@@ -81,8 +81,23 @@ async fn has_no_seeds(host: &RealHost, config: &Config) -> bool {
     true
 }
 
-/// Logs in as the nodes do, since the clients' password may have changed.
+/// Each shard is a member, and all drain at once, so that none takes the slots of another.
 async fn drain(host: &RealHost, config: &Config) -> Outcome<()> {
+    let count = config.shard_count(crate::cores());
+    if count == 1 || !config.has_cluster_bus() {
+        return drain_member(host, config).await;
+    }
+    let mut outcome = Ok(());
+    for own in (0..count).map(|index| config.port_of_shard(index)) {
+        let (port, tls_port) = if config.tls_cluster { (0, own) } else { (own, 0) };
+        let member = Config { port, tls_port, unixsocket: String::new(), ..config.clone() };
+        outcome = outcome.and(drain_member(host, &member).await);
+    }
+    outcome
+}
+
+/// Logs in as the nodes do, since the clients' password may have changed.
+async fn drain_member(host: &RealHost, config: &Config) -> Outcome<()> {
     let mut client = Client::connect(host, &server_address::of_config(config, None)).await?;
     let mut ask = async |words: &[&str]| -> Outcome<Value> {
         match client.ask(words).await? {

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, NodeControl, access_clock};
 use squall_resp::long_input;
-use squall_store::rdb::{LoadOptions, Loaded, Loader, Loading};
+use squall_store::rdb::{Aux, LoadOptions, Loaded, Loader, Loading};
 
 use super::cleanup::IncrementSizes;
 use super::manifest::Manifest;
@@ -33,6 +33,8 @@ pub(crate) struct LogLoad {
     names: FileNames,
     /// The files are those of `preload-file`, and must not be changed.
     is_preload: bool,
+    /// Set if the node has the dataset already, so that the files need not be read.
+    pub in_memory: Option<Aux>,
     stage: Stage,
     manifest: Manifest,
     sources: Vec<Source>,
@@ -139,6 +141,7 @@ impl LogLoad {
         LogLoad {
             names: FileNames::of(&engine.config),
             is_preload: false,
+            in_memory: None,
             stage: Stage::Over,
             manifest: Manifest::default(),
             sources: Vec::new(),
@@ -297,6 +300,12 @@ impl LogLoad {
                 self.current += 1;
                 if self.current < self.sources.len() {
                     self.open_current(effects);
+                } else if let Some(aux) = self.in_memory.take() {
+                    for Source { file, .. } in &self.sources {
+                        effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Close { file: *file });
+                    }
+                    self.replay.take_base(aux);
+                    return self.go_on(engine, log, effects, Then::OpenLast);
                 } else {
                     self.begin_reading(engine, effects);
                 }
