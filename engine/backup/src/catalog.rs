@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::error::{About, BackupError, Result};
-use crate::index::{Backup, Dataset, Piece, Span, merged};
+use crate::index::{Backup, Piece, Span, merged};
 use crate::origin::Origin;
 use crate::target::{DAMAGED, INDEXES, PIECES, Target};
 
@@ -117,12 +117,13 @@ impl Catalog {
         Err(BackupError::NotThere(format!("there is no backup here{}", until.unwrap_or_default())))
     }
 
-    /// The backup to restore a second from, or the newest state: the one with the shortest log before it.
+    /// The backup to restore a second from, or the newest state: the one with the shortest log before it. It is returned
+    /// with one dataset for each shard.
     pub(crate) async fn choose<T: Target>(
         &self,
         target: &T,
         second: Option<u64>,
-    ) -> Result<(String, Dataset, Origin)> {
+    ) -> Result<(String, Backup)> {
         let Some(newest) = self.names.last() else {
             return Err(BackupError::NotThere("there is no backup here".to_owned()));
         };
@@ -139,18 +140,16 @@ impl Catalog {
                 }
                 other => other,
             })?;
-            let dataset = backup.datasets.last().cloned();
             let none = || BackupError::Damaged(format!("backup {newest}: it is empty"));
-            return Ok((newest.clone(), dataset.ok_or_else(none)?, backup.origin));
+            return Ok((newest.clone(), backup.at(None).ok_or_else(none)?));
         };
         let mut damage = None;
         let mut spans = Vec::new();
         for name in self.names.iter().rev() {
             match self.load_whole(target, &pieces, name).await {
                 Ok(backup) => {
-                    let has = |dataset: &&Dataset| dataset.spans().iter().any(|span| is_in(second, *span));
-                    if let Some(dataset) = backup.datasets.iter().rev().find(has) {
-                        return Ok((name.clone(), dataset.clone(), backup.origin));
+                    if let Some(chosen) = backup.at(Some(second)) {
+                        return Ok((name.clone(), chosen));
                     }
                     spans.extend(backup.spans());
                 }
@@ -199,10 +198,6 @@ impl Pieces {
         }
         Ok(())
     }
-}
-
-fn is_in(second: u64, (from, until): Span) -> bool {
-    (from..=until).contains(&second)
 }
 
 /// Why no backup has this second.

@@ -9,9 +9,11 @@ use squall_node::check::{LogProgress, Timeline};
 use crate::error::{BackupError, Result};
 use crate::origin::Origin;
 
-/// The formats that this version writes. Earlier releases would take the backup of a cluster for an empty one.
+/// The formats that this version writes. Earlier releases would take the backup of a cluster for an empty one, and
+/// restore only one shard of a server.
 const FORMAT: u32 = 1;
 const CLUSTER_FORMAT: u32 = 2;
+const SHARDED_FORMAT: u32 = 3;
 /// Hexadecimal digits of the hash in a name.
 const HASH_DIGITS: usize = 16;
 /// Hashing this takes about 0.1 ms.
@@ -25,13 +27,24 @@ pub struct Backup {
     pub format: u32,
     /// When it was made, in seconds since 1970.
     pub made: u64,
-    /// In order of time. The last one leads to the newest state.
+    /// For each shard in order of time. Its last one leads to the newest state.
     pub datasets: Vec<Dataset>,
     #[serde(default)]
     pub origin: Origin,
     /// In the backup of a cluster, which has no `datasets`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<Shard>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharding: Option<Sharding>,
+}
+
+/// What a server with several shards has beside their folders.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Sharding {
+    /// The text of shards.conf.
+    pub layout: String,
+    /// `dbfilename`, under which a placeholder lies.
+    pub snapshot: String,
 }
 
 /// The snapshot of one primary of a cluster.
@@ -50,7 +63,10 @@ pub struct Shard {
 /// A base and the log that follows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Dataset {
-    /// The manifest of the append-only file, relative to the server's directory. None for an RDB file alone.
+    /// That of its shard. Empty at a server that has one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub folder: String,
+    /// The manifest of the append-only file, relative to that folder. None for an RDB file alone.
     pub manifest: Option<String>,
     pub base: Option<StoredFile>,
     pub increments: Vec<StoredFile>,
@@ -90,12 +106,13 @@ pub struct Log {
 }
 
 impl Backup {
-    pub fn new(made: u64, datasets: Vec<Dataset>, origin: Origin) -> Backup {
-        Backup { format: FORMAT, made, datasets, origin, shards: Vec::new() }
+    pub fn new(made: u64, datasets: Vec<Dataset>, origin: Origin, sharding: Option<Sharding>) -> Backup {
+        let format = if sharding.is_some() { SHARDED_FORMAT } else { FORMAT };
+        Backup { format, made, datasets, origin, shards: Vec::new(), sharding }
     }
 
     pub fn of_cluster(made: u64, shards: Vec<Shard>, origin: Origin) -> Backup {
-        Backup { format: CLUSTER_FORMAT, made, datasets: Vec::new(), origin, shards }
+        Backup { format: CLUSTER_FORMAT, made, datasets: Vec::new(), origin, shards, sharding: None }
     }
 
     /// The name and the text of the index.
@@ -115,24 +132,44 @@ impl Backup {
         let backup: Backup =
             serde_json::from_slice(text).map_err(|error| complain(&format!("its index: {error}")))?;
         match backup.format {
-            1..=CLUSTER_FORMAT => Ok(backup),
+            1..=SHARDED_FORMAT => Ok(backup),
             newer => Err(complain(&format!("its format {newer} needs a newer version of this program"))),
         }
     }
 
     /// All seconds that it can restore, in order.
     pub fn spans(&self) -> Vec<Span> {
-        let mut spans: Vec<Span> = self.datasets.iter().flat_map(Dataset::spans).collect();
-        spans.sort_unstable();
-        merged(spans)
+        let of_shard = |datasets: &[Dataset]| {
+            let mut spans: Vec<Span> = datasets.iter().flat_map(Dataset::spans).collect();
+            spans.sort_unstable();
+            merged(spans)
+        };
+        self.by_shard().map(of_shard).reduce(|one, other| intersection(&one, &other)).unwrap_or_default()
+    }
+
+    fn by_shard(&self) -> impl Iterator<Item = &[Dataset]> {
+        self.datasets.chunk_by(|one, other| one.folder == other.folder)
+    }
+
+    /// This backup with one dataset for each shard: the last one that has the second, if all shards have it.
+    pub(crate) fn at(&self, second: Option<u64>) -> Option<Backup> {
+        let has = |dataset: &&Dataset| {
+            second.is_none_or(|second| dataset.spans().iter().any(|span| (span.0..=span.1).contains(&second)))
+        };
+        let datasets: Vec<_> =
+            self.by_shard().map(|all| all.iter().rfind(has).cloned()).collect::<Option<_>>()?;
+        (!datasets.is_empty())
+            .then(|| Backup::new(self.made, datasets, self.origin.clone(), self.sharding.clone()))
     }
 
     /// The first second from which on the times in a log are known.
     pub fn begins(&self) -> Option<u64> {
-        self.datasets.iter().find_map(|dataset| {
+        let begin = |dataset: &Dataset| {
             let log = dataset.log();
             log.closed.first().map(|span| span.0).or(log.since)
-        })
+        };
+        let of_shards: Option<Vec<u64>> = self.by_shard().map(|all| all.iter().find_map(begin)).collect();
+        of_shards?.into_iter().max()
     }
 
     /// The size of all its files.
@@ -180,6 +217,11 @@ impl From<&LogProgress> for Log {
         let Timeline { newest, since, closed } = progress.timeline.clone();
         Log { commands: progress.commands, newest, since, closed }
     }
+}
+
+fn intersection(one: &[Span], other: &[Span]) -> Vec<Span> {
+    let overlaps = one.iter().flat_map(|a| other.iter().map(|b| (a.0.max(b.0), a.1.min(b.1))));
+    overlaps.filter(|(from, until)| from <= until).collect()
 }
 
 /// Joins spans that overlap or touch. They are in order.

@@ -16,6 +16,8 @@
 //! - `cluster`: all shards of a cluster at one moment, over the network;
 //! - `command`: the command line of `squall-server --backup` and its relatives.
 //!
+//! A server with `shards` has such files in a folder for each, and one index names them all.
+//!
 //! The index is written last, and its name holds its hash. So an interrupted backup does not exist, and every change
 //! of an index or a piece is found out.
 #![forbid(unsafe_code)]

@@ -6,7 +6,7 @@ use squall_node::check::LogProgress;
 use crate::catalog::Catalog;
 use crate::copy::{Copier, mark};
 use crate::error::{About, Result};
-use crate::index::{Backup, Dataset, Span, StoredFile};
+use crate::index::{Backup, Dataset, Sharding, Span, StoredFile};
 use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::source::{Source, SourceFiles};
@@ -38,22 +38,26 @@ pub async fn back_up<H: Host, T: Target>(
     target: &T,
     pace: &mut Pace<'_, H>,
 ) -> Result<Made> {
-    let files = source.open(host).await?;
+    let (layout, shards) = source.open_shards(host).await?;
     let previous = Catalog::read(target).await?.newest(target).await;
-    let origin = Origin::of(host.disk(), source, &files).await;
+    let origin = Origin::of(host.disk(), source, &shards).await;
     origin.check_target(target, previous.as_ref(), source.is_new_dataset)?;
+    let sharding = (layout.count > 1)
+        .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
+    let alike = previous.as_ref().filter(|previous| previous.sharding == sharding);
     let mut copier = Copier::new(target, pace).await?;
-    let old = previous.as_ref().and_then(|previous| previous.datasets.last());
-    let dataset = copy_dataset(&mut copier, &files, old).await?;
-    let mut datasets = vec![dataset];
-    if let Some(old) = old.filter(|old| old.base != datasets[0].base)
-        && let Some(completed) = complete(&mut copier, &files, old, &datasets[0]).await?
-    {
-        datasets.insert(0, completed);
+    let mut datasets = Vec::new();
+    for (folder, files) in layout.folders().into_iter().zip(&shards) {
+        let old = alike.and_then(|previous| previous.datasets.iter().rfind(|old| old.folder == folder));
+        let dataset = copy_dataset(&mut copier, folder, files, old).await?;
+        if let Some(old) = old.filter(|old| old.base != dataset.base) {
+            datasets.extend(complete(&mut copier, files, old, &dataset).await?);
+        }
+        datasets.push(dataset);
     }
     let written_bytes = copier.written_bytes;
-    let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(files.opened_at);
-    let backup = Backup::new(made, datasets, origin);
+    let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(shards[0].opened_at);
+    let backup = Backup::new(made, datasets, origin, sharding);
     let name = publish(target, &backup).await?;
     let spans = backup.spans();
     let begins = backup.begins();
@@ -68,7 +72,7 @@ pub async fn back_up<H: Host, T: Target>(
         bytes: backup.bytes(),
         written_bytes,
         spans,
-        has_log: files.manifest.is_some(),
+        has_log: shards[0].manifest.is_some(),
         begins,
         gap: gap.filter(|(from, until)| from <= until),
     })
@@ -87,6 +91,7 @@ pub(crate) async fn publish<T: Target>(target: &T, backup: &Backup) -> Result<St
 /// The dataset as it is now. `old` is the newest one of the previous backup.
 async fn copy_dataset<H: Host, T: Target>(
     copier: &mut Copier<'_, '_, H, T>,
+    folder: String,
     files: &SourceFiles<<H::Disk as Disk>::File>,
     old: Option<&Dataset>,
 ) -> Result<Dataset> {
@@ -106,7 +111,7 @@ async fn copy_dataset<H: Host, T: Target>(
         increments.push(stored);
     }
     let complete_until = files.opened_at.saturating_sub(SETTLED_AFTER_SECONDS);
-    Ok(Dataset { manifest: files.manifest.clone(), base, increments, complete_until })
+    Ok(Dataset { folder, manifest: files.manifest.clone(), base, increments, complete_until })
 }
 
 /// An increment of the previous backup, if the log before it is still the same.

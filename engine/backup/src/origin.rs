@@ -41,14 +41,16 @@ fn is_zero(count: &usize) -> bool {
 
 impl Origin {
     /// What cannot be read stays unknown: it must not prevent a backup.
-    pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, files: &SourceFiles<D::File>) -> Origin {
+    pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, shards: &[SourceFiles<D::File>]) -> Origin {
         let mut origin = Origin::default();
-        if let Some(base) = &files.base
-            && let Ok(header) = base.file.read(0, HEADER_BYTES).await
-        {
-            origin.dataset_ids = dataset_ids_in(&header);
+        for base in shards.iter().filter_map(|files| files.base.as_ref()) {
+            if let Ok(header) = base.file.read(0, HEADER_BYTES).await {
+                origin.dataset_ids.extend(dataset_ids_in(&header));
+            }
         }
-        if let Ok(file) = disk.open(&source.path_of(&source.nodes_conf), OpenMode::Read).await
+        origin.dataset_ids.dedup();
+        if shards.len() == 1
+            && let Ok(file) = disk.open(&source.path_of(&source.nodes_conf), OpenMode::Read).await
             && let Ok(text) = file.read(0, NODES_CONF_BYTES_MAX).await
             && let Some((shard, slots)) = shard_in(&String::from_utf8_lossy(&text))
         {

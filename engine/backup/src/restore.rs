@@ -8,10 +8,11 @@ use futures_util::StreamExt;
 use serde::{Deserialize, Serialize};
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::check::{LogFile, LogProgress, LogReader, Manifest, nodes_conf_with};
+use squall_node::resharding::Layout;
 
 use crate::catalog::Catalog;
 use crate::error::{About, BackupError, Result};
-use crate::index::{Dataset, Piece, StoredFile, hash};
+use crate::index::{Backup, Dataset, Piece, StoredFile, hash};
 use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::read::read_pieces;
@@ -31,6 +32,7 @@ pub struct Restored {
     pub commands: u64,
     pub left_out: LeftOut,
     pub origin: Origin,
+    pub layout: Layout,
 }
 
 impl Restored {
@@ -77,7 +79,7 @@ pub async fn restore<H: Host, T: Target>(
     if let Some(earlier) = &earlier {
         catalog.retain(&earlier.backup)?;
     }
-    let (backup, dataset, origin) = catalog.choose(target, second).await?;
+    let (backup, chosen) = catalog.choose(target, second).await?;
     if earlier.is_none() {
         disk.create_dir(directory).await.about(directory)?;
         let note = Note { backup: backup.clone(), second };
@@ -85,18 +87,43 @@ pub async fn restore<H: Host, T: Target>(
         write_whole(disk, &format!("{directory}/{NOTE}"), text.into()).await?;
         disk.sync_dir(directory).await.about(directory)?;
     }
-    pace.expect(dataset.files().map(StoredFile::bytes).sum());
-    let syncs = Syncs::default();
-    let mut restore = Restore { target, disk, directory, backup: &backup, pace, syncs, bytes: 0 };
-    let (commands, snapshot) = match &dataset.manifest {
-        Some(manifest) => (restore.log(&dataset, manifest, second).await?, None),
-        None => (0, Some(restore.snapshot(&dataset).await?)),
-    };
-    let bytes = restore.bytes;
-    let log = dataset.log();
-    let left_out = LeftOut { commands: log.commands - commands, newest: log.newest };
-    let restored =
-        Restored { backup, bytes, manifest: dataset.manifest, snapshot, commands, left_out, origin };
+    pace.expect(chosen.bytes());
+    let Backup { datasets, origin, sharding, .. } = chosen;
+    let layout = sharding.as_ref().map_or(Ok(Layout::SINGLE), |it| Layout::parse(it.layout.as_bytes()));
+    let layout =
+        layout.ok().filter(|it| it.folders().iter().eq(datasets.iter().map(|dataset| &dataset.folder)));
+    let layout = layout
+        .ok_or_else(|| BackupError::Damaged(format!("backup {backup}: its shards do not fit its layout")))?;
+    let (manifest, left_out) = (datasets[0].manifest.clone(), LeftOut::default());
+    let mut restored =
+        Restored { backup, bytes: 0, manifest, snapshot: None, commands: 0, left_out, origin, layout };
+    if let Some(sharding) = &sharding {
+        prepare_shards(disk, directory, &restored, &sharding.snapshot).await?;
+    }
+    for dataset in &datasets {
+        let directory = &if sharding.is_some() {
+            format!("{directory}/{}", dataset.folder)
+        } else {
+            directory.to_owned()
+        };
+        let syncs = Syncs::default();
+        let mut restore =
+            Restore { target, disk, directory, backup: &restored.backup, pace, syncs, bytes: 0 };
+        let (commands, snapshot) = match &dataset.manifest {
+            Some(manifest) => (restore.log(dataset, manifest, second).await?, None),
+            None => (0, Some(restore.snapshot(dataset).await?)),
+        };
+        disk.sync_dir(directory).await.about(directory)?;
+        let log = dataset.log();
+        restored.snapshot = snapshot;
+        restored.bytes += restore.bytes;
+        restored.commands += commands;
+        restored.left_out.commands += log.commands - commands;
+        restored.left_out.newest = restored.left_out.newest.max(log.newest);
+    }
+    if let Some(sharding) = sharding {
+        write_whole(disk, &format!("{directory}/{}", Layout::FILE), sharding.layout.into()).await?;
+    }
     if restored.has_nodes_conf() {
         let mut seed = [0; 32];
         host.entropy(&mut seed);
@@ -107,6 +134,27 @@ pub async fn restore<H: Host, T: Target>(
     disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
     disk.sync_dir(directory).await.about(directory)?;
     Ok(restored)
+}
+
+/// Creates the folders and the placeholders, under a layout with which no server starts.
+async fn prepare_shards<D: Disk>(
+    disk: &D,
+    directory: &str,
+    restored: &Restored,
+    snapshot: &str,
+) -> Result<()> {
+    write_whole(disk, &format!("{directory}/{}", Layout::FILE), Layout::RESTORING.into()).await?;
+    for name in restored.manifest.as_deref().into_iter().chain([snapshot]) {
+        let path = format!("{directory}/{name}");
+        let folder = path.rsplit_once('/').map_or(directory, |(folder, _)| folder);
+        disk.create_dir(folder).await.about(folder)?;
+        write_whole(disk, &path, Layout::PLACEHOLDER.into()).await?;
+        disk.sync_dir(folder).await.about(folder)?;
+    }
+    for folder in restored.layout.folders() {
+        disk.create_dir(&format!("{directory}/{folder}")).await.about(directory)?;
+    }
+    disk.sync_dir(directory).await.about(directory)
 }
 
 /// The restore that was interrupted in this directory. None if there is nothing in it.

@@ -7,6 +7,7 @@ use squall_clock::Nanos;
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::Config;
 use squall_node::check::{LogFile, Manifest};
+use squall_node::resharding::Layout;
 
 use crate::error::{About, BackupError, Result};
 
@@ -47,6 +48,8 @@ const ATTEMPTS: usize = 10;
 /// How often, and how many times, a folder without a manifest is looked at until it counts as abandoned.
 const FIRST_LOG_POLL: Nanos = Nanos::from_millis(100);
 const FIRST_LOG_POLLS: usize = 20;
+/// The numbers of all databases fit.
+const LAYOUT_BYTES_MAX: usize = 128 << 10;
 
 impl Source {
     pub fn of(config: &Config, has_log: Option<bool>) -> Source {
@@ -60,7 +63,58 @@ impl Source {
         }
     }
 
-    pub(crate) async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<<H::Disk as Disk>::File>> {
+    /// The files of all shards. They are opened before any is copied, so that their ends are close in time.
+    pub(crate) async fn open_shards<H: Host>(
+        &self,
+        host: &H,
+    ) -> Result<(Layout, Vec<SourceFiles<<H::Disk as Disk>::File>>)> {
+        let layout = self.layout(host.disk()).await?;
+        let mut shards = Vec::new();
+        for folder in layout.folders() {
+            let directory = if folder.is_empty() { self.directory.clone() } else { self.path_of(&folder) };
+            shards.push(Source { directory, ..self.clone() }.open(host).await?);
+        }
+        if self.layout(host.disk()).await? != layout {
+            return Err(self.refusal("was resharded meanwhile. Try again"));
+        }
+        if shards.iter().any(|files| files.manifest != shards[0].manifest) {
+            return Err(self.refusal("has an append-only file for only some of its shards"));
+        }
+        if let Some(base) =
+            shards[0].base.as_ref().filter(|base| base.bytes == Layout::PLACEHOLDER.len() as u64)
+            && base
+                .file
+                .read(0, Layout::PLACEHOLDER.len())
+                .await
+                .is_ok_and(|text| text == Layout::PLACEHOLDER)
+        {
+            return Err(self.refusal(&format!("has shards, but no {}", Layout::FILE)));
+        }
+        Ok((layout, shards))
+    }
+
+    async fn layout<D: Disk>(&self, disk: &D) -> Result<Layout> {
+        if disk.open(&self.path_of(Layout::JOURNAL), OpenMode::Read).await.is_ok() {
+            return Err(self.refusal("is being resharded. Try again when its server is ready"));
+        }
+        let path = self.path_of(Layout::FILE);
+        let file = match disk.open(&path, OpenMode::Read).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Layout::SINGLE),
+            opened => opened.about(&path)?,
+        };
+        match Layout::parse(&file.read(0, LAYOUT_BYTES_MAX).await.about(&path)?) {
+            Ok(layout) if layout.is_in_cluster => Err(self.refusal(
+                "holds several members of a cluster. Use --cluster HOST:PORT, with the port of a shard",
+            )),
+            parsed => parsed.map_err(|reason| BackupError::Failed(format!("{path}: {reason}"))),
+        }
+    }
+
+    fn refusal(&self, why: &str) -> BackupError {
+        BackupError::Failed(format!("{} {why}", self.directory))
+    }
+
+    async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<<H::Disk as Disk>::File>> {
         self.wait_for_first_log(host).await;
         for _ in 0..ATTEMPTS {
             let opened_at = host.now().unix_seconds();

@@ -45,6 +45,7 @@ mod redis_benchmark;
 mod redis_cli;
 mod redis_py;
 mod replication;
+mod resharding;
 mod search;
 mod sentinel;
 mod slot_migration;
