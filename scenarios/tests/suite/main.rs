@@ -12,6 +12,7 @@ mod cluster_stories;
 mod command_line;
 mod crash_points;
 mod crash_points_full_sync;
+mod crash_points_resharding;
 mod determinism;
 mod figures;
 mod first_steps;

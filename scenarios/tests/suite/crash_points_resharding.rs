@@ -1,0 +1,338 @@
+//! The files of a server with `shards`, on a simulated disk: resharding that is interrupted at each of its disk operations,
+//! full and read-only disks, members of a cluster, and a backup that is restored to a second.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use squall_backup::{Folder, Pace, Source, back_up, restore};
+use squall_clock::Nanos;
+use squall_driver::{Config, Launcher, ProcessInfo, ServerOptions, start_shards};
+use squall_net::{Address, Disk, Host};
+use squall_resp::Value;
+use squall_sim::{
+    Client, DiskFault, MachineId, MachineStatus, SimHost, Size, TornTail, World, WorldOptions, run,
+};
+
+const LOG: &str = "appendonly yes\nappendfsync always";
+const SNAPSHOT: &str = "save 3600 1";
+/// Each of up to three shards has some.
+const KEYS: &str = "a b c d e f";
+const STEP: Nanos = Nanos::from_millis(5);
+
+#[derive(Clone)]
+struct Server {
+    world: World,
+    machine: MachineId,
+    client: MachineId,
+    files: &'static str,
+    port: u16,
+}
+
+impl Server {
+    fn add(world: &World, name: &str, files: &'static str) -> Server {
+        let (machine, client) = (world.add_machine(name), world.add_machine(&format!("{name}-client")));
+        Server { world: world.clone(), machine, client, files, port: 6379 }
+    }
+
+    fn start(&self, shards: u16, more: &str) {
+        let text = format!("bind *\nprotected-mode no\nsave \"\"\nshards {shards}\n{}\n{more}\n", self.files);
+        let config = Config::from_text("server", text.as_bytes()).expect("a configuration");
+        let launch = |host, config, launcher: Launcher| {
+            launcher.start(
+                host,
+                ServerOptions { config, environment: ProcessInfo::default(), log: Box::new(|_| ()) },
+            )
+        };
+        let serve = move |host, config| async move {
+            match start_shards(host, config, 1, &|_| (), launch).await {
+                Ok(running) => _ = running.exited().await,
+                Err(reason) => eprintln!("{reason}"),
+            }
+        };
+        self.world.start(self.machine, Rc::new(move |host| Box::pin(serve(host, config.clone()))));
+    }
+
+    async fn run_on<T: 'static>(
+        &self,
+        machine: MachineId,
+        work: impl AsyncFnOnce(SimHost) -> T + 'static,
+    ) -> T {
+        let result = Rc::new(RefCell::new(None));
+        let once = RefCell::new(Some((work, result.clone())));
+        self.world.start(
+            machine,
+            Rc::new(move |host| {
+                let (work, result) = once.take().expect("it starts once");
+                Box::pin(async move { _ = result.replace(Some(work(host).await)) })
+            }),
+        );
+        self.ended(machine).await;
+        result.take().expect("it has ended")
+    }
+
+    async fn ended(&self, machine: MachineId) {
+        while self.world.status(machine) == MachineStatus::Running {
+            self.world.sleep(STEP).await;
+        }
+    }
+
+    /// Tries until it succeeds. None if the server ends, or its disk hangs.
+    async fn ask(&self, line: &str) -> Option<Value> {
+        for _ in 0..2_000 {
+            if self.world.disk_is_hanging(self.machine)
+                || self.world.status(self.machine) != MachineStatus::Running
+            {
+                return None;
+            }
+            let (line, address) =
+                (line.to_owned(), Address::new(&self.world.machine_name(self.machine), self.port));
+            let call = async move |host| {
+                let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+                Client::new(&host, vec![address], Nanos::from_millis(200)).call(&words).await
+            };
+            match self.run_on(self.client, call).await {
+                Ok(Value::Error(_)) | Err(_) => {}
+                Ok(reply) => return Some(reply),
+            }
+        }
+        panic!("no answer to {line}");
+    }
+
+    async fn write(&self, value: &str) {
+        for key in KEYS.split(' ') {
+            self.ask(&format!("SET {key} {value}")).await.expect("it runs");
+        }
+    }
+
+    async fn has(&self, value: &'static str) -> bool {
+        let expected = KEYS.split(' ').map(|_| Value::Bulk(value.into())).collect();
+        self.ask(&format!("MGET {KEYS}")).await == Some(Value::Array(expected))
+    }
+
+    /// Leaves snapshots, also beside an append-only file.
+    async fn fill(&self, shards: u16) {
+        self.start(shards, "");
+        self.write("old").await;
+        self.ask("SHUTDOWN SAVE").await;
+    }
+
+    async fn assert_no_leftovers(&self) {
+        let look = async |host: SimHost| {
+            let mut paths = host.disk().list(".").await.expect("a directory");
+            while let Some(path) = paths.pop() {
+                // The first journal may have been begun.
+                assert!(!path.ends_with(".next.tmp") || path.starts_with("shards.journal"), "{path}");
+                assert_ne!(path, "shards.journal");
+                paths.extend(
+                    host.disk().list(&path).await.into_iter().flatten().map(|name| format!("{path}/{name}")),
+                );
+            }
+        };
+        self.run_on(self.machine, look).await;
+    }
+}
+
+fn play<T: Send + 'static>(
+    seed: u64,
+    story: &str,
+    files: &'static str,
+    body: impl AsyncFnOnce(Server) -> T + Send + 'static,
+) -> T {
+    let played = run(seed, WorldOptions::default(), move |world| async move {
+        body(Server::add(&world, "server", files)).await
+    });
+    played.unwrap_or_else(|failure| panic!("{story}: {}", failure.message)).outcome
+}
+
+/// `begin` leaves a server that is about to reshard. It is killed or loses power after each operation, and goes on with
+/// one, two or three shards.
+fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'static) {
+    for operation in 0.. {
+        for (tail, turn) in [None, Some(TornTail::Lost), Some(TornTail::Garbage)].into_iter().zip(operation..)
+        {
+            let is_over =
+                play(operation, &format!("{tail:?} at operation {operation}"), files, async move |server| {
+                    let (world, machine, shards) = (&server.world, server.machine, 1 + (turn % 3) as u16);
+                    world.set_disk_fault(
+                        machine,
+                        DiskFault { torn_tail: tail.unwrap_or(TornTail::Lost), ..DiskFault::default() },
+                    );
+                    begin(&server).await;
+                    world.hang_disk_from(machine, world.disk_operations(machine) + operation, true);
+                    if server.has("old").await {
+                        return true;
+                    }
+                    assert!(world.disk_is_hanging(machine));
+                    if tail.is_some() {
+                        world.lose_power(machine)
+                    } else {
+                        world.crash(machine)
+                    }
+                    server.start(shards, "");
+                    assert!(server.has("old").await);
+                    server.write("new").await;
+                    server.ask("SHUTDOWN").await;
+                    server.start(shards, "");
+                    world.lose_power(machine);
+                    server.start(shards, "");
+                    assert!(server.has("new").await);
+                    world.crash(machine);
+                    server.assert_no_leftovers().await;
+                    false
+                });
+            if is_over {
+                println!("{operation} operations");
+                return assert!(operation > 40, "no resharding is that short");
+            }
+        }
+    }
+}
+
+fn sweep_restart(files: &'static str, from: u16, to: u16) {
+    sweep(files, async move |server: &Server| {
+        server.fill(from).await;
+        server.start(to, "");
+    });
+}
+
+#[test]
+fn snapshots_are_resharded_or_stay() {
+    for (from, to) in [(1, 2), (2, 3), (2, 1)] {
+        sweep_restart(SNAPSHOT, from, to);
+    }
+}
+
+#[test]
+fn append_only_files_are_resharded_or_stay() {
+    for (from, to) in [(1, 2), (3, 2), (2, 1)] {
+        sweep_restart(LOG, from, to);
+    }
+}
+
+#[test]
+fn a_promotion_keeps_what_the_replica_has_logged() {
+    sweep(LOG, async |server: &Server| {
+        let primary = Server::add(&server.world, "primary", "repl-diskless-sync-delay 0");
+        primary.start(1, "");
+        server.start(2, "replicaof primary 6379");
+        primary.write("old").await;
+        while !server.has("old").await {}
+        server.world.sleep(Nanos::from_millis(500)).await;
+        server.ask("REPLICAOF NO ONE").await;
+    });
+}
+
+#[test]
+fn a_full_disk_leaves_the_old_layout() {
+    let refusals = play(1, "full", LOG, async |server| {
+        let (world, machine) = (&server.world, server.machine);
+        server.fill(2).await;
+        for refusals in 0..200 {
+            world.set_disk_fault(
+                machine,
+                DiskFault { capacity: Some(Size(refusals * 150)), ..DiskFault::default() },
+            );
+            server.start(3, "");
+            if server.has("old").await {
+                return refusals;
+            }
+            let layout = String::from_utf8(world.read_file(machine, "shards.conf").unwrap()).unwrap();
+            assert!(layout.contains("shards 2"));
+            server.assert_no_leftovers().await;
+        }
+        panic!("the data is gone");
+    });
+    assert!(refusals > 10);
+}
+
+#[test]
+fn a_server_that_saves_nothing_reshards_on_a_read_only_disk() {
+    play(1, "read-only", "", async |server| {
+        server.fill(2).await;
+        server.world.set_disk_fault(server.machine, DiskFault { read_only: true, ..DiskFault::default() });
+        for shards in [3, 2, 1] {
+            server.start(shards, "");
+            assert!(server.has("old").await);
+            server.write("new").await;
+            server.world.crash(server.machine);
+        }
+    });
+}
+
+#[test]
+fn all_shards_are_restored_to_one_second() {
+    play(1, "restore", "appendonly yes\naof-timestamp-enabled yes", async |server| {
+        let (world, machine) = (&server.world, server.machine);
+        server.start(3, "");
+        server.write("old").await;
+        world.sleep(Nanos::from_secs(20)).await;
+        // One shard gets no later write.
+        server.ask("MSET a new b new").await;
+        server.ask("SHUTDOWN").await;
+        let copy = async |host: SimHost| {
+            let (target, mut pace) =
+                (Folder::new(host.disk().clone(), "target"), Pace::new(&host, None, &|_| ()));
+            let (source, now) = (
+                Source::of(&Config { dir: ".".into(), ..Config::default() }, None),
+                host.now().unix_seconds(),
+            );
+            back_up(&host, &source, &target, &mut pace).await.unwrap();
+            assert!(
+                restore(&host, &target, "copy", Some(now - 5), &mut pace).await.is_err(),
+                "that shard may lack it"
+            );
+            let restored = restore(&host, &target, "copy", Some(now - 15), &mut pace).await.unwrap();
+            assert_eq!((restored.commands, restored.left_out.commands), (6, 2));
+            for folder in restored.layout.folders() {
+                let log = format!("{folder}/appendonlydir/appendonly.aof.1.incr.aof");
+                host.disk().rename(&format!("copy/{log}"), &log).await.unwrap();
+            }
+        };
+        server.run_on(machine, copy).await;
+        server.start(2, "");
+        assert!(server.has("old").await);
+    });
+}
+
+#[test]
+fn a_member_of_a_cluster_gains_shards_and_loses_only_drained_ones() {
+    const MEMBER: &str = "appendonly yes\ncluster-enabled yes\ncluster-seeds server:6379\ncluster-expect 3\n\
+                          cluster-replicas 0\ncluster-port 16379\nproxy-port 7000";
+    play(1, "cluster", MEMBER, async |server| {
+        let at = |port| Server { port, ..server.clone() };
+        let await_plan = async |port, words: &str| {
+            for _ in 0..300 {
+                if format!("{:?}", at(port).ask("CLUSTER PLAN").await).contains(words) {
+                    return;
+                }
+                server.world.sleep(Nanos::from_millis(500)).await;
+            }
+            panic!("not {words}: {:?}", at(port).ask("CLUSTER PLAN").await);
+        };
+        let restart = |shards, more| {
+            server.world.crash(server.machine);
+            server.start(shards, more);
+        };
+        server.start(1, "");
+        Server::add(&server.world, "other", MEMBER).start(2, "");
+        await_plan(6379, "settled: 3 shards").await;
+        at(7000).write("old").await;
+        let id = server.ask("CLUSTER MYID").await;
+        for _ in 0..2 {
+            restart(2, "");
+            await_plan(6380, "settled: 4 shards").await;
+            assert_eq!(at(6380).ask("CLUSTER MYID").await, id);
+            for (shards, more) in [(1, ""), (2, "cluster-enabled no\ncluster-seeds \"\"")] {
+                restart(shards, more);
+                assert_eq!(server.ask("PING").await, None);
+            }
+            restart(2, "");
+            at(6381).ask("CLUSTER DRAIN").await;
+            await_plan(6381, "drained:").await;
+            server.ask("SHUTDOWN").await;
+            restart(1, "");
+            await_plan(6379, "settled: 3 shards").await;
+            assert!(at(7000).has("old").await);
+        }
+    });
+}
