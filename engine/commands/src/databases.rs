@@ -12,7 +12,7 @@ pub(super) fn select(context: &mut Context<'_>) -> CommandResult {
     if context.session.is_primary_link() && database(&context.engine.data, number).is_err() {
         context.engine.whole_databases.missing = usize::try_from(number).ok();
     }
-    let has_one = context.engine.config.cluster_enabled && context.engine.data.keyspace.databases() == 1;
+    let has_one = context.engine.data.keyspace.databases() == 1 && context.engine.config.has_cluster_bus();
     if has_one && number != 0 {
         return Err(CommandError::line("ERR SELECT is not allowed in cluster mode"));
     }

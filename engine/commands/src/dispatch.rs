@@ -412,6 +412,9 @@ impl Engine {
         node: &mut dyn NodeControl,
     ) -> Dispatched {
         match self.command_renames.renamed_request(args) {
+            Some(_) if session.speaks_for_shard() => {
+                self.dispatch_by_original_name(session, output, args, node)
+            }
             Some(Some(request)) => self.dispatch_by_original_name(session, output, request.as_args(), node),
             Some(None) if !session.is_primary_link() => {
                 let error = lookup_error(&mut self.stats, CommandLookup::UnknownCommand, args);

@@ -28,6 +28,7 @@ use crate::state::latency::{EXPIRE_CYCLE, LatencyMonitor};
 use crate::state::routing::{Routing, WholeDatabases};
 use crate::state::scripts::Scripts;
 use crate::state::shared::SharedSettings;
+use crate::state::siblings::Siblings;
 use crate::state::stopwatch::Stopwatch;
 use crate::state::subscriptions::Subscriptions;
 use crate::state::transaction_budget::TransactionBudget;
@@ -60,6 +61,9 @@ pub struct Engine {
     pub slow_reads: SlowReads,
     pub acl: Acl,
     pub shared: SharedSettings,
+    pub siblings: Siblings,
+    /// What the server's other shards leave of `maxmemory`.
+    pub(crate) memory_bytes_max: u64,
     pub(crate) eviction: EvictionState,
     /// What admission has last found.
     pub(crate) is_out_of_memory: bool,
@@ -68,6 +72,8 @@ pub struct Engine {
     pub(crate) transaction_budget: TransactionBudget,
     pub table: &'static CommandTable,
     pub(crate) handlers: &'static [ServerHandler],
+    /// The same, without the wrappers that ask other shards.
+    pub(crate) plain_handlers: &'static [ServerHandler],
     pub node_status: NodeStatus,
     /// The members of this server's group.
     pub group_view: GroupView,
@@ -132,6 +138,8 @@ impl Engine {
             whole_databases: WholeDatabases::of(&config),
             clients: Clients::new(&config),
             subscriptions: Subscriptions::new(&config),
+            siblings: Siblings::new(&config),
+            memory_bytes_max: config.maxmemory_bytes,
             config,
             stats: Stats::new(table),
             slot_stats: SlotStats::default(),
@@ -155,6 +163,7 @@ impl Engine {
             run_id,
             table,
             handlers,
+            plain_handlers: handlers,
             node_status: NodeStatus::default(),
             group_view: GroupView::default(),
             group_records: Vec::new(),
@@ -181,6 +190,7 @@ impl Engine {
         let mut config = Config::clone(&self.config);
         let result = change(&mut config);
         self.config = Arc::new(config);
+        self.memory_bytes_max = self.data.own_bytes_max(self.config.maxmemory_bytes);
         self.clients.set_config(&self.config);
         self.data.set_config(Arc::clone(&self.config));
         result
@@ -349,7 +359,7 @@ impl Engine {
     /// Sends `message` to the subscribers of `channel` and of matching patterns. Returns the number of
     /// messages sent. A client with several matching subscriptions gets several.
     pub fn publish(&mut self, channel: &[u8], message: &[u8]) -> usize {
-        self.subscriptions.publish(&mut self.clients, channel, message, self.config.cluster_enabled)
+        self.subscriptions.publish(&mut self.clients, channel, message, self.subscriptions.has_bus)
     }
 }
 

@@ -34,7 +34,7 @@ impl Engine {
     /// Whether the dataset exceeds `maxmemory`. A replica with `replica-ignore-maxmemory` leaves eviction to
     /// its primary.
     pub fn is_over_maxmemory(&self) -> bool {
-        let limit = self.config.maxmemory_bytes;
+        let limit = self.memory_bytes_max;
         let ignores_limit = self.data.role == Role::Replica && self.config.replica_ignore_maxmemory;
         let dataset_limit = || limit.saturating_sub(self.buffers.counted_bytes(&self.clients, &self.config));
         let used = || (self.counted_bytes() as u64).max(EMPTY_SERVER_BYTES);

@@ -48,6 +48,7 @@ mod registry;
 mod request;
 pub mod scripts;
 pub mod search;
+pub mod shards;
 pub mod shared;
 pub mod sites;
 mod state;

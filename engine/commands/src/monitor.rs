@@ -25,7 +25,7 @@ pub(crate) fn feed_monitors(
     output: &mut Output,
     args: Args<'_>,
 ) {
-    if row.command.flags.has(Flag::Admin) {
+    if row.command.flags.has(Flag::Admin) || session.speaks_for_shard() {
         return;
     }
     let us = engine.data.now.unix_us;

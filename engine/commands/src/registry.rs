@@ -68,7 +68,11 @@ static REGISTRY: LazyLock<(CommandTable, Vec<ServerHandler>)> = LazyLock::new(||
 impl Engine {
     /// Creates a server without keys. All randomness derives from `seed`.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Engine {
-        Engine::with_commands(&REGISTRY, config, seed, now)
+        let mut engine = Engine::with_commands(&REGISTRY, config, seed, now);
+        if engine.config.shard.is_some() {
+            crate::shards::wrap_handlers(&mut engine);
+        }
+        engine
     }
 }
 

@@ -68,7 +68,13 @@ impl Config {
     /// `cluster-enabled` as the user has set it. The field itself says whether keys are routed by their slots.
     #[inline]
     pub fn has_cluster_bus(&self) -> bool {
-        self.cluster_enabled && !matches!(self.shard, Some(Shard { has_fixed_slots: true, .. }))
+        self.cluster_enabled && !self.has_fixed_slots()
+    }
+
+    /// Whether this node is a shard of a server that is in no cluster.
+    #[inline]
+    pub fn has_fixed_slots(&self) -> bool {
+        matches!(self.shard, Some(Shard { has_fixed_slots: true, .. }))
     }
 
     /// Whether this node does what a server does once, such as accepting its clients.

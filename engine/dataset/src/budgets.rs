@@ -188,9 +188,15 @@ impl Dataset {
     pub fn room_beside(&self, consumer_bytes: usize, kept_bytes: usize) -> usize {
         let Some(limit) = self.write_limit_bytes() else { return usize::MAX };
         let used = self.memory_bytes() + consumer_bytes;
-        let staying = used.saturating_sub(self.evictable_bytes(used)).max(kept_bytes);
+        let staying =
+            used.saturating_sub(self.evictable_bytes(used)).max(kept_bytes) + self.other_shards_bytes;
         let room = limit.saturating_add((limit / 16).max(OVERSHOOT_BYTES_MIN)).saturating_sub(staying);
         room.min(self.cached_bytes_max().saturating_sub(kept_bytes))
+    }
+
+    /// What the other shards leave of a limit. Zero stands for no limit.
+    pub fn own_bytes_max(&self, limit: u64) -> u64 {
+        limit.saturating_sub(self.other_shards_bytes as u64).max(limit.min(1))
     }
 
     /// A larger write would evict all other keys, and then its own.
@@ -213,7 +219,7 @@ impl Dataset {
     }
 
     /// An estimate: the keys that may be evicted count as keys of the average size, with their share of the indexes.
-    fn evictable_bytes(&self, used_bytes: usize) -> usize {
+    pub fn evictable_bytes(&self, used_bytes: usize) -> usize {
         if self.config.maxmemory_policy == EvictionPolicy::NoEviction || self.config.import_mode {
             return 0;
         }

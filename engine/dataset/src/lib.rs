@@ -101,6 +101,8 @@ pub struct Dataset {
     pub observer: Observer,
     /// Other servers write these keys concurrently, and the observer's consumer merges their changes.
     pub is_shared: bool,
+    /// What the server's other shards take of `maxmemory`, and cannot evict.
+    pub other_shards_bytes: usize,
     /// Set for a command on a shared stream: what makes its ids differ from those that other servers choose.
     pub id_mark: Option<u16>,
     pub watches: Watches,
@@ -177,6 +179,7 @@ impl Dataset {
         Dataset {
             keyspace: new_keyspace(&config, databases, rng.next_u64(), now),
             is_shared: false,
+            other_shards_bytes: 0,
             id_mark: None,
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
             request_budget: budgets::request_budget(&config),

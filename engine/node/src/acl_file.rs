@@ -74,7 +74,10 @@ impl AclFile {
         let requester = self.current.take().and_then(|(requester, _)| requester);
         match (requester, &result) {
             (Some(client), Ok(dismissed)) => {
-                effects.answer(engine, client, |reply| reply.ok());
+                match dismissed.contains(&client.client) {
+                    true => effects.answer(engine, client, |reply| reply.ok()),
+                    false => crate::shards::confirm(engine, effects, client),
+                }
                 for &id in dismissed {
                     match engine.clients.get_mut(id).filter(|_| id == client.client) {
                         Some(asker) => asker.session.close_after_reply = true,
@@ -97,11 +100,15 @@ impl AclFile {
         effects: &mut Effects,
         done: DiskDone,
     ) -> Option<Result<Vec<ClientId>, String>> {
-        let (_, work) = self.current.as_mut().filter(|(_, work)| work.owns(done.ticket))?;
+        let (requester, work) = self.current.as_mut().filter(|(_, work)| work.owns(done.ticket))?;
         let path = engine.config.aclfile.clone();
         Some(match work {
             FileWork::Reading(read) => match read.advance(effects, done)? {
-                Ok(text) => engine.load_users(&path, &text),
+                Ok(text) => engine.load_users(&path, &text).inspect(|_| {
+                    if requester.is_some() {
+                        squall_commands::shards::settings::send_users(engine, &text)
+                    }
+                }),
                 Err(error) => Err(format!("Error loading ACLs, opening file '{path}': {}", error.message)),
             },
             FileWork::Replacing(write) => match write.advance(effects, done)? {

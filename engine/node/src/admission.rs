@@ -12,7 +12,12 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 /// Why a connection from `peer` is turned away, if it is.
 pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
     let config = &engine.config;
-    if engine.clients.counted_len(&engine.config, &engine.process_info) >= config.maxclients as usize {
+    // A client goes to the first shard that has fewest, which is full only if all are.
+    let clients_max = match config.shard {
+        Some(shard) => config.maxclients.saturating_sub(shard.index.into()).div_ceil(shard.count.into()),
+        None => config.maxclients,
+    };
+    if engine.clients.counted_len(&engine.config, &engine.process_info) >= clients_max as usize {
         return Some(TOO_MANY);
     }
     let open = !config.protected_mode || !engine.acl.default_user_needs_no_auth() || is_local(peer);

@@ -4,17 +4,18 @@
 use squall_base::Address;
 use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::{Config, Shard};
-use squall_commands::{Engine, ShutdownOptions};
+pub(crate) use squall_commands::shards::SHARD_HOST as HOST;
+use squall_commands::shards::ShardMessage;
+use squall_commands::{Engine, ReplyTicket, ShutdownOptions};
 
 use crate::Restart;
 use crate::effect::{Effect, Effects};
 
-/// The host of shards that have no address.
-pub(crate) const HOST: &str = "shard";
-
 /// What one shard tells another. The first shard leads a shutdown, and numbers its attempts.
 #[derive(Clone, PartialEq, Debug)]
 pub enum ShardSignal {
+    /// About settings, clients, statistics or memory.
+    Engine(ShardMessage),
     /// To the first: the dataset is loaded.
     Started,
     /// To the first: a client has asked for this.
@@ -41,6 +42,14 @@ impl Effects {
     pub fn signal_other_shards(&mut self, config: &Config, signal: &ShardSignal) {
         let others = config.shard.into_iter().flat_map(Shard::others);
         self.extend(others.map(|shard| Effect::SignalShard { shard, signal: signal.clone() }));
+    }
+}
+
+/// Replies OK to a change of settings, when all shards have it.
+pub(crate) fn confirm(engine: &mut Engine, effects: &mut Effects, ticket: ReplyTicket) {
+    match engine.config.shard {
+        Some(_) => squall_commands::shards::settings::confirm(engine, ticket),
+        None => effects.answer(engine, ticket, |reply| reply.ok()),
     }
 }
 

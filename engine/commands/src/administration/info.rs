@@ -81,6 +81,7 @@ const SECTIONS: &[Section] = &[
                 .add("cluster_whole_databases", source.engine.whole_databases.configured.as_str());
         }
     }),
+    section("shards", "Shards", true, shards_section),
     section("keyspace", "Keyspace", true, keyspace_section),
 ];
 
@@ -102,7 +103,12 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     // Enough for the usual sections.
     let mut text = Vec::with_capacity(4096);
     let is_site = !source.engine.config.site_id.is_empty();
-    for section in SECTIONS.iter().filter(|section| is_site || section.name != "sites") {
+    let exists = |section: &&Section| match section.name {
+        "sites" => is_site,
+        "shards" => source.engine.config.shard.is_some(),
+        _ => true,
+    };
+    for section in SECTIONS.iter().filter(exists) {
         // In Redis, the sections of modules belong to `modules`.
         if every
             || named(section.name)
@@ -183,7 +189,9 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
     // A client of the proxy that waits for another node's reply has sent no blocking command.
     let is_blocked = |session: &Session| !matches!(session.blocked, None | Some(BlockedOn::Proxy));
     let blocked = sessions().filter(|session| is_blocked(session) || session.is_postponed).count();
-    let tracking = engine.data.tracking.clients();
+    // Links between shards repeat the state of their clients.
+    let links = || engine.clients.shard_links().filter_map(|id| engine.clients.get(id)).map(|it| &it.session);
+    let tracking = engine.data.tracking.clients().saturating_sub(links().filter(|it| it.is_tracking).count());
     let (watching, watched_keys) = engine.data.watches.counts();
     let (blocking_keys, blocking_keys_on_nokey, with_deadline) = engine.data.blocked_clients.counts();
     let _ = write!(
@@ -196,12 +204,12 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
         engine.config.maxclients,
         sessions().map(|session| session.pending_input_bytes).max().unwrap_or(0),
         engine.clients.iter().map(|client| client.output.len()).max().unwrap_or(0),
-        engine.subscriptions.clients(),
+        engine.subscriptions.clients().saturating_sub(links().filter(|it| it.is_subscribed).count()),
     );
     // The client that asks is not among the sessions.
     let active =
         sessions().filter(|session| engine.data.now.mono.since(session.last_interaction).as_secs() == 0);
-    InfoFields(text).add("active_clients", active.count() + 1);
+    InfoFields(text).add("active_clients", active.filter(|it| !it.is_shard_link()).count() + 1);
     source.node.info(engine, NodeSection::BusLinks, text);
     held_requests(engine, &mut InfoFields(text));
 }
@@ -244,7 +252,8 @@ fn threads_section(source: &InfoSource<'_>, text: &mut String) {
     };
     for number in 0..engine.config.io_threads as usize {
         let sessions = engine.clients.iter().map(|client| &client.session).chain(source.caller);
-        let clients = sessions.filter(|session| session.io_thread == number).count();
+        let clients =
+            sessions.filter(|session| session.io_thread == number && !session.is_shard_link()).count();
         let thread = if number == 0 { Some(&main) } else { engine.stats.io_threads.get(number) };
         let IoThreadStats { reads, writes } = thread.copied().unwrap_or_default();
         let _ = write!(text, "io_thread_{number}:clients={clients},reads={reads},writes={writes}\r\n");
@@ -260,6 +269,21 @@ fn cpu_section(source: &InfoSource<'_>, text: &mut String) {
         "used_cpu_sys:{system}\r\nused_cpu_user:{user}\r\nused_cpu_sys_children:0.000000\r\n\
          used_cpu_user_children:0.000000\r\nused_cpu_sys_main_thread:{system}\r\n\
          used_cpu_user_main_thread:{user}\r\n",
+    );
+}
+
+fn shards_section(InfoSource { engine, .. }: &InfoSource<'_>, text: &mut String) {
+    let Some(shard) = engine.config.shard else { return };
+    let _ = write!(
+        text,
+        "shard{}:role={},keys={},used_memory={},clients={},commands={},ops_per_sec={}\r\n",
+        shard.index,
+        if engine.data.role == crate::Role::Primary { "master" } else { "slave" },
+        engine.data.keyspace.len(),
+        engine.counted_bytes(),
+        engine.clients.counted_len(&engine.config, &engine.process_info),
+        engine.stats.commands_processed,
+        engine.stats.rates.commands.per_second()
     );
 }
 

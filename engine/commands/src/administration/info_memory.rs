@@ -137,15 +137,15 @@ pub fn human(bytes: u64) -> String {
 }
 
 /// Formats a ratio as `97.50%`.
-fn percent(part: u64, whole: u64) -> String {
+pub(crate) fn percent(part: u64, whole: u64) -> String {
     format!("{:.2}%", fraction(part, whole) * 100.0)
 }
 
-fn ratio(one: u64, other: u64) -> String {
+pub(crate) fn ratio(one: u64, other: u64) -> String {
     format!("{:.2}", fraction(one, other))
 }
 
 /// `one / other`, or zero if `other` is zero.
-pub(super) fn fraction(one: u64, other: u64) -> f64 {
+pub(crate) fn fraction(one: u64, other: u64) -> f64 {
     if other == 0 { 0.0 } else { one as f64 / other as f64 }
 }

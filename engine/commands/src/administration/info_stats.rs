@@ -4,7 +4,9 @@ use std::fmt::Write as _;
 
 use super::info_fields::{InfoFields, InfoSource};
 use super::info_memory::fraction;
+use crate::Engine;
 use crate::node_control::NodeSection;
+use crate::state::latency::LatencyMonitor;
 
 /// Fields of features that Squall does not have (child processes, prefetching by I/O threads, hash templates).
 /// They are constant, for tools that expect them.
@@ -156,8 +158,11 @@ pub(super) fn error_lines(source: &InfoSource<'_>) -> Vec<u8> {
 }
 
 pub(super) fn latency_section(source: &InfoSource<'_>, text: &mut String) {
-    let engine = source.engine;
-    for (id, histogram) in engine.latency_monitor.histograms() {
+    write_percentiles(source.engine, &source.engine.latency_monitor, text);
+}
+
+pub(crate) fn write_percentiles(engine: &Engine, latency: &LatencyMonitor, text: &mut String) {
+    for (id, histogram) in latency.histograms() {
         let _ = write!(text, "latency_percentiles_usec_{}:", engine.table.row(id).full_name);
         for (index, percentile) in engine.config.latency_tracking_info_percentiles.iter().enumerate() {
             let separator = if index == 0 { "" } else { "," };

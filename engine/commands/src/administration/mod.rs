@@ -8,7 +8,7 @@ pub mod hot_keys;
 pub mod info;
 mod info_fields;
 pub mod info_memory;
-mod info_stats;
+pub(crate) mod info_stats;
 pub mod latency;
 mod lolwut;
 mod memory;

@@ -25,6 +25,7 @@ Commands that may modify the data set are disabled, because this instance is con
 writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
 the RDB error.";
 
+pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
 pub(crate) const NOT_IN_TRANSACTION: &str = "ERR Command not allowed inside a transaction";
 
@@ -186,7 +187,7 @@ impl Engine {
         if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
             return Err(not_while_subscribed(row));
         }
-        if session.frontend.uses_proxy() && !self.serves_as_primary() {
+        if session.frontend.uses_proxy() && !self.serves_as_primary() && !self.config.has_fixed_slots() {
             // The request needs no data, or it would have been forwarded.
             return Ok(());
         }
@@ -197,7 +198,7 @@ impl Engine {
             ));
         }
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
-            return Err(CommandError::line("LOADING Redis is loading the dataset in memory"));
+            return Err(CommandError::line(LOADING));
         }
         check_site(self, request.calls(), session.db)
     }

@@ -20,6 +20,9 @@ impl Engine {
             },
             None => Denied::Command,
         };
+        if session.speaks_for_shard() {
+            return Ok(());
+        }
         let is_executing = session.deny_blocking;
         let denial_context = match (self.data.caller.in_script, is_executing || session.transaction.is_some())
         {

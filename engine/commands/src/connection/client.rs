@@ -247,6 +247,7 @@ fn kill(context: &mut Context<'_>) -> CommandResult {
     // Sentinel kills clients by type so that they look for the new primary, which those of `proxy-port` need not do. A
     // link carries the requests of many clients.
     let is_by_type = context.session.frontend.is_direct()
+        && !context.session.is_shard_link()
         && context.args.len() == 4
         && context.args.position("TYPE") == Some(2);
     victims.retain(|victim| match context.engine.clients.get(*victim).map(|it| &it.session.frontend) {
@@ -356,7 +357,7 @@ fn unblock(context: &mut Context<'_>) -> CommandResult {
     let with_error =
         one_of(context.args.get(3).unwrap_or(b"TIMEOUT"), &[("TIMEOUT", false), ("ERROR", true)])
             .ok_or(CommandError::line("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"))?;
-    let id = ClientId(context.integer(2)? as u64);
+    let id = ClientId(context.integer(2)?.max(0) as u64);
     let unblocked =
         context.engine.unblock(id, with_error) || context.node.unblock_client(context.engine, id, with_error);
     context.reply.integer(unblocked.into());

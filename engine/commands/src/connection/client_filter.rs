@@ -105,7 +105,7 @@ impl Filter {
 
     fn accepts(&self, engine: &Engine, session: &Session) -> bool {
         let meets = |condition: &Condition| condition.wanted.matches(engine, session) != condition.negated;
-        self.conditions.iter().all(meets)
+        !session.is_shard_link() && self.conditions.iter().all(meets)
     }
 
     /// The connections that match. `caller` and the primary link are passed in because they are not in the

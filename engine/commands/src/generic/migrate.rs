@@ -96,7 +96,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         say(&[b"SELECT", target_db.to_string().as_bytes()]);
         preliminaries += 1;
     }
-    let verb: &[u8] = if context.engine.config.cluster_enabled { b"RESTORE-ASKING" } else { b"RESTORE" };
+    let verb: &[u8] = if context.engine.config.has_cluster_bus() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
     let (mut keys, mut flags, mut flag_commands) = (Vec::new(), BytesMut::new(), 0);
     let mut seen = std::collections::BTreeSet::new();

@@ -40,7 +40,7 @@ fn rename_to(context: &mut DataContext<'_>, replace: bool) -> Result<bool, Comma
 }
 
 pub(super) fn move_key(context: &mut DataContext<'_>) -> CommandResult {
-    if context.data.config.cluster_enabled && context.data.keyspace.databases() == 1 {
+    if context.data.config.has_cluster_bus() && context.data.keyspace.databases() == 1 {
         return Err(CommandError::line("ERR MOVE is not allowed in cluster mode"));
     }
     let (from, key) = (context.db, context.arg(1));

@@ -5,7 +5,7 @@
 //! `items` has what they do, `statistics` the reply to `stats`.
 
 mod items;
-mod statistics;
+pub(crate) mod statistics;
 
 use squall_clock::UnixMs;
 use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
@@ -14,6 +14,7 @@ use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
 use crate::state::frontend::KEYS_PER_COMMAND_MAX;
+use crate::state::siblings::{self, Asker, Body, Question};
 use crate::stats::Counters;
 use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Footprint, Group, KeyFlag, KeySpec};
 use crate::{
@@ -179,7 +180,7 @@ impl Engine {
     /// Answers `stats`. That takes the right to INFO, and `stats reset` that to CONFIG RESETSTAT.
     pub fn reply_memcached_statistics(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         group: &[u8],
         to: Addressee,
         output: &mut Output,
@@ -190,13 +191,21 @@ impl Engine {
             let name = needed.join(&b' ');
             return to.fail(&[b"NOPERM this needs the right to run ", &name[..]].concat(), output);
         }
+        let question = || Question::MemcachedStatistics(group.to_vec().into());
         match group {
+            b"" | b"slabs" if self.config.shard.is_some() => {
+                let own =
+                    siblings::Answer { statistics: statistics::of_shard(self, group), ..Default::default() };
+                session.reply_later();
+                self.siblings.ask(&self.config, Asker::Memcached(session.id, to), question(), own);
+            }
             b"" => to.put_statistics(&statistics::general(self, session.db), output),
             b"settings" => to.put_statistics(&statistics::settings(self), output),
             b"slabs" => to.put_statistics(&statistics::slabs(self), output),
             b"items" | b"sizes" => to.put_statistics(&[], output),
             b"reset" => {
                 self.stats.memcached = Counters::default();
+                self.siblings.broadcast(&self.config, &Body::Ask(None, question()));
                 to.answer(Answer::StatisticsReset, output);
             }
             _ => to.answer(Answer::Refused(Problem::UnknownStatistics), output),

@@ -7,6 +7,7 @@ type Fields = Vec<(&'static str, String)>;
 
 pub(super) fn general(engine: &Engine, db: usize) -> Fields {
     let (stats, process, items) = (&engine.stats, &engine.process_info, engine.data.keyspace.db(db));
+    let connections = (engine.clients.len() - engine.clients.shard_links().count()) as u64;
     let counters = &stats.memcached;
     let seconds = |micros: u64| format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
     let mut fields = vec![
@@ -21,10 +22,10 @@ pub(super) fn general(engine: &Engine, db: usize) -> Fields {
     let numbers = [
         ("pointer_size", usize::BITS.into()),
         ("max_connections", engine.config.maxclients.into()),
-        ("curr_connections", engine.clients.len() as u64),
+        ("curr_connections", connections),
         ("total_connections", stats.connections_received),
         ("rejected_connections", stats.connections_rejected),
-        ("connection_structures", engine.clients.len() as u64),
+        ("connection_structures", connections),
         ("cmd_get", counters.gets.iter().sum()),
         ("cmd_set", counters.cmd_set),
         ("cmd_flush", counters.cmd_flush),
@@ -113,4 +114,16 @@ pub(super) fn settings(engine: &Engine) -> Fields {
 /// There are no slabs.
 pub(super) fn slabs(engine: &Engine) -> Fields {
     vec![("active_slabs", "0".to_owned()), ("total_malloced", engine.counted_bytes().to_string())]
+}
+
+/// One shard's part in `stats`, `stats slabs` or `stats reset`.
+pub(crate) fn of_shard(engine: &mut Engine, group: &[u8]) -> Fields {
+    match group {
+        b"reset" => {
+            engine.stats.memcached = Default::default();
+            Vec::new()
+        }
+        b"slabs" => slabs(engine),
+        _ => general(engine, engine.config.memcached_database as usize),
+    }
 }

@@ -26,7 +26,9 @@ pub const DO: &[u8] = b"@do";
 pub const QUEUE: &[u8] = b"@queue";
 /// `@script text`: caches a script.
 pub const SCRIPT: &[u8] = b"@script";
-/// `@unblock address with-error`: CLIENT UNBLOCK for the client at that address.
+/// `@client id`: between shards, the client that may block on this link.
+pub const CLIENT: &[u8] = b"@client";
+/// `@unblock address with-error [id]`: CLIENT UNBLOCK for the client at that address.
 pub const UNBLOCK: &[u8] = b"@unblock";
 pub const RESUME: &[u8] = b"@resume";
 
@@ -128,6 +130,8 @@ impl Engine {
                 && has_data
                 && next.slot.zip(routing).is_none_or(|(slot, routing)| routing.has_all_of(slot, &self.config))
                 && next.owns.is_none_or(owns)
+// No other node would take it, so the client is told of a load.
+|| self.config.has_fixed_slots()
     }
 
     /// `None` if the directive is malformed, or has failed.
@@ -166,11 +170,15 @@ impl Engine {
             SCRIPT if self.scripts.is_suspended() => {}
             SCRIPT => _ = self.cache_script(args.get(1)?, false),
             UNBLOCK => {
-                let (id, with_error) = (self.clients.blocked_link_of(args.get(1)?), number(2)? == 1);
+                let (id, with_error) = (
+                    self.clients.blocked_link_of(args.get(1)?, args.get(3).unwrap_or_default()),
+                    number(2)? == 1,
+                );
                 _ = id.is_some_and(|id| {
                     self.unblock(id, with_error) || node.unblock_client(self, id, with_error)
                 });
             }
+            CLIENT => std::str::from_utf8(args.get(1)?).ok()?.clone_into(&mut session.local_address),
             RESUME => link.is_refusing = false,
             ANYWHERE => link.next.runs_anywhere = true,
             TRUSTED => link.next.is_trusted = true,

@@ -20,13 +20,14 @@ use crate::admission::{Admission, check_site};
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
 use crate::state::field_sets::FieldSets;
+use crate::state::routing::SlotOwner;
 use crate::state::scripts::api::SPARE_BYTES_MAX;
 use crate::state::scripts::channel::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
 use crate::state::scripts::coroutine::Step;
 use crate::state::scripts::flags::{self, ScriptFlags};
 use crate::state::scripts::{ActiveScript, SLICE};
 use crate::state::transaction_budget::Ceiling;
-use crate::table::{Call, CommandLookup, Flag, Operands, Row};
+use crate::table::{Call, CommandLookup, Flag, Operands, Placement, Row, Scope};
 use crate::{
     BlockedOn, Client, CommandError, CommandResult, Context, Engine, Hold, NodeControl, Role, Session,
     transactions,
@@ -333,8 +334,12 @@ impl Engine {
             script.db == session.db && Call::new(row, args).key_names().all(is_declared)
         };
         let slot = match routed {
+            Ok(None) if self.config.has_fixed_slots() && needs_other_shards(self, row, args, script.db) => {
+                return Err(row.unsupported_with_shards(" in a script"));
+            }
             Ok(slot) => slot,
             Err(stop) if stop.is_for_missing_keys() && are_declared() => script.slot,
+            Err(_) if self.config.has_fixed_slots() => return Err(CommandError::line(OTHER_SLOT)),
             Err(Admission::Refuse(error)) => {
                 return Err(CommandError::line(non_local_key_error(&error.text())));
             }
@@ -424,5 +429,27 @@ impl ScriptFlags {
             ));
         }
         Ok(())
+    }
+}
+
+const OTHER_SLOT: &str = "ERR Script attempted to access a key of another slot. With 'shards' above 1, give its keys one \
+    hash tag, or use a database of cluster-whole-databases";
+
+/// Whether a command without keys would silently cover only the script's shard.
+fn needs_other_shards(engine: &Engine, row: &Row, args: Args<'_>, db: usize) -> bool {
+    match row.placement {
+        Placement::Scan | Placement::Database(_) => {
+            let owner = engine
+                .data
+                .slot_of_database(db)
+                .zip(engine.routing.as_ref())
+                .map(|(slot, it)| it.owner(slot));
+            row.command.flags.has(Flag::AllDatabases) || owner != Some(SlotOwner::ThisNode)
+        }
+        _ => engine
+            .config
+            .shard
+            .and_then(|shard| Scope::of(row, args, shard))
+            .is_some_and(|it| it != Scope::Own),
     }
 }

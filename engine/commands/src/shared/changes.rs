@@ -43,8 +43,9 @@ fn run_and_share(
     super::exchange::share_and_reply(context, changes, output)
 }
 
+/// The shards of a server that is in no cluster have no shared settings: they are one server.
 fn is_from_proxy(context: &Context<'_>) -> bool {
-    !context.session.frontend.is_direct()
+    !context.session.frontend.is_direct() && !context.engine.config.has_fixed_slots()
 }
 
 /// Whether a command may have to be shared. At the ordinary port, that is so for users and libraries that are shared
@@ -81,7 +82,10 @@ pub(crate) fn change_parameters(
     parameters: Vec<&Parameter>,
     run: ServerHandler,
 ) -> CommandResult {
-    if !is_from_proxy(context) {
+    let is_of_process = context.engine.config.shard.is_some()
+        && (context.session.frontend.uses_proxy() || context.session.is_shard_link())
+        && parameters.iter().all(|it| it.is_of_one_server());
+    if !is_from_proxy(context) || is_of_process {
         return run(context);
     }
     if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal_of(its)?))) {

@@ -73,7 +73,10 @@ fn check_sender(context: &Context<'_>) -> CommandResult {
     let Context { engine, session, .. } = context;
     let has_the_rights = engine.acl.may_run(session, &[b"ACL", b"SETUSER", b"default"])
         && !["acl", "config"].iter().any(|name| engine.command_renames.hides(name));
-    if has_the_rights || !session.user.is_empty() && session.user == engine.config.masteruser.as_bytes() {
+    if has_the_rights
+        || session.speaks_for_shard()
+        || !session.user.is_empty() && session.user == engine.config.masteruser.as_bytes()
+    {
         return Ok(());
     }
     Err(CommandError::line("NOPERM This is for 'masteruser', and for users who may run ACL SETUSER"))

@@ -8,7 +8,8 @@ use squall_resp::{Loan, Output, Reply, RequestParser};
 
 use super::frontend::UNBLOCKED;
 use super::message::Message;
-use crate::config::{Config, OutputLimits};
+use super::session::FIRST_SHARD_LINK;
+use crate::config::{Config, OutputLimits, Shard};
 use crate::session::ClientId;
 use crate::{BlockedOn, Dataset, Frontend, ProcessInfo, ReplyTicket, Session};
 
@@ -107,6 +108,9 @@ pub struct Clients {
     /// In order of arrival.
     ids: BTreeSet<ClientId>,
     last_id: u64,
+    last_link: u64,
+    shard_links_len: usize,
+    shard: Option<Shard>,
     /// Clients to which the command of another client has written. The node flushes them.
     unflushed: Vec<ClientId>,
     /// The sum of `counted_memory` over all clients.
@@ -131,7 +135,11 @@ struct PendingMessage {
 
 impl Clients {
     pub(crate) fn new(config: &Config) -> Clients {
-        Clients { output_limits: config.client_output_buffer_limit, ..Clients::default() }
+        Clients {
+            output_limits: config.client_output_buffer_limit,
+            shard: config.shard,
+            ..Clients::default()
+        }
     }
 
     pub(crate) fn set_config(&mut self, config: &Config) {
@@ -141,7 +149,28 @@ impl Clients {
     /// Returns an id for a client or a link. Ids are never reused.
     pub fn next_id(&mut self) -> ClientId {
         self.last_id += 1;
-        ClientId(self.last_id)
+        match self.shard {
+            None => ClientId(self.last_id),
+            Some(Shard { index, count, .. }) => {
+                ClientId((self.last_id - 1) * u64::from(count) + u64::from(index) + 1)
+            }
+        }
+    }
+
+    /// The shard that gives out this id, if that is another one.
+    pub(crate) fn other_shard_of(&self, id: ClientId) -> Option<u16> {
+        let shard = self.shard.filter(|_| id < FIRST_SHARD_LINK)?;
+        Some((id.0.checked_sub(1)? % u64::from(shard.count)) as u16).filter(|index| *index != shard.index)
+    }
+
+    /// Returns an id for a link between shards.
+    pub fn next_link_id(&mut self) -> ClientId {
+        self.last_link += 1;
+        ClientId(FIRST_SHARD_LINK.0 + self.last_link)
+    }
+
+    pub(crate) fn shard_links(&self) -> impl Iterator<Item = ClientId> + '_ {
+        self.ids.range(FIRST_SHARD_LINK..).copied()
     }
 
     pub fn insert(&mut self, session: Session) {
@@ -150,6 +179,7 @@ impl Clients {
         let before = self.by_id.insert(id, Some(Box::new(client)));
         assert!(before.is_none(), "client ids are never reused");
         self.ids.insert(id);
+        self.shard_links_len += usize::from(id >= FIRST_SHARD_LINK);
     }
 
     /// Takes the client out to serve it. `None` if it is disconnected or already taken.
@@ -173,7 +203,7 @@ impl Clients {
 
     /// Removes a disconnected client. `None` if it is unknown or being served.
     pub fn remove(&mut self, id: ClientId) -> Option<Box<Client>> {
-        self.ids.remove(&id);
+        self.shard_links_len -= usize::from(self.ids.remove(&id) && id >= FIRST_SHARD_LINK);
         let client = self.by_id.remove(&id)??;
         self.total_memory.subtract(client.counted_memory);
         Some(client)
@@ -340,10 +370,11 @@ impl Clients {
         Some(ticket.client)
     }
 
-    pub(crate) fn blocked_link_of(&self, address: &[u8]) -> Option<ClientId> {
-        let mut links =
-            self.iter().map(|client| &client.session).filter(|session| session.frontend.is_link());
+    /// `client` is empty, or tells the clients of a Unix socket apart.
+    pub(crate) fn blocked_link_of(&self, address: &[u8], client: &[u8]) -> Option<ClientId> {
+        let links = self.iter().map(|client| &client.session).filter(|session| session.frontend.is_link());
         links
+            .filter(|link| !link.is_shard_link() || link.local_address.as_bytes() == client)
             .find(|link| link.blocked.is_some() && link.peer_address.as_bytes() == address)
             .map(|link| link.id)
     }
@@ -352,6 +383,15 @@ impl Clients {
     /// counts only beyond `proxy-max-links`, or where open files are short. Half of the spare files are left for this
     /// server's own links.
     pub fn counted_len(&self, config: &Config, process: &ProcessInfo) -> usize {
+        if self.shard.is_some() {
+            // Links from other servers do not count either.
+            let links = || {
+                self.iter().filter(|it| it.session.frontend.is_link() && !it.session.is_shard_link()).count()
+            };
+            return self.len()
+                - self.shard_links_len
+                - if config.has_cluster_bus() { links().min(config.proxy_links_max as usize) } else { 0 };
+        }
         let spare_files = match process.clients_max {
             0 => u64::MAX,
             files => files.saturating_sub(config.maxclients.into()) / 2,

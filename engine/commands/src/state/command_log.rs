@@ -52,6 +52,30 @@ pub struct CommandLog {
     pub large_replies: Log,
 }
 
+/// The lengths of the logs, for metrics.
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub struct LogSummary {
+    pub slow: usize,
+    pub large_requests: usize,
+    pub large_replies: usize,
+    /// How many slow commands there have been.
+    pub slow_total: u64,
+    /// The time and the duration of the last one.
+    pub last_slow: Option<(u64, u64)>,
+}
+
+impl LogSummary {
+    pub(crate) fn and(self, other: LogSummary) -> LogSummary {
+        LogSummary {
+            slow: self.slow + other.slow,
+            large_requests: self.large_requests + other.large_requests,
+            large_replies: self.large_replies + other.large_replies,
+            slow_total: self.slow_total + other.slow_total,
+            last_slow: self.last_slow.max(other.last_slow),
+        }
+    }
+}
+
 impl FinishedCommand<'_> {
     /// Whether it was slow, whether its request was large, and whether its reply was.
     #[inline(always)]
@@ -67,6 +91,16 @@ impl FinishedCommand<'_> {
 }
 
 impl CommandLog {
+    pub fn summary(&self) -> LogSummary {
+        LogSummary {
+            slow: self.slow.len(),
+            large_requests: self.large_requests.len(),
+            large_replies: self.large_replies.len(),
+            slow_total: self.slow.next_id,
+            last_slow: self.slow.entries.front().map(|entry| (entry.unix_seconds, entry.amount)),
+        }
+    }
+
     /// Logs the command if it exceeds a threshold.
     #[inline(always)]
     pub(crate) fn record_if_notable(

@@ -139,6 +139,11 @@ impl Frontend {
         matches!(self, Frontend::Link(link) if link.next.is_trusted)
     }
 
+    /// Whether the proxy has sent the running request to this very node, whatever its role is.
+    pub(crate) fn runs_anywhere(&self) -> bool {
+        matches!(self, Frontend::Link(link) if link.next.runs_anywhere)
+    }
+
     /// Into how many parts the proxy has split the running transaction.
     pub(crate) fn transaction_parts(&self) -> usize {
         if let Frontend::Link(link) = self { link.next.parts.max(1) } else { 1 }

@@ -16,7 +16,7 @@ const SAMPLES_MAX: usize = 160;
 const BUCKETS: usize = 32;
 
 /// Counts durations: bucket `i` has those below 2^i microseconds that are not in a lower bucket.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Debug)]
 pub struct Histogram {
     buckets: [u64; BUCKETS],
 }
@@ -62,7 +62,7 @@ pub struct LatestDelay {
 }
 
 /// Samples of one event: a Unix time in seconds and a duration in milliseconds.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Debug)]
 #[doc(hidden)]
 pub struct DelayHistory {
     pub samples: VecDeque<(u64, u64)>,
@@ -70,7 +70,7 @@ pub struct DelayHistory {
 }
 
 /// Histograms and events.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq, Debug)]
 pub struct LatencyMonitor {
     /// Indexed by the row's id. `None` until the command is called.
     histograms: Vec<Option<Box<Histogram>>>,
@@ -118,6 +118,25 @@ impl LatencyMonitor {
         }
         if event.samples.len() > SAMPLES_MAX {
             event.samples.pop_front();
+        }
+    }
+
+    /// Adds what another shard has recorded.
+    pub(crate) fn merge(&mut self, other: &LatencyMonitor) {
+        for (id, histogram) in other.histograms() {
+            self.histogram_mut(id)
+                .buckets
+                .iter_mut()
+                .zip(histogram.buckets)
+                .for_each(|(sum, count)| *sum += count);
+        }
+        for (name, history) in &other.events {
+            let event = self.events.entry(name).or_default();
+            let mut samples: Vec<_> = event.samples.iter().chain(&history.samples).copied().collect();
+            samples.sort_by(|one, other| other.cmp(one));
+            samples.dedup_by_key(|(second, _)| *second);
+            event.samples = samples.into_iter().take(SAMPLES_MAX).rev().collect();
+            event.max_ms = event.max_ms.max(history.max_ms);
         }
     }
 

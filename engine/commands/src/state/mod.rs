@@ -19,6 +19,7 @@ pub(crate) mod routing;
 pub(crate) mod scripts;
 pub mod session;
 pub(crate) mod shared;
+pub(crate) mod siblings;
 pub mod slow_reads;
 pub mod stats;
 pub(crate) mod stopwatch;

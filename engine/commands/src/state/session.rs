@@ -11,6 +11,9 @@ use crate::table::{CommandId, CommandTable, Flag};
 use crate::{CommandError, CommandResult, Config, Dataset, Frontend, PendingReplies, ReplyTicket};
 pub use squall_dataset::ClientId;
 
+/// Links between the shards of a server have the ids from this one on, so no client can become one.
+pub(super) const FIRST_SHARD_LINK: ClientId = ClientId(1 << 63);
+
 /// What a blocked session waits for. Its next request is not read before the reply.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum BlockedOn {
@@ -235,9 +238,24 @@ impl Session {
         session
     }
 
+    /// Creates the session of a link between shards, which needs no login.
+    pub fn shard_link(id: ClientId, peer_address: String, now: Now) -> Session {
+        Session::new(id, peer_address, String::new(), true, now)
+    }
+
+    #[inline(always)]
+    pub fn is_shard_link(&self) -> bool {
+        self.id.0 >= FIRST_SHARD_LINK.0
+    }
+
+    /// Whether another shard sends requests of its own. Those that it forwards have the rights of their clients.
+    pub fn speaks_for_shard(&self) -> bool {
+        self.is_shard_link() && self.frontend.is_direct()
+    }
+
     /// Whether the client is on the same host: a loopback address or a Unix socket.
     pub fn is_local(&self) -> bool {
-        !self.frontend.is_link() && squall_base::is_local(&self.peer_address)
+        (!self.frontend.is_link() || self.is_shard_link()) && squall_base::is_local(&self.peer_address)
     }
 
     /// The protocol of push messages. On a link they have to differ from replies.

@@ -35,7 +35,7 @@ pub struct Subscriptions {
     /// The clients with subscriptions or tracking at either end of a proxy's link. True for the link itself.
     pub(crate) proxied: BTreeMap<ClientId, bool>,
     /// A cluster bus takes published messages to all nodes.
-    pub(super) has_bus: bool,
+    pub(crate) has_bus: bool,
 }
 
 /// The subscriptions of one client.
@@ -67,7 +67,7 @@ fn channel_bytes(clients: usize) -> usize {
 
 impl Subscriptions {
     pub(crate) fn new(config: &Config) -> Subscriptions {
-        Subscriptions { has_bus: config.cluster_enabled, ..Subscriptions::default() }
+        Subscriptions { has_bus: config.has_cluster_bus(), ..Subscriptions::default() }
     }
 
     /// Returns false if the client was already subscribed.

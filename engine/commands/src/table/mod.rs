@@ -9,9 +9,11 @@
 pub(crate) mod help;
 mod placement;
 mod preconditions;
+mod scope;
 
 pub use placement::{Merge, Placement, Split};
 pub use preconditions::Preconditions;
+pub use scope::Scope;
 use std::cell::OnceCell;
 
 pub use squall_dataset::table::{

@@ -10,6 +10,7 @@ use squall_store::SLOT_COUNT;
 use super::Task;
 use super::coverage::{Coverage, Redirection};
 use crate::state::routing::{NodeAddress, SlotOwner};
+use crate::state::siblings::SHARD_HOST;
 use crate::{CommandError, Context};
 
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
@@ -98,6 +99,7 @@ fn decode<P: DeserializeOwned>(
 /// Another node's error. Clients try again after CLUSTERDOWN, and would take NOAUTH for their own fault.
 pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError {
     CommandError::line(match error.split_once(' ') {
+        _ if host == SHARD_HOST => error.to_owned(),
         Some(("CLUSTERDOWN" | "LOADING" | "BUSY" | "READONLY", why)) => {
             format!("CLUSTERDOWN Node {host}:{port}: {why}")
         }

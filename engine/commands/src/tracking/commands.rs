@@ -68,8 +68,9 @@ fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, Comma
                         "ERR A client can only redirect to a single other client",
                     ));
                 }
-                let target = ClientId(integer(target)? as u64);
-                if !context.engine.clients.contains(target) {
+                let target = ClientId(integer(target)?.max(0) as u64);
+                let clients = &context.engine.clients;
+                if !clients.contains(target) && clients.other_shard_of(target).is_none() {
                     return Err(CommandError::line("ERR The client ID you want redirect to does not exist"));
                 }
                 options.redirect = Some(target);

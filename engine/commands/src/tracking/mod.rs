@@ -14,6 +14,7 @@ use squall_dataset::tracking::TrackingOptions;
 use squall_resp::{Args, Protocol};
 
 use crate::state::message::Message;
+use crate::state::siblings::Body;
 use crate::state::subscriptions::SubscriptionKind;
 use crate::table::{Flag, Group, Row};
 use crate::{ClientId, Engine, Session};
@@ -70,21 +71,13 @@ impl Engine {
     pub fn deliver_invalidation(&mut self, client: ClientId, keys: Option<&[Bytes]>) {
         let Some(options) = self.data.tracking.options(client) else { return };
         let target = options.redirect.unwrap_or(client);
-        if !self.clients.contains(target) {
-            self.data.tracking.break_redirection(client);
-            let message = Message::broken_redirection(target);
-            if self.protocol_of(client) == Some(Protocol::Resp3) {
-                self.clients.push_message(client, &message);
-            }
-            return;
-        }
-        let is_subscribed = || self.subscriptions.has(target, SubscriptionKind::Channel, CHANNEL);
-        match self.protocol_of(target) {
-            Some(Protocol::Resp3) => self.clients.push_message(target, &Message::invalidation(None, keys)),
-            Some(Protocol::Resp2) if options.redirect.is_some() && is_subscribed() => {
-                self.clients.push_message(target, &Message::invalidation(Some(CHANNEL), keys));
-            }
-            _ => {}
+        if self.clients.contains(target) {
+            let is_redirected = options.redirect.is_some();
+            invalidate_at(self, target, is_redirected, keys);
+        } else if let Some(shard) = self.clients.other_shard_of(target) {
+            self.siblings.send(shard, Body::Invalidate { client, target, keys: keys.map(<[_]>::to_vec) });
+        } else {
+            break_redirection(self, client, target);
         }
     }
 
@@ -98,5 +91,29 @@ impl Engine {
                 served.map(|served| served.protocol)
             }
         }
+    }
+}
+
+#[inline(always)]
+pub(crate) fn invalidate_at(
+    engine: &mut Engine,
+    target: ClientId,
+    is_redirected: bool,
+    keys: Option<&[Bytes]>,
+) {
+    let is_subscribed = || engine.subscriptions.has(target, SubscriptionKind::Channel, CHANNEL);
+    match engine.protocol_of(target) {
+        Some(Protocol::Resp3) => engine.clients.push_message(target, &Message::invalidation(None, keys)),
+        Some(Protocol::Resp2) if is_redirected && is_subscribed() => {
+            engine.clients.push_message(target, &Message::invalidation(Some(CHANNEL), keys));
+        }
+        _ => {}
+    }
+}
+
+pub(crate) fn break_redirection(engine: &mut Engine, client: ClientId, target: ClientId) {
+    engine.data.tracking.break_redirection(client);
+    if engine.protocol_of(client) == Some(Protocol::Resp3) {
+        engine.clients.push_message(client, &Message::broken_redirection(target));
     }
 }

@@ -7,6 +7,7 @@ use std::ops::Bound;
 use squall_cluster::Cluster;
 use squall_commands::Engine;
 use squall_commands::group::GroupView;
+use squall_commands::shards::{Figures, LatencyMonitor, LogSummary};
 
 use super::exposition::{Exposition, Family, Kind};
 
@@ -190,11 +191,11 @@ struct Info<'a> {
 }
 
 /// The page: the text of INFO with all its sections, and what INFO does not show.
-pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, info: &str) -> String {
-    let info = Info::of(info);
+pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, figures: &Figures) -> String {
+    let info = Info::of(&figures.info);
     let mut page = Exposition::default();
     page.family("redis_up", Kind::Gauge, "Whether the server answers.").sample(&[], 1);
-    expose_instance(engine, &info, &mut page);
+    expose_instance(engine, figures.logs, &info, &mut page);
     for (fields, kind) in [(GAUGES, Kind::Gauge), (COUNTERS, Kind::Counter)] {
         for (field, name) in fields {
             if let Some(value) = info.number(field) {
@@ -203,7 +204,7 @@ pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, info: &str) -> 
             }
         }
     }
-    expose_command_logs(engine, &mut page);
+    expose_command_logs(engine, figures.logs, &mut page);
     expose_output_limits(engine, &mut page);
     if let Some(cluster) = cluster {
         expose_cluster(cluster, &mut page);
@@ -219,8 +220,8 @@ pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, info: &str) -> 
     expose_replicas(&info, &mut page);
     expose_commands(&info, &mut page);
     expose_percentiles(&info, &mut page);
-    expose_histograms(engine, &mut page);
-    expose_delays(engine, &mut page);
+    expose_histograms(engine, &figures.latency, &info, &mut page);
+    expose_delays(&figures.latency, &mut page);
     page.into_text()
 }
 
@@ -274,7 +275,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-fn expose_instance(engine: &Engine, info: &Info<'_>, page: &mut Exposition) {
+fn expose_instance(engine: &Engine, logs: LogSummary, info: &Info<'_>, page: &mut Exposition) {
     let fields =
         ["role", "redis_version", "redis_build_id", "redis_mode", "os", "maxmemory_policy", "tcp_port"];
     let more = ["run_id", "process_id", "master_replid", "squall_version"];
@@ -299,28 +300,28 @@ fn expose_instance(engine: &Engine, info: &Info<'_>, page: &mut Exposition) {
     let fork_usec = info.number("latest_fork_usec").unwrap_or(0.0);
     gauge("redis_latest_fork_seconds", "INFO's latest_fork_usec.", fork_usec / 1e6);
     gauge("redis_config_io_threads", "The directive io-threads.", f64::from(config.io_threads));
-    gauge("redis_slowlog_length", "Entries of the slow log.", engine.command_log.slow.len() as f64);
-    let last = engine.command_log.slow.iter().next();
+    gauge("redis_slowlog_length", "Entries of the slow log.", logs.slow as f64);
+    let last = logs.last_slow;
     gauge(
         "redis_slowlog_last_id",
         "The number of its last entry.",
-        last.map_or(0.0, |entry| entry.id as f64),
+        last.map_or(0.0, |_| (logs.slow_total - 1) as f64),
     );
-    let took = last.map_or(0.0, |entry| entry.amount as f64 / 1e6);
+    let took = last.map_or(0.0, |(_, usec)| usec as f64 / 1e6);
     gauge("redis_last_slow_execution_duration_seconds", "How long the last slow command took.", took);
 }
 
 /// Length and memory of the three command logs.
-fn expose_command_logs(engine: &Engine, page: &mut Exposition) {
-    let (config, logs) = (&engine.config, &engine.command_log);
+fn expose_command_logs(engine: &Engine, logs: LogSummary, page: &mut Exposition) {
+    let config = &engine.config;
     let figures = [
-        ("slow_length", logs.slow.len() as f64),
+        ("slow_length", logs.slow as f64),
         ("slow_execution_max_len", config.slowlog_max_len as f64),
         ("execution_slower_than", config.slowlog_log_slower_than_us as f64),
-        ("large_request_length", logs.large_requests.len() as f64),
+        ("large_request_length", logs.large_requests as f64),
         ("large_request_max_len", config.commandlog_large_request_max_len as f64),
         ("request_larger_than", config.commandlog_request_larger_than_bytes as f64),
-        ("large_reply_length", logs.large_replies.len() as f64),
+        ("large_reply_length", logs.large_replies as f64),
         ("large_reply_max_len", config.commandlog_large_reply_max_len as f64),
         ("reply_larger_than", config.commandlog_reply_larger_than_bytes as f64),
     ];
@@ -531,10 +532,10 @@ fn expose_percentiles(info: &Info<'_>, page: &mut Exposition) {
     }
 }
 
-fn expose_histograms(engine: &Engine, page: &mut Exposition) {
+fn expose_histograms(engine: &Engine, latency: &LatencyMonitor, info: &Info<'_>, page: &mut Exposition) {
     let help = "How often calls of a command took how long.";
     let mut family = page.family("redis_commands_latencies_usec", Kind::Histogram, help);
-    for (id, histogram) in engine.latency_monitor.histograms() {
+    for (id, histogram) in latency.histograms() {
         let command = engine.table.row(id).full_name.as_str();
         let bucket = |family: &mut Family<'_>, bound: &str, count: u64| {
             family.part("_bucket", &[("cmd", command), ("le", bound)], count);
@@ -543,21 +544,21 @@ fn expose_histograms(engine: &Engine, page: &mut Exposition) {
             bucket(&mut family, &bound.to_string(), count);
         }
         bucket(&mut family, "+Inf", histogram.count());
-        let usec = engine.stats.command(id).nanos / 1_000;
+        let usec = Parts(info.text(&format!("cmdstat_{command}"))).number("usec").unwrap_or(0.0);
         family.part("_sum", &[("cmd", command)], usec);
         family.part("_count", &[("cmd", command)], histogram.count());
     }
 }
 
-fn expose_delays(engine: &Engine, page: &mut Exposition) {
+fn expose_delays(latency: &LatencyMonitor, page: &mut Exposition) {
     let help = "When something last took longer than latency-monitor-threshold.";
     let mut family = page.family("redis_latency_spike_last", Kind::Gauge, help);
-    for delay in engine.latency_monitor.delays() {
+    for delay in latency.delays() {
         family.sample(&[("event_name", delay.event)], delay.last_second);
     }
     let help = "How long it took then.";
     let mut family = page.family("redis_latency_spike_duration_seconds", Kind::Gauge, help);
-    for delay in engine.latency_monitor.delays() {
+    for delay in latency.delays() {
         family.sample(&[("event_name", delay.event)], delay.last_ms as f64 / 1e3);
     }
 }

@@ -24,6 +24,8 @@ const CONNECTIONS_MAX: usize = 16;
 #[derive(Default)]
 pub(crate) struct Metrics {
     readers: BTreeMap<LinkId, Reader>,
+    /// The requests that wait for the figures of all shards.
+    waiting: Vec<(LinkId, MetricsRequest)>,
 }
 
 /// One connection.
@@ -122,6 +124,21 @@ impl Metrics {
         http::read(input).map(MetricsRequest)
     }
 
+    /// True if the figures have to be asked for. Requests that come meanwhile get the same page.
+    pub fn await_page(&mut self, id: LinkId, request: MetricsRequest, now: Mono) -> bool {
+        let is_first = self.waiting.is_empty();
+        self.readers.entry(id).and_modify(|reader| reader.enter(Stage::Answer, now));
+        self.waiting.retain(|(id, _)| self.readers.contains_key(id));
+        self.waiting.push((id, request));
+        is_first
+    }
+
+    pub fn send_page(&mut self, effects: &mut Effects, page: &str, now: Mono) {
+        for (id, request) in std::mem::take(&mut self.waiting) {
+            self.reply(effects, id, &request, page.to_owned(), now);
+        }
+    }
+
     pub fn reply(
         &mut self,
         effects: &mut Effects,
@@ -131,7 +148,7 @@ impl Metrics {
         now: Mono,
     ) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
-        reader.is_last = !request.0.keep;
+        reader.is_last |= !request.0.keep;
         reader.enter(Stage::Answer, now);
         if let Some(output) = effects.links.output_mut(id) {
             output.push_block(http::answer(&request.0, page));

@@ -8,6 +8,7 @@ use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 use super::subsystems::Subsystems;
 use crate::effect::Effect;
 use crate::listeners::Listened;
+use crate::shards;
 use crate::tls::TlsReload;
 
 pub(crate) fn prepare(
@@ -70,7 +71,7 @@ impl Subsystems {
         match self.change_config(engine, client, change) {
             Err(error) => self.effects.answer(engine, client, |reply| reply.error_bytes(&error.text())),
             Ok(true) => {}
-            Ok(false) => self.effects.answer(engine, client, |reply| reply.ok()),
+            Ok(false) => shards::confirm(engine, &mut self.effects, client.into()),
         }
     }
 
@@ -99,7 +100,9 @@ impl Subsystems {
         }
         let has_failed = self.persistence.log.has_failed_to_begin();
         if has_failed {
+            let before = engine.config.clone();
             engine.configure(|config| config.appendonly = false);
+            squall_commands::shards::settings::send_parameters(engine, &before);
             self.persistence.log.set_wanted(false, &mut self.effects);
         } else if self.persistence.log.is_being_prepared() && !self.persistence.is_saving() {
             // The manifest had to be read first.
@@ -108,11 +111,10 @@ impl Subsystems {
         let reason = "CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
                       server logs.";
         for client in std::mem::take(&mut self.appendonly_clients) {
-            self.effects.answer_with(
-                engine,
-                client,
-                if has_failed { Err(reason.to_owned()) } else { Ok(()) },
-            );
+            match has_failed {
+                true => self.effects.answer_with(engine, client, Err(reason.to_owned())),
+                false => shards::confirm(engine, &mut self.effects, client.into()),
+            }
         }
     }
 }

@@ -274,6 +274,7 @@ impl ClusterControl for Subsystems {
 
 impl ConfigControl for Subsystems {
     fn config_changed(&mut self, engine: &mut Engine, before: &Config) {
+        squall_commands::shards::settings::send_parameters(engine, before);
         self.replication.config_changed(engine);
         self.site.iter_mut().for_each(|site| site.config_changed(engine));
         let config = &engine.config;

@@ -47,6 +47,9 @@ impl Subsystems {
     /// One round. The next one is due a period from now, so that a stalled node does not catch up on missed rounds.
     pub fn cron(&mut self, engine: &mut Engine) {
         self.cron.next_round = engine.data.now.mono + period(engine);
+        if engine.config.shard.is_some() {
+            self.review_shard(engine);
+        }
         engine.stats.sample_rates(engine.data.now.mono);
         self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
         self.cron.is_expiry_due = true;
@@ -91,6 +94,7 @@ impl Subsystems {
                 || session.is_primary_link()
                 || session.is_subscribed
                 || session.frontend.is_link()
+                || session.is_shard_link()
                 // A request may have arrived that the node has not taken.
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {

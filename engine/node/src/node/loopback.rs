@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 
 use bytes::BytesMut;
-use squall_commands::{ClientId, Engine, Frontend};
+use squall_commands::{ClientId, Engine, Frontend, Session};
 
 use super::requests;
 use super::subsystems::Subsystems;
@@ -49,7 +49,14 @@ impl Loopbacks {
     /// Takes a link out to serve it. Its session begins with its first use.
     fn take(&mut self, engine: &mut Engine, id: LinkId) -> Loopback {
         self.by_link.remove(&id).unwrap_or_else(|| {
-            let mut session = engine.open_session("loopback:0".to_owned(), "loopback:0".to_owned());
+            let mut session = match engine.config.shard {
+                Some(_) => Session::shard_link(
+                    engine.clients.next_link_id(),
+                    "loopback:0".to_owned(),
+                    engine.data.now,
+                ),
+                None => engine.open_session("loopback:0".to_owned(), "loopback:0".to_owned()),
+            };
             (session.authenticated, session.frontend) = (true, Frontend::Link(Default::default()));
             let client = session.id;
             engine.clients.insert(session);

@@ -27,10 +27,13 @@ impl Subsystems {
     }
 
     /// The last log line of a start.
-    pub(super) fn log_readiness(&mut self, engine: &Engine) {
+    pub(super) fn log_readiness(&mut self, engine: &mut Engine) {
         match engine.config.is_first_shard() {
             _ if !self.has_started() => {}
-            true => self.effects.notice("Ready to accept connections"),
+            true => {
+                squall_commands::shards::announce_start(engine);
+                self.effects.notice("Ready to accept connections")
+            }
             false => self.effects.signal_first_shard(crate::ShardSignal::Started),
         }
     }

@@ -4,7 +4,9 @@ use std::io::IoSlice;
 
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, Session};
+use squall_commands::{
+    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, Session, shards,
+};
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
 use super::memcached;
@@ -146,7 +148,10 @@ pub(crate) fn data(
     engine.clients.put_back(client);
     let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
     let consumed = taken.consumed as u64;
-    if may_be_evicted && limit.is_some_and(|limit| consumed > limit) {
+    if may_be_evicted
+        && limit.is_some_and(|limit| consumed > limit)
+        && engine.clients.get(id).is_some_and(|it| !it.session.is_shard_link())
+    {
         // The requests alone were too long. They are executed, as in Redis.
         evict_client(engine, subsystems, id, consumed);
     } else if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
@@ -222,6 +227,9 @@ pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Clien
 }
 
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
+    if engine.config.shard.is_some() {
+        shards::discount_link(engine, id);
+    }
     subsystems.waiters.forget(id);
     subsystems.proxy.forget(&mut subsystems.effects, id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
@@ -402,13 +410,16 @@ pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
     let mut held: Vec<(u64, ClientId)> = engine
         .clients
         .iter()
-        .filter(|client| may_be_evicted(&client.session))
+        .filter(|client| may_be_evicted(&client.session) && !client.session.is_shard_link())
         .map(|client| (client.memory_bytes(), client.session.id))
         .collect();
     held.sort_unstable();
     let mut total: u64 = held.iter().map(|(bytes, _)| bytes).sum();
-    while total > limit
+    let largest = held.last().map_or(0, |(bytes, _)| *bytes);
+    let (elsewhere, largest_elsewhere) = shards::memory::exchange_client_bytes(engine, total, largest);
+    while total + elsewhere > limit
         && let Some((bytes, id)) = held.pop()
+        && (total > limit || bytes >= largest_elsewhere)
     {
         total -= bytes;
         evict_client(engine, subsystems, id, bytes);

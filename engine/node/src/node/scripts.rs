@@ -49,6 +49,7 @@ impl Subsystems {
 
     fn script_is_over(&mut self, engine: &mut Engine) {
         let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
+        squall_commands::shards::apply_changes(engine, self);
         self.effects.wake_all_clients(engine);
         self.effects.extend(link.map(Effect::WakeLink));
         if let Some(wish) = terminate {

@@ -1,14 +1,42 @@
 //! What arrives from the other shards of this server.
 
-use squall_commands::{ClientId, Engine};
+use squall_commands::{ClientId, Engine, Session, shards};
 
 use super::shutdown;
 use super::subsystems::Subsystems;
+use crate::effect::Effect;
 use crate::shards::{HOST, ShardSignal};
 
 impl Subsystems {
-    pub(super) fn shard_signal(&mut self, engine: &mut Engine, _from: u16, signal: ShardSignal) {
+    /// At the end of a shard's turn.
+    #[inline]
+    pub(super) fn tell_other_shards(&mut self, engine: &mut Engine) {
+        if engine.config.maxmemory_bytes != 0 {
+            shards::memory::tell_growth(engine);
+        }
+        if !engine.siblings.outbox.is_empty() {
+            let signal =
+                |(shard, message)| Effect::SignalShard { shard, signal: ShardSignal::Engine(message) };
+            self.effects.extend(engine.siblings.outbox.drain(..).map(signal));
+        }
+    }
+
+    /// The periodic work of a shard. At rest it sends nothing.
+    pub(super) fn review_shard(&mut self, engine: &mut Engine) {
+        shards::discount_links(engine);
+        engine.apply_shared_settings(self);
+        if engine.config.maxmemory_bytes != 0 {
+            shards::memory::review(engine);
+        }
+    }
+
+    pub(super) fn shard_signal(&mut self, engine: &mut Engine, from: u16, signal: ShardSignal) {
         match signal {
+            ShardSignal::Engine(message) => {
+                if let Some(figures) = shards::receive(engine, self, from, message) {
+                    self.send_metrics(engine, &figures);
+                }
+            }
             ShardSignal::Started => {
                 self.starting_shards -= 1;
                 self.log_readiness(engine);
@@ -27,9 +55,7 @@ impl Subsystems {
 
 /// Such a link needs no login, and is never refused.
 pub(super) fn link_opened(engine: &mut Engine, from: u16) -> ClientId {
-    let mut session = engine.open_session(format!("{HOST}:{from}"), String::new());
-    session.authenticated = true;
-    let id = session.id;
-    engine.clients.insert(session);
+    let id = engine.clients.next_link_id();
+    engine.clients.insert(Session::shard_link(id, format!("{HOST}:{from}"), engine.data.now));
     id
 }

@@ -7,6 +7,7 @@ use squall_clock::Mono;
 use squall_cluster::CloseReason;
 use squall_commands::acl::Acl;
 use squall_commands::administration::info;
+use squall_commands::shards::{Figures, ask_for_figures};
 use squall_commands::{ClientId, Engine, Waiters};
 use squall_group::Record;
 
@@ -40,6 +41,7 @@ use crate::tls::{Certificates, TlsReload};
 pub(crate) struct Subsystems {
     pub effects: Effects,
     pub due: Due,
+    pub always_due: Due,
     pub scheduler: Scheduler,
     /// The node's own dataset is loaded, and its append-only file is in use.
     pub is_up: bool,
@@ -92,6 +94,7 @@ impl Subsystems {
         Subsystems {
             effects: Effects::new(&engine.config),
             due: Due::default(),
+            always_due: Due::always(engine),
             scheduler: Scheduler::default(),
             is_up: false,
             persistence: Persistence::new(engine),
@@ -358,16 +361,24 @@ impl Subsystems {
     }
 
     /// Replies to a request for the page of figures.
-    fn metrics_data(&mut self, engine: &Engine, id: LinkId, input: &mut BytesMut) {
-        if let Some(request) = self.metrics.data(id, input, engine.data.now.mono) {
-            let page = match request.wants_page() {
-                true => {
-                    metrics::expose(engine, self.cluster_state.protocol(), &info::all_sections(engine, self))
-                }
-                false => String::new(),
-            };
-            self.metrics.reply(&mut self.effects, id, &request, page, engine.data.now.mono);
+    fn metrics_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
+        let Some(request) = self.metrics.data(id, input, engine.data.now.mono) else { return };
+        if !request.wants_page() {
+            return self.metrics.reply(&mut self.effects, id, &request, String::new(), engine.data.now.mono);
         }
+        match (self.metrics.await_page(id, request, engine.data.now.mono), engine.config.shard) {
+            (false, _) => {}
+            (true, Some(_)) => ask_for_figures(engine, self),
+            (true, None) => {
+                let (latency, logs) = (engine.latency_monitor.clone(), engine.command_log.summary());
+                self.send_metrics(engine, &Figures { info: info::all_sections(engine, self), latency, logs });
+            }
+        }
+    }
+
+    pub fn send_metrics(&mut self, engine: &Engine, figures: &Figures) {
+        let page = metrics::expose(engine, self.cluster_state.protocol(), figures);
+        self.metrics.send_page(&mut self.effects, &page, engine.data.now.mono);
     }
 
     fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {

@@ -36,11 +36,13 @@ pub(crate) enum Phase {
     Merge,
     /// Other sites get this one's writes.
     Send,
+    /// The server's other shards get their messages.
+    Shards,
 }
 
-const PHASES: [Phase; 10] = {
+const PHASES: [Phase; 11] = {
     use Phase::*;
-    [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send]
+    [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send, Shards]
 };
 
 /// A set of phases.
@@ -53,6 +55,17 @@ impl Due {
     pub const AFTER_INPUT: Due = Due(0).and(Phase::Flush);
     pub const AFTER_DISK_OR_TIMER: Due =
         Due::AFTER_INPUT.and(Phase::Persist).and(Phase::Snapshot).and(Phase::Shutdown);
+
+    /// What is due after every turn of a node.
+    pub fn always(engine: &Engine) -> Due {
+        if engine.config.shard.is_some() {
+            Due(0).and(Phase::Shards)
+        } else if engine.config.cluster_groups || !engine.config.group_members.is_empty() {
+            Due(0).and(Phase::Commit)
+        } else {
+            Due(0)
+        }
+    }
 
     #[inline(always)]
     const fn and(self, phase: Phase) -> Due {
@@ -83,15 +96,13 @@ impl Due {
 impl Subsystems {
     #[inline(always)]
     pub(super) fn end_turn(&mut self, engine: &mut Engine, due: Due) {
-        self.due.0 |= due.0;
-        if self.group_state.is_configured() {
-            self.due.mark(Phase::Commit);
-        }
+        self.due.0 |= due.0 | self.always_due.0;
+
         if engine.site.is_some() {
             self.due = self.due.and(Phase::SiteRole).and(Phase::Merge).and(Phase::Send);
         }
         if self.due.0 != 0 {
-            self.run_phases(engine, Phase::Send);
+            self.run_phases(engine, Phase::Shards);
         }
         if !self.waiters.is_empty() {
             self.wake_released(engine);
@@ -134,6 +145,7 @@ impl Subsystems {
                 Phase::SiteRole => self.follow_role_in_site(engine),
                 Phase::Merge => self.merge(engine),
                 Phase::Send => self.send_to_sites(engine),
+                Phase::Shards => self.tell_other_shards(engine),
             }
         }
     }

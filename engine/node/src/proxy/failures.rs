@@ -139,7 +139,10 @@ impl Proxy {
                 _ if is_former || link.holder.is_none() && quiet >= IDLE_MAX => {
                     losses.push((link.peer.id, Loss::Retired))
                 }
-                _ if link.holder.is_some() && quiet >= HEARTBEAT_PERIOD => {
+                _ if link.holder.is_some()
+                    && quiet >= HEARTBEAT_PERIOD
+                    && !engine.config.has_fixed_slots() =>
+                {
                     link.send_heartbeat(effects, Awaited::Heartbeat, now)
                 }
                 _ => {}
@@ -163,6 +166,8 @@ impl ShardLink {
     /// How long the server may be silent now. `is_former`: it is no primary any more.
     fn timeout(&self, engine: &Engine, is_former: bool) -> Option<Nanos> {
         match self.awaited.front()? {
+            // A shard of this server can be slow, but cannot be lost.
+            _ if engine.config.has_fixed_slots() => None,
             Awaited::Call(_) => Some(calls::timeout(engine)),
             _ if self.server == Some(THIS_SERVER) => None,
             _ if is_former => Some(SUCCESSION_GRACE),

@@ -1,9 +1,9 @@
 //! INFO of a cluster as that of one server: the text of one primary, with the sums of all for keys, memory and traffic.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use squall_commands::administration::info_memory::human;
+use squall_commands::shards::info::{database_of, write_keyspace};
 
 const SUMMED: &[&str] = &[
     "blocked_clients",
@@ -44,27 +44,4 @@ pub(super) fn merged(own: &str, primaries: &[String]) -> String {
         }
     }
     text
-}
-
-fn database_of(name: &str) -> Option<u32> {
-    name.strip_prefix("db")?.parse().ok()
-}
-
-fn write_keyspace<'t>(text: &mut String, fields: impl Iterator<Item = (&'t str, &'t str)>) {
-    let mut databases = BTreeMap::<u32, [u128; 4]>::new();
-    for (db, counts) in fields.filter_map(|(name, counts)| Some((database_of(name)?, counts))) {
-        let mut counts =
-            counts.split(',').map(|count| count.split_once('=').and_then(|(_, number)| number.parse().ok()));
-        let [keys, expires, ttl, subexpiry]: [u128; 4] =
-            std::array::from_fn(|_| counts.next().flatten().unwrap_or(0));
-        let sums = databases.entry(db).or_default();
-        sums.iter_mut().zip([keys, expires, ttl * expires, subexpiry]).for_each(|(sum, count)| *sum += count);
-    }
-    for (db, [keys, expires, ttls, subexpiry]) in databases {
-        let _ = write!(
-            text,
-            "db{db}:keys={keys},expires={expires},avg_ttl={},subexpiry={subexpiry}\r\n",
-            ttls / expires.max(1)
-        );
-    }
 }

@@ -48,7 +48,7 @@ impl<N: Surroundings> Request<'_, N> {
     /// The primaries subscribe first, so that no message after the confirmation is missed. The request is then offered again.
     pub fn subscribe(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         self.drain()?;
-        let is_local = |name: &&[u8]| self.engine.config.cluster_enabled && travels_on_bus(row, name);
+        let is_local = |name: &&[u8]| self.engine.config.has_cluster_bus() && travels_on_bus(row, name);
         let names: Vec<_> = args.skip(1).iter().filter(|name| !is_local(name)).collect();
         if names.is_empty() || self.client.is_subscription_prepared {
             self.run_here(args)?;

@@ -31,7 +31,10 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
     {
         // The state of a listener is at some primaries and not at others.
         client.must_close |= matches!(gather.finish, Finish::Subscribe | Finish::Listen(_));
-        return reply.raw(error);
+        // The shard that runs a script knows why it cannot be killed.
+        let refusal =
+            replies.iter().find(|it| engine.config.shard.is_some() && it.starts_with(b"-UNKILLABLE"));
+        return reply.raw(refusal.unwrap_or(error));
     }
     match (gather.finish, success) {
         (Finish::Wait(none), _) if !is_whole => reply.raw(none),
@@ -126,6 +129,15 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
             for (place, element) in elements(replies[0]).enumerate() {
                 if place % 2 == 0 { reply.raw(element) } else { reply.integer(sums[&place]) }
             }
+        }
+        Merge::Longest => reply.raw(replies.iter().max_by_key(|reply| reply.len()).unwrap_or(&replies[0])),
+        Merge::Xor => {
+            let digit = |place: usize| {
+                replies
+                    .iter()
+                    .try_fold(0, |all, reply| Some(all ^ char::from(*reply.get(place)?).to_digit(16)?))
+            };
+            reply.simple(&(1..).map_while(|place| char::from_digit(digit(place)?, 16)).collect::<String>())
         }
         Merge::First | Merge::AnyOk | Merge::ByKey | Merge::Log => reply.raw(replies[0]),
     }

@@ -6,6 +6,7 @@
 //!
 //! - `requests`: a request becomes an entry of the queue; `transactions`, `listeners`: those with state;
 //!   `splitting`, `streams`: those with keys of several slots; `handovers`: shard channels whose slot moves;
+//!   `shards`: those about the shards of this server;
 //! - `queue`: a client's entries; `sending`: their way to a link, also again; `replies`: their way back; `merge`, `info`:
 //!   several replies become one; `memcached`: a reply in Memcached's protocols; `failures`: lost links, silent servers, and changes of the routes;
 //! - `routes`: which server has which slot; `links`: the connections, which the queries of a cluster use too (`calls`);
@@ -30,6 +31,7 @@ mod replies;
 mod requests;
 mod routes;
 mod sending;
+mod shards;
 mod splitting;
 mod streams;
 mod transactions;

@@ -4,9 +4,11 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
 use squall_commands::proxy::scan::slot_of_cursor;
-use squall_commands::proxy::{Merge, Placement};
-use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row};
-use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, ReplyMode, Session};
+use squall_commands::proxy::{Merge, Placement, is_paused};
+use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row, Scope};
+use squall_commands::{
+    BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, Hold, ReplyMode, Session,
+};
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
 use squall_store::{Slot, parse_i64, slot_of};
 
@@ -100,6 +102,9 @@ impl<N: Surroundings> Request<'_, N> {
         if !self.write(|engine, _, session, output| engine.screen(session, output, row, args)) {
             return Ok(());
         }
+        if self.engine.data.write_holds.pause.is_some() && is_paused(self.engine, self.session, row, args) {
+            return Err(Wait::Hold(Hold::Pause));
+        }
         let (is_cluster, db) = (self.engine.config.cluster_enabled, self.session.db);
         let to_primary = |lane| Route::to(Target::NearestPrimary, lane);
         match row.placement {
@@ -110,6 +115,17 @@ impl<N: Surroundings> Request<'_, N> {
                 self.listen(row, args)
             }
             Placement::Here => self.run_here(args),
+            Placement::Server
+            | Placement::Primary
+            | Placement::Primaries(_)
+            | Placement::Servers(_)
+            | Placement::Info
+            | Placement::Publish
+                if let Some(shard) = self.engine.config.shard
+                    && let Some(scope) = Scope::of(row, args, shard) =>
+            {
+                self.place_in_scope(row, args, scope)
+            }
             Placement::Server | Placement::Connection | Placement::Session | Placement::Unwatch => {
                 self.change_connection(row, args)
             }
@@ -239,7 +255,7 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     #[inline]
-    fn forward(&mut self, row: &'static Row, args: Args<'_>, route: Route) -> Taken {
+    pub fn forward(&mut self, row: &'static Row, args: Args<'_>, route: Route) -> Taken {
         if route.lane != Lane::Shared {
             self.drain()?;
         }
@@ -421,12 +437,7 @@ impl<N: Surroundings> Request<'_, N> {
         let patterns = OwnedArgs::from_slices(&[PATTERNS]);
         let request = if merge == Merge::CountUnion { patterns.as_args() } else { args };
         let parts = servers.into_iter().map(|server| optional_part(server, lane, request)).collect();
-        let count = args
-            .get(2)
-            .and_then(parse_i64)
-            .map_or(LOG_ENTRIES, |count| count.try_into().unwrap_or(usize::MAX));
-        let finish = if merge == Merge::Log { Finish::Log(count) } else { Finish::Merge(merge) };
-        self.enqueue(self.within(wait, parts, finish), true);
+        self.enqueue(self.within(wait, parts, finish_of(merge, args)), true);
         Ok(())
     }
 
@@ -510,7 +521,13 @@ pub(super) fn round(template: Part, covers_slots: bool, finish: Finish) -> Kind 
     Kind::Gather(Box::new(Gather { parts: Vec::new(), finish, deadline: None, round }))
 }
 
-fn optional_part(server: ServerId, lane: Lane, args: Args<'_>) -> Part {
+pub(super) fn finish_of(merge: Merge, args: Args<'_>) -> Finish {
+    let count =
+        args.get(2).and_then(parse_i64).map_or(LOG_ENTRIES, |count| count.try_into().unwrap_or(usize::MAX));
+    if merge == Merge::Log { Finish::Log(count) } else { Finish::Merge(merge) }
+}
+
+pub(super) fn optional_part(server: ServerId, lane: Lane, args: Args<'_>) -> Part {
     let mut request = BytesMut::new();
     put(&mut request, &[ANYWHERE]);
     encode_command(&mut request, args.iter());

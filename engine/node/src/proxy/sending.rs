@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
-use squall_commands::proxy::forwarded::{AS, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
+use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
@@ -78,6 +78,7 @@ impl ProxyClient {
         let since = outage.map_or(began, |(since, _)| since);
         (self.failing, self.failures) = (Some((since, now)), outage.map_or(0, |_| self.failures) + 1);
         now.since(since) >= Nanos::from_millis(engine.config.proxy_timeout_ms)
+            && !engine.config.has_fixed_slots()
     }
 }
 
@@ -231,6 +232,12 @@ impl Proxy {
         }
         let id = self.links.borrow(engine, effects, &self.routes, server, Some(client.id))?;
         client.own_links.insert(server, id);
+        if engine.config.shard.is_some()
+            && let Some(link) = self.links.get_mut(id)
+            && (server == THIS_SERVER || crate::shards::index_at(engine, &link.peer.to).is_some())
+        {
+            link.peer.write(effects, |out| put_number(out, CLIENT, client.id.0 as i64));
+        }
         Some(id)
     }
 
@@ -275,12 +282,18 @@ impl Proxy {
         let is_blocked = |link: &LinkId| self.links.get(*link).is_some_and(ShardLink::may_block);
         let servers: Vec<_> =
             client.own_links.iter().filter(|(_, link)| is_blocked(link)).map(|(server, _)| *server).collect();
-        let request =
-            [UNBLOCK, connection.session.peer_address.as_bytes(), if with_error { b"1" } else { b"0" }];
+        let number = id.0.to_string();
+        let request = [
+            UNBLOCK,
+            connection.session.peer_address.as_bytes(),
+            if with_error { b"1" } else { b"0" },
+            number.as_bytes(),
+        ];
+        let request = &request[..3 + usize::from(engine.config.shard.is_some())];
         for server in &servers {
             let shared = self.links.shared(engine, effects, &self.routes, *server);
             if let Some(link) = shared.and_then(|id| self.links.get_mut(id)) {
-                link.peer.write(effects, |out| put(out, &request));
+                link.peer.write(effects, |out| put(out, request));
             }
         }
         !servers.is_empty()

@@ -4,7 +4,7 @@
 use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, PARTS, QUEUE};
-use squall_commands::table::Row;
+use squall_commands::table::{Row, Scope};
 use squall_commands::{CommandError, Dispatched, Flag, database_selected_by};
 use squall_resp::{Args, OwnedArgs};
 use squall_store::Slot;
@@ -120,7 +120,7 @@ impl<N: Surroundings> Request<'_, N> {
             changes_session: false,
             changes: Vec::new(),
         };
-        let mut db = self.session.db;
+        let (mut db, mut is_for_first) = (self.session.db, false);
         for args in queued.iter().map(OwnedArgs::as_args) {
             let row = self.engine.table.row_of(args).expect("only known commands are queued");
             let slot = match row.placement {
@@ -145,12 +145,22 @@ impl<N: Surroundings> Request<'_, N> {
                         .filter(|_| !row.command.flags.has(Flag::AllDatabases))
                         .ok_or(CrossSlot)?,
                 ),
-                _ => None,
+                _ => {
+                    is_for_first |= self
+                        .engine
+                        .config
+                        .shard
+                        .is_some_and(|it| Scope::of(row, args, it) == Some(Scope::First));
+                    None
+                }
             };
             needs.primary = true;
             if slot.is_some_and(|slot| *needs.slot.get_or_insert(slot) != slot) {
                 return Err(CrossSlot);
             }
+        }
+        if is_for_first {
+            needs.slot.get_or_insert(Slot::at(0));
         }
         Ok(needs)
     }

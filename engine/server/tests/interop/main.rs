@@ -38,6 +38,7 @@ mod ioredis;
 mod managed;
 mod memcached;
 mod moving;
+mod one_server;
 mod openssl;
 mod persistence;
 mod process;

@@ -20,6 +20,7 @@ pub(crate) enum DenialContext {
     Lua,
 }
 
+#[derive(Clone, PartialEq, Debug)]
 pub(crate) struct AclLogEntry {
     pub id: u64,
     pub count: u64,
@@ -84,7 +85,7 @@ impl AclLog {
             Some(index) => {
                 let mut known = self.entries.remove(index).expect("just found");
                 self.text_bytes -= known.text_bytes();
-                known.count += 1;
+                known.count += entry.count;
                 known.updated_ms = entry.updated_ms;
                 known.client = entry.client;
                 self.entries.push_front(known);

@@ -210,7 +210,11 @@ impl Acl {
     pub(crate) fn may_execute(&self, session: &Session, args: Args<'_>) -> Option<bool> {
         let call = Call::find(self.table, args)?;
         let user = self.user(&session.user);
-        Some(session.is_primary_link() || user.is_some_and(|user| user.check(&call, session.db).is_ok()))
+        Some(
+            session.is_primary_link()
+                || user.is_some_and(|user| user.check(&call, session.db).is_ok())
+                || session.speaks_for_shard(),
+        )
     }
 
     /// Whether the session's user may execute a request that reads keys which its arguments do not name.
@@ -220,6 +224,7 @@ impl Acl {
         }
         let Some(call) = Call::find(self.table, args) else { return false };
         self.user(&session.user).is_some_and(|user| user.may_read_all_keys(&call, session.db))
+            || session.speaks_for_shard()
     }
 
     /// The same for a request that reads only keys with these prefixes.
@@ -236,6 +241,7 @@ impl Acl {
         let Some(call) = Call::find(self.table, args) else { return false };
         let user = self.user(&session.user);
         user.is_some_and(|user| user.may_use_prefixes(&call, session.db, prefixes, writes))
+            || session.speaks_for_shard()
     }
 
     /// The same for one key, and for a user by name.

@@ -1,0 +1,138 @@
+//! What a shard knows of the other shards of its server, and the messages between them. The node carries these as signals,
+//! which keep their order, are never lost, and also reach a shard that is busy or loading.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use squall_memcached::Addressee;
+
+use super::acl::log::AclLogEntry;
+use super::command_log::LogSummary;
+use super::latency::LatencyMonitor;
+use crate::config::Shard;
+use crate::{ClientId, Config, ReplyTicket};
+
+/// The host of shards that have no address.
+pub const SHARD_HOST: &str = "shard";
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct ShardMessage(pub(crate) Body);
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Body {
+    /// With the number of its round, if an answer is wanted.
+    Ask(Option<u64>, Question),
+    Answer(u64, Box<Answer>),
+    /// The sender's usage, and the bytes that each shard has to evict.
+    Usage(Usage, Vec<u64>),
+    /// To the shard itself: eviction goes on in another turn.
+    Evict,
+    /// From the first: all shards have loaded their datasets.
+    Started,
+    Invalidate {
+        client: ClientId,
+        target: ClientId,
+        keys: Option<Vec<Bytes>>,
+    },
+    RedirectionBroken {
+        client: ClientId,
+        target: ClientId,
+    },
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Question {
+    /// A command that may run beside a busy script.
+    Command(Vec<Bytes>),
+    /// INFO with these arguments, and the figures.
+    Info(Vec<Bytes>),
+    Figures,
+    MemcachedStatistics(Bytes),
+    /// Waits for the end of a script.
+    Change(Change),
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Change {
+    Command(Vec<Bytes>),
+    Parameters(Vec<(Vec<u8>, Vec<u8>)>),
+    /// The text of `aclfile`.
+    Users(Bytes),
+    /// The code of all libraries, by name.
+    Libraries(BTreeMap<Vec<u8>, Bytes>),
+    /// Its answer tells that the earlier changes have their effect.
+    Barrier,
+}
+
+#[derive(Clone, Default, PartialEq, Debug)]
+pub(crate) struct Answer {
+    /// In RESP2.
+    pub reply: Vec<u8>,
+    pub latency: LatencyMonitor,
+    pub denials: Vec<AclLogEntry>,
+    pub logs: LogSummary,
+    pub statistics: Vec<(&'static str, String)>,
+}
+
+/// A question that some shards have yet to answer.
+pub(crate) struct Round {
+    pub asker: Asker,
+    pub answers: BTreeMap<u16, Answer>,
+}
+
+pub(crate) enum Asker {
+    Command(ReplyTicket, Vec<Bytes>),
+    /// It gets the reply of this shard.
+    Change(ReplyTicket),
+    Memcached(ClientId, Addressee),
+    Metrics,
+}
+
+/// A shard's part in the limits on memory. Zero where there is no limit.
+#[derive(Clone, Copy, Default, PartialEq, Debug)]
+pub(crate) struct Usage {
+    /// Without what it has been told to evict.
+    pub bytes: u64,
+    pub evictable_bytes: u64,
+    pub evictable_keys: u64,
+    pub client_bytes: u64,
+    pub largest_client_bytes: u64,
+}
+
+#[derive(Default)]
+pub struct Siblings {
+    /// For the node to send at the end of the turn.
+    pub outbox: Vec<(u16, ShardMessage)>,
+    pub(crate) rounds: BTreeMap<u64, Round>,
+    last_round: u64,
+    pub(crate) have_started: bool,
+    /// Changes that wait for the end of a script, with their senders and rounds.
+    pub(crate) postponed: VecDeque<(u16, Option<u64>, Question)>,
+    /// As each shard has last told it, this one included.
+    pub(crate) usage: Vec<Usage>,
+    /// This shard evicts until it has so many bytes.
+    pub(crate) eviction_target: Option<u64>,
+}
+
+impl Siblings {
+    pub(crate) fn new(config: &Config) -> Siblings {
+        let count = config.shard.map_or(0, |shard| shard.count.into());
+        Siblings { usage: vec![Usage::default(); count], ..Siblings::default() }
+    }
+
+    pub(crate) fn send(&mut self, to: u16, body: Body) {
+        self.outbox.push((to, ShardMessage(body)));
+    }
+
+    pub(crate) fn broadcast(&mut self, config: &Config, body: &Body) {
+        config.shard.into_iter().flat_map(Shard::others).for_each(|to| self.send(to, body.clone()));
+    }
+
+    /// Asks the other shards what this one has answered already.
+    pub(crate) fn ask(&mut self, config: &Config, asker: Asker, question: Question, own: Answer) {
+        self.last_round += 1;
+        let answers = config.shard.map(|shard| (shard.index, own)).into_iter().collect();
+        self.rounds.insert(self.last_round, Round { asker, answers });
+        self.broadcast(config, &Body::Ask(Some(self.last_round), question));
+    }
+}
