@@ -120,7 +120,7 @@ fn shutdown(context: &mut Context<'_>) -> CommandResult {
     if options.abort && context.args.len() > 2 {
         return Err(CommandError::Syntax);
     }
-    if options.failover && !context.engine.config.cluster_enabled {
+    if options.failover && !context.engine.config.has_cluster_bus() {
         return Err(CommandError::line("ERR SHUTDOWN FAILOVER is only supported in cluster mode."));
     }
     if context.engine.scripts.is_suspended() && options.save != Some(false) && !options.abort {

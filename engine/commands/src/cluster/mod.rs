@@ -339,7 +339,7 @@ pub(crate) fn admit_node(
     secret: &[u8],
 ) -> Result<bool, CommandError> {
     let Context { engine, session, node, .. } = context;
-    if user != INTERNAL_USER || !engine.config.cluster_enabled {
+    if user != INTERNAL_USER || !engine.config.has_cluster_bus() {
         return Ok(false);
     }
     let is_allowed =
@@ -359,7 +359,7 @@ pub(crate) const DISABLED: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("ERR This instance has cluster support disabled"));
 
 fn check_enabled(context: &Context<'_>) -> CommandResult {
-    if context.engine.config.cluster_enabled { Ok(()) } else { Err(DISABLED) }
+    if context.engine.config.has_cluster_bus() { Ok(()) } else { Err(DISABLED) }
 }
 
 fn keyslot(context: &mut Context<'_>) -> CommandResult {
@@ -386,7 +386,7 @@ fn readwrite(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn set_read_only(context: &mut Context<'_>, read_only: bool) -> CommandResult {
-    if !context.engine.config.cluster_enabled && context.engine.node_status.group.is_none() {
+    if !context.engine.config.has_cluster_bus() && context.engine.node_status.group.is_none() {
         return Err(DISABLED);
     }
     context.session.read_only = read_only;

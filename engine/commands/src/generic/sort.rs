@@ -66,6 +66,7 @@ impl<'a> Options<'a> {
     fn parse(
         args: Args<'a>,
         may_store: bool,
+        is_of_shards: bool,
         slot: Option<Slot>,
         may_read_all_keys: impl Fn() -> bool,
     ) -> Result<Options<'a>, CommandError> {
@@ -84,7 +85,7 @@ impl<'a> Options<'a> {
                 options.destination = Some(args.value()?);
             } else if let Some(value) = args.take_value("BY") {
                 if value.contains(&b'*') && leaves_slot(value) {
-                    return Err(denied_in_cluster("BY"));
+                    return Err(denied_in_cluster("BY", is_of_shards));
                 }
                 if is_denied(value) {
                     return Err(denied_to_user("BY"));
@@ -92,7 +93,7 @@ impl<'a> Options<'a> {
                 options.by = Some(value);
             } else if let Some(value) = args.take_value("GET") {
                 if value != b"#" && leaves_slot(value) {
-                    return Err(denied_in_cluster("GET"));
+                    return Err(denied_in_cluster("GET", is_of_shards));
                 }
                 if is_denied(value) {
                     return Err(denied_to_user("GET"));
@@ -130,9 +131,10 @@ fn pattern_stays_in_slot(slot: Slot, pattern: &[u8]) -> bool {
     has_tag && slot_of(fixed) == slot
 }
 
-fn denied_in_cluster(option: &str) -> CommandError {
+fn denied_in_cluster(option: &str, is_of_shards: bool) -> CommandError {
+    let mode = if is_of_shards { "with 'shards' above 1" } else { "in Cluster mode" };
     CommandError::line(format!(
-        "ERR {option} option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots."
+        "ERR {option} option of SORT denied {mode} when keys formed by the pattern may be in different slots."
     ))
 }
 
@@ -144,7 +146,13 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
     let is_whole = context.engine.data.slot_of_database(context.session.db).is_some();
     let slot = (context.engine.config.cluster_enabled && !is_whole).then(|| slot_of(context.arg(1)));
     let may_read_all_keys = || context.engine.acl.may_read_all_keys(context.session, context.args);
-    let mut options = Options::parse(context.args.skip(2), may_store, slot, may_read_all_keys)?;
+    let mut options = Options::parse(
+        context.args.skip(2),
+        may_store,
+        context.engine.config.shard.is_some(),
+        slot,
+        may_read_all_keys,
+    )?;
     let Elements { mut texts, from_set } = elements(context, context.arg(1))?;
     let is_order_seen = options.destination.is_some() || context.engine.data.caller.in_script;
     if options.keeps_order() && from_set && is_order_seen {

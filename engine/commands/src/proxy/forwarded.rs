@@ -26,7 +26,7 @@ pub const DO: &[u8] = b"@do";
 pub const QUEUE: &[u8] = b"@queue";
 /// `@script text`: caches a script.
 pub const SCRIPT: &[u8] = b"@script";
-/// `@client id`: between shards, the client that may block on this link.
+/// `@client id`: between shards, the client whose own link this is. It stands in the link's local address.
 pub const CLIENT: &[u8] = b"@client";
 /// `@unblock address with-error [id]`: CLIENT UNBLOCK for the client at that address.
 pub const UNBLOCK: &[u8] = b"@unblock";

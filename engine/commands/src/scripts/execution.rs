@@ -397,7 +397,10 @@ impl ScriptFlags {
             return Ok(flags);
         }
         if self.has(flags::NO_CLUSTER) && engine.config.cluster_enabled {
-            return Err(CommandError::line("ERR Can not run script on cluster, 'no-cluster' flag is set."));
+            return Err(CommandError::line(match engine.config.has_fixed_slots() {
+                true => "ERR Can not run script with 'shards' above 1, 'no-cluster' flag is set.",
+                false => "ERR Can not run script on cluster, 'no-cluster' flag is set.",
+            }));
         }
         if engine.node_status.primary_link_down
             && !engine.config.replica_serve_stale_data

@@ -10,7 +10,7 @@ use squall_store::SLOT_COUNT;
 use crate::context::ServerHandler;
 use crate::state::routing::{NodeAddress, Routing, SlotOwner};
 use crate::table::{Call, Category, Flag};
-use crate::tasks::scatter::{IN_TRANSACTION, error_of};
+use crate::tasks::scatter::{cannot_wait, error_of};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
 
@@ -39,7 +39,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
         return change(context);
     };
     if !tasks::may_wait(context) {
-        return Err(CommandError::line(IN_TRANSACTION));
+        return Err(cannot_wait(context.engine));
     }
     let mut output = Output::new();
     let Context { engine, session, reply, args, node } = context;

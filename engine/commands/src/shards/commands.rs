@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value, decode};
 
-use super::{info, settings, statistics};
+use super::{info, publishing, settings, statistics};
 use crate::admission::LOADING;
 use crate::context::ServerHandler;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question};
@@ -27,6 +27,7 @@ enum Kind {
     File,
     /// Clients wait for its reply to see that the server has loaded its data.
     Ping,
+    Publish,
 }
 
 fn kind_of(row: &Row) -> Option<Kind> {
@@ -34,6 +35,7 @@ fn kind_of(row: &Row) -> Option<Kind> {
         "client|list" | "client|kill" | "client|unblock" | "ready" | "memory|stats" => Kind::Merged,
         "info" => Kind::Info,
         "ping" => Kind::Ping,
+        "publish" => Kind::Publish,
         "acl|setuser" | "acl|deluser" | "script|load" | "script|flush" => Kind::Repeated,
         "client|pause" | "client|unpause" | "config|resetstat" => Kind::Repeated,
         "function|load" | "function|delete" | "function|flush" | "function|restore" => Kind::Libraries,
@@ -80,10 +82,14 @@ fn capture(context: &mut Context<'_>, protocol: Protocol) -> (CommandResult, Ans
 fn run_for_server(context: &mut Context<'_>) -> CommandResult {
     let (row, session) = (row_of(context), &*context.session);
     let (kind, shard) = kind_of(row).zip(context.engine.config.shard).expect("the handler is wrapped");
-    if kind == Kind::Ping {
-        let is_loading =
-            shard.has_fixed_slots && !context.engine.siblings.have_started && session.frontend.uses_proxy();
-        return if is_loading { Err(CommandError::line(LOADING)) } else { run_here(context) };
+    let is_starting = shard.has_fixed_slots && !context.engine.siblings.have_started;
+    match kind {
+        Kind::Ping if is_starting && session.frontend.uses_proxy() => {
+            return Err(CommandError::line(LOADING));
+        }
+        Kind::Publish if shard.has_fixed_slots => return publishing::publish(context),
+        Kind::Ping | Kind::Publish => return run_here(context),
+        _ => {}
     }
     let is_of_server = session.frontend.uses_proxy() || session.frontend.is_link() && session.is_shard_link();
     let is_for_first = Scope::of(row, context.args, shard) == Some(Scope::First);
@@ -99,7 +105,7 @@ fn run_for_server(context: &mut Context<'_>) -> CommandResult {
                 "ERR With 'shards', send this to 'port', and not in a transaction with keys",
             ));
         }
-        Kind::File | Kind::Ping => return run_here(context),
+        Kind::File | Kind::Ping | Kind::Publish => return run_here(context),
         _ if !is_of_server => return run_here(context),
         Kind::Repeated | Kind::Libraries | Kind::Parameters => {
             return if shard.has_fixed_slots || is_for_first {
@@ -219,7 +225,12 @@ fn run_on_figures(context: &mut Context<'_>, answers: &[Answer]) -> CommandResul
 
 fn merge_replies(context: &mut Context<'_>, answers: &[Answer]) -> CommandResult {
     let values: Vec<Value> = answers.iter().filter_map(Answer::value).collect();
-    let error = values.iter().find_map(|it| if let Value::Error(error) = it { Some(error) } else { None });
+    // A drained shard passes its clients on.
+    let is_drained = |it: &Value| matches!(it, Value::Error(error) if error.ends_with("is drained"));
+    let error = values
+        .iter()
+        .filter(|it| !is_drained(it) || values.iter().all(is_drained))
+        .find_map(|it| if let Value::Error(error) = it { Some(error) } else { None });
     match (row_of(context).command.name, error) {
         // One shard has the client with that address.
         ("kill", _) if values.iter().any(|it| matches!(it, Value::Simple(_))) => context.reply.ok(),

@@ -80,7 +80,9 @@ fn tell(engine: &mut Engine, usage: Usage, evicted_bytes_max: u64) {
 /// The bytes that each shard has to evict.
 fn draw_orders(engine: &mut Engine, own: Usage, bytes_max: u64) -> Vec<u64> {
     let (mut all, limit) = (engine.siblings.usage.clone(), engine.config.maxmemory_bytes);
-    all[usize::from(own_index(engine))] = own;
+    // The key that has just been written is no candidate.
+    let evictable_keys = own.evictable_keys.saturating_sub((bytes_max != u64::MAX).into());
+    all[usize::from(own_index(engine))] = Usage { evictable_keys, ..own };
     let total: u64 = all.iter().map(|usage| usage.bytes).sum();
     let mut left = total.saturating_sub(limit - limit / SLACK_DIVISOR).min(bytes_max);
     let (mut orders, portion) = (vec![0; all.len()], step_bytes(engine).max(left / 1024));
@@ -94,7 +96,9 @@ fn draw_orders(engine: &mut Engine, own: Usage, bytes_max: u64) -> Vec<u64> {
             passed > drawn
         });
         let index = index.expect("the draw is below the sum");
-        let bytes = left.min(portion).min(all[index].evictable_bytes);
+        // An order for less than a key would cost a whole one.
+        let key_bytes = all[index].evictable_bytes / all[index].evictable_keys;
+        let bytes = left.min(portion.max(key_bytes)).min(all[index].evictable_bytes);
         all[index].evictable_bytes -= bytes;
         orders[index] += bytes;
         left -= bytes;
@@ -111,9 +115,8 @@ pub(super) fn note_usage(engine: &mut Engine, from: u16, usage: Usage, orders: &
     let own = own_index(engine);
     if let ordered @ 1.. = orders[usize::from(own)] {
         let target = own_bytes(engine).saturating_sub(ordered);
-        if engine.siblings.eviction_target.replace(target).is_none() {
-            engine.siblings.send(own, Body::Evict);
-        }
+        engine.siblings.eviction_target = Some(target);
+        engine.siblings.send(own, Body::Evict);
     }
     set_limit(engine);
 }
@@ -125,16 +128,15 @@ fn set_limit(engine: &mut Engine) {
 }
 
 /// Evicts a slice of what has been ordered. The target is no limit for writes, which it would refuse at an empty shard.
-pub(super) fn evict(engine: &mut Engine) {
+pub fn evict(engine: &mut Engine) {
     let Some(target) = engine.siblings.eviction_target else { return };
     engine.memory_bytes_max = engine.memory_bytes_max.min(target.max(1));
     let may_evict = engine.may_change(Writer::Eviction).is_ok();
     if may_evict {
         engine.data.propagation.set_muted(false);
     }
-    match may_evict && engine.evict(EVICTIONS_PER_COMMAND) == EvictionOutcome::InProgress {
-        true => engine.siblings.send(own_index(engine), Body::Evict),
-        false => engine.siblings.eviction_target = None,
+    if !may_evict || engine.evict(EVICTIONS_PER_COMMAND) != EvictionOutcome::InProgress {
+        engine.siblings.eviction_target = None;
     }
     set_limit(engine);
 }

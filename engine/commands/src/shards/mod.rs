@@ -2,12 +2,13 @@
 //! concerns the process:
 //!
 //! - `commands`: those about clients, statistics and settings;
-//! - `settings`: changes, which the first shard puts in order;
+//! - `settings`: changes, which the first shard puts in order; `publishing`: messages;
 //! - `info`, `statistics`: the figures of all shards as one; `memory`: one `maxmemory`.
 
 mod commands;
 pub mod info;
 pub mod memory;
+mod publishing;
 pub mod settings;
 mod statistics;
 
@@ -68,6 +69,9 @@ pub fn receive(
         }
         Body::Usage(usage, orders) => memory::note_usage(engine, from, usage, &orders),
         Body::Started => engine.siblings.have_started = true,
+        Body::Published(channel, message) => {
+            _ = engine.subscriptions.publish(&mut engine.clients, &channel, &message, true)
+        }
         Body::Evict => memory::evict(engine),
         Body::Invalidate { client, target, .. } if !engine.clients.contains(target) => {
             engine.siblings.send(from, Body::RedirectionBroken { client, target })
@@ -113,6 +117,7 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
             answer.reply = commands::reply_to(engine, node, request);
             (answer.latency, answer.logs) = (engine.latency_monitor.clone(), engine.command_log.summary());
         }
+        Question::Nothing => {}
         Question::Figures => {
             answer.latency = engine.latency_monitor.clone();
             answer.denials = engine.acl.log.entries.iter().cloned().collect();
@@ -129,6 +134,7 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
 fn finish(engine: &mut Engine, node: &mut dyn NodeControl, round: Round) -> Option<Figures> {
     let answers: Vec<Answer> = round.answers.into_values().collect();
     let client = match round.asker {
+        Asker::Nobody => None,
         Asker::Metrics => return Some(info::figures(engine, &answers)),
         Asker::Command(ticket, request) => {
             let protocol = engine.clients.get(ticket.client)?.session.protocol;

@@ -25,10 +25,12 @@ pub(crate) enum Body {
     Answer(u64, Box<Answer>),
     /// The sender's usage, and the bytes that each shard has to evict.
     Usage(Usage, Vec<u64>),
-    /// To the shard itself: eviction goes on in another turn.
+    /// To the shard itself: it evicts a first slice in a turn of its own. The node's scheduler does the rest.
     Evict,
     /// From the first: all shards have loaded their datasets.
     Started,
+    /// A channel and a message.
+    Published(Bytes, Bytes),
     Invalidate {
         client: ClientId,
         target: ClientId,
@@ -47,6 +49,8 @@ pub(crate) enum Question {
     /// INFO with these arguments, and the figures.
     Info(Vec<Bytes>),
     Figures,
+    /// Its answer tells that the earlier signals have been taken.
+    Nothing,
     MemcachedStatistics(Bytes),
     /// Waits for the end of a script.
     Change(Change),
@@ -86,6 +90,7 @@ pub(crate) enum Asker {
     Change(ReplyTicket),
     Memcached(ClientId, Addressee),
     Metrics,
+    Nobody,
 }
 
 /// A shard's part in the limits on memory. Zero where there is no limit.
@@ -106,12 +111,14 @@ pub struct Siblings {
     pub(crate) rounds: BTreeMap<u64, Round>,
     last_round: u64,
     pub(crate) have_started: bool,
+    /// Since this shard has last asked whether the others keep up.
+    pub(crate) published_bytes: usize,
     /// Changes that wait for the end of a script, with their senders and rounds.
     pub(crate) postponed: VecDeque<(u16, Option<u64>, Question)>,
     /// As each shard has last told it, this one included.
     pub(crate) usage: Vec<Usage>,
     /// This shard evicts until it has so many bytes.
-    pub(crate) eviction_target: Option<u64>,
+    pub eviction_target: Option<u64>,
 }
 
 impl Siblings {

@@ -16,7 +16,7 @@ use crate::{CommandError, Context};
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
 const ROUNDS_MAX: u64 = 16;
 
-pub(crate) const IN_TRANSACTION: &str =
+const IN_TRANSACTION: &str =
     "ERR This command asks other nodes of the cluster, which a transaction or a script cannot do";
 
 /// The nodes to ask, with their slots. `None` stands for this node.
@@ -52,7 +52,7 @@ pub(crate) fn gather<P: DeserializeOwned>(
                 continue;
             };
             if !task.may_wait {
-                return Err(CommandError::line(IN_TRANSACTION));
+                return Err(task.with_engine(|engine| cannot_wait(engine)));
             }
             called.push((coverage.first_slot(), node.clone()));
             call(&node, coverage);
@@ -107,5 +107,12 @@ pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError 
             format!("ERR Node {host}:{port} refuses this node. Check masteruser and masterauth: {error}")
         }
         _ => format!("ERR Node {host}:{port}: {error}"),
+    })
+}
+
+pub(crate) fn cannot_wait(engine: &crate::Engine) -> CommandError {
+    CommandError::line(match engine.config.has_fixed_slots() {
+        true => "ERR With 'shards' above 1 this command cannot run in a transaction or a script",
+        false => IN_TRANSACTION,
     })
 }

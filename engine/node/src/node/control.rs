@@ -341,7 +341,7 @@ impl ClientControl for Subsystems {
     fn close_client(&mut self, engine: &mut Engine, client: ClientId) {
         if self.replication.primary_session().is_some_and(|session| session.id == client) {
             self.replication.reconnect_primary(engine, &mut self.persistence, &mut self.effects);
-        } else {
+        } else if !super::shards::closes_after_reply(engine, client) {
             self.effects.push(Effect::CloseClient(client));
         }
     }

@@ -34,6 +34,8 @@ impl Cron {
         self.is_expiry_due = false;
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(slice::ENTRIES));
         engine.measure_delay("eviction-cycle", |engine| engine.evict_step(slice::EVICTED_KEYS));
+        squall_commands::shards::memory::evict(engine);
+        self.is_expiry_due = engine.siblings.eviction_target.is_some();
     }
 
     /// Frees a slice of discarded entries.

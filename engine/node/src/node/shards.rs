@@ -1,6 +1,6 @@
 //! What arrives from the other shards of this server.
 
-use squall_commands::{ClientId, Engine, Session, shards};
+use squall_commands::{BlockedOn, ClientId, Engine, Session, shards};
 
 use super::shutdown;
 use super::subsystems::Subsystems;
@@ -36,6 +36,9 @@ impl Subsystems {
                 if let Some(figures) = shards::receive(engine, self, from, message) {
                     self.send_metrics(engine, &figures);
                 }
+                // Eviction that its first slice has not finished.
+                self.cron.is_expiry_due |=
+                    engine.siblings.eviction_target.is_some() && engine.siblings.outbox.is_empty();
             }
             ShardSignal::Started => {
                 self.starting_shards -= 1;
@@ -58,4 +61,15 @@ pub(super) fn link_opened(engine: &mut Engine, from: u16) -> ClientId {
     let id = engine.clients.next_link_id();
     engine.clients.insert(Session::shard_link(id, format!("{HOST}:{from}"), engine.data.now));
     id
+}
+
+/// A client that removes its own user gets the first shard's reply before its connection ends.
+pub(super) fn closes_after_reply(Engine { clients, config, table, .. }: &mut Engine, id: ClientId) -> bool {
+    let Some(session) = clients.get_mut(id).map(|client| &mut client.session) else { return false };
+    let command = session.last_command.map(|id| table.row(id).full_name.as_str());
+    let waits = config.has_fixed_slots()
+        && session.blocked == Some(BlockedOn::Proxy)
+        && matches!(command, Some("acl|deluser" | "acl|load"));
+    session.close_after_reply |= waits;
+    waits
 }

@@ -17,6 +17,9 @@ use super::{Surroundings, Wait};
 const MIXED: &str =
     "ERR At proxy-port a transaction that uses data cannot have commands such as AUTH, HELLO or CLIENT REPLY";
 
+const MIXED_WITH_SHARDS: &str =
+    "ERR With 'shards' above 1 a transaction that uses data cannot have commands such as AUTH or HELLO";
+
 /// What the commands of a transaction need.
 struct Needs {
     slot: Option<Slot>,
@@ -55,7 +58,9 @@ impl<N: Surroundings> Request<'_, N> {
         let may_split = self.engine.config.proxy_split_transactions && !has_watch;
         let transaction = self.session.transaction.as_ref().filter(|transaction| !transaction.is_aborted);
         let needs = match transaction.map(|transaction| self.needs_of(&transaction.queued)) {
-            Some(Ok(needs)) if needs.changes_session && (needs.primary || has_watch) => Err(MIXED),
+            Some(Ok(needs)) if needs.changes_session && (needs.primary || has_watch) => {
+                Err(if self.engine.config.shard.is_some() { MIXED_WITH_SHARDS } else { MIXED })
+            }
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
             Some(Err(CrossSlot)) if may_split && let Some(gather) = self.split_transaction() => {
                 self.session.discard_transaction(&mut self.engine.data);

@@ -68,6 +68,8 @@ fn links_need_no_user_and_give_clients_no_rights() {
     expect(&mut a, "ACL LOG", "{a}2");
     expect(&mut a, "ACL LOG RESET", "OK");
     assert_eq!(ask(&mut c, "ACL LOG"), "");
+    assert_eq!(ask(&mut c, "ACL DELUSER admin"), "1");
+    assert!(!c.pings());
 }
 
 #[test]
@@ -98,10 +100,15 @@ fn messages_and_invalidations_cross_shards_once() {
     let id = ask(&mut b, "CLIENT ID");
     ask(&mut b, "SUBSCRIBE news");
     ask(&mut b, "SUBSCRIBE __redis__:invalidate");
-    for (line, message) in [("PUBLISH news 1", 1), ("EVAL return(redis.call('publish','news',2)) 1 a", 2)] {
-        assert_eq!(ask(&mut a, line), "1");
-        assert_eq!(flat(b.read()), format!("message news {message}"));
+    let pair =
+        |n| format!("PUBLISH news {n}\r\nEVAL \"return redis.call('publish','news',{n}+1)\" 1 k{n}\r\n");
+    a.send((0..200).step_by(2).map(pair).collect::<String>().as_bytes());
+    for message in 0..200 {
+        assert_eq!([a.read(), b.read()].map(flat), ["1".to_owned(), format!("message news {message}")]);
     }
+    let long = "x".repeat(300_000);
+    assert_eq!(a.integer(&["PUBLISH", "news", &long]), 1);
+    assert!(flat(b.read()).ends_with(&long));
     assert_eq!(ask(&mut c, "PUBSUB NUMSUB news"), "news 1");
     assert_eq!(number(&mut c, "pubsub_clients"), 1);
     expect(&mut a, &format!("CLIENT TRACKING ON REDIRECT {id}"), "OK");
@@ -150,6 +157,10 @@ fn one_shard_can_use_all_of_maxmemory_and_gives_it_up_to_another() {
     eventually("it is within the limit", || number(&mut a, "used_memory_dataset") <= LIMIT);
     let kept = ask(&mut a, "KEYS {c}*").split(' ').count() as u64;
     assert!(kept * 20_000 > LIMIT * 7 / 10, "{kept}");
+    for line in ["FLUSHALL", "SETRANGE a 3000000 x", "SETRANGE c 3000000 x"] {
+        ask(&mut a, line);
+    }
+    eventually("the older key has made room", || ask(&mut a, "KEYS *") == "c");
 }
 
 #[test]
