@@ -295,13 +295,7 @@ impl Config {
     /// The port of the cluster bus: `cluster-port`, or the client port plus 10000. `None` if that exceeds
     /// 65535.
     pub fn bus_port(&self) -> Option<u16> {
-        if let Some(shard) = self.shard {
-            return self.bus_port_of_shard(shard.index);
-        }
-        match self.cluster_port {
-            0 => self.client_port_of_members().1.checked_add(BUS_PORT_OFFSET),
-            port => Some(port),
-        }
+        self.bus_port_of_shard(self.shard.map_or(0, |shard| shard.index))
     }
 
     /// Sets several parameters, or none if one fails. Returns those whose value changed. `may_protected`

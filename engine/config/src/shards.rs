@@ -91,9 +91,10 @@ impl Config {
         }
     }
 
+    /// The first shard has that of an ordinary node, so that either can be the other's seed.
     pub fn bus_port_of_shard(&self, index: u16) -> Option<u16> {
         match self.cluster_port {
-            0 => self.port_of_shard(index).checked_add(BUS_PORT_OFFSET),
+            0 => self.client_port_of_members().1.checked_add(BUS_PORT_OFFSET + index),
             first => first.checked_add(index),
         }
     }

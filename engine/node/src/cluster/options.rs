@@ -54,7 +54,7 @@ pub(crate) fn options(config: &Config) -> Options {
 
 fn management(config: &Config) -> Option<ManagementOptions> {
     // The bus of a seed lies as far from its port as this server's does. Of several shards, the first is the seed.
-    let bus = config.shard.and(config.bus_port_of_shard(0)).unwrap_or(bus_port(config));
+    let bus = config.bus_port_of_shard(0).unwrap_or(0);
     let offset = bus.wrapping_sub(if config.tls_cluster { config.tls_port } else { config.port });
     let seeds = config.cluster_seeds.iter().map(|(host, port)| Address::new(host, port.wrapping_add(offset)));
     (!config.cluster_seeds.is_empty()).then(|| ManagementOptions {
