@@ -35,6 +35,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "chained-replicas",
     "drawn-faults",
     "io-threads",
+    "shards-after-a-promotion",
     "group-primary-partition",
     "cluster-of-groups",
     "memcached-cas",

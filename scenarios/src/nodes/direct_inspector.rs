@@ -67,13 +67,18 @@ fn check_stuck_log(node: &Node, known: Option<StuckLog>) -> Option<StuckLog> {
 }
 
 fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<NodeState> {
-    let status = node.replication_status()?;
-    if node.config().shard.is_some() {
+    if let Some(shard) = node.config().shard {
         // As its port shows it: one primary.
-        let managed = managed_state_of(node).map(Box::new);
-        let is_up = node.config().is_first_shard() && node.is_ready();
-        return is_up.then(|| NodeState { is_primary: true, managed, ..NodeState::default() });
+        let starting = || ManagedState {
+            copies: 0,
+            pending: Some("starting".to_owned()),
+            is_drained: false,
+            indexes: Vec::new(),
+        };
+        let managed = if node.is_ready() { managed_state_of(node) } else { Some(starting()) }.map(Box::new);
+        return (shard.index == 0).then(|| NodeState { is_primary: true, managed, ..NodeState::default() });
     }
+    let status = node.replication_status()?;
     let view = node.cluster().map(|cluster| views.read(cluster));
     (view.is_some() == clustered).then(|| NodeState {
         is_primary: status.is_primary,

@@ -3,7 +3,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::rc::Rc;
+use std::task::Poll;
 
 use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
@@ -47,11 +49,12 @@ struct ServerProcess {
     probes: ReachedProbes,
     has_cluster_sites: bool,
     has_programs: bool,
-    nodes: RefCell<Vec<ObservedNode>>,
+    nodes: RefCell<Vec<Rc<ObservedNode>>>,
 }
 
 /// Its probes are saved when its process ends for any reason.
 struct ObservedNode {
+    is_shard: bool,
     running: RunningServer<ServerHost>,
     probes: ReachedProbes,
     _registration: Option<Registration>,
@@ -250,14 +253,21 @@ impl ServerProcess {
         let watched = inspector.clone();
         let registration =
             is_first.then(|| samples.roles.register(host.name(), Rc::new(move || watched.read_state())));
-        let node = ObservedNode {
+        let node = Rc::new(ObservedNode {
+            is_shard,
             running: running.clone(),
             probes: self.probes.clone(),
             _registration: registration,
             _dataset: dataset,
-        };
+        });
+        let alive = Rc::downgrade(&node);
+        // The shards of a promoted replica take the place of its one node.
+        self.nodes.borrow_mut().retain(|earlier| earlier.is_shard);
         self.nodes.borrow_mut().push(node);
-        host.spawn(sample_periodically(host.clone(), inspector, samples.clone()));
+        let mut sampling = Box::pin(sample_periodically(host.clone(), inspector, samples.clone()));
+        host.spawn(poll_fn(move |cx| {
+            if alive.strong_count() > 0 { sampling.as_mut().poll(cx) } else { Poll::Ready(()) }
+        }));
         running
     }
 }

@@ -491,6 +491,10 @@ impl<W: Testbed> Runner<W> {
                     if reason.is_none() && served {
                         let states = query_roles(&mut nodes).await;
                         reason = disagreement(&scenario, &states);
+                        // Shards may have started meanwhile, and their port does not tell the state of their cluster.
+                        if seen.is_empty() && scenario.has_shards() && !samples.roles.states().is_empty() {
+                            reason = disagreement(&scenario, &samples.roles.states());
+                        }
                         if reason.is_none() {
                             reason = sentinel_disagreement(&host, &scenario, &states).await;
                         }
