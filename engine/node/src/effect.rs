@@ -8,14 +8,47 @@ use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_commands::config::Config;
 use squall_commands::node_control::LogLevel;
-use squall_commands::{ClientId, Engine, ReplyTicket};
+use squall_commands::shards::ShardMessage;
+use squall_commands::{ClientId, Engine, ReplyTicket, ShutdownOptions};
 use squall_resp::Reply;
 
 pub use crate::links::LinkId;
 use crate::links::Links;
 use crate::probes::{Probe, Probes};
 use crate::reply_gate::ReplyGate;
-use crate::shards::ShardSignal;
+
+/// What one shard tells another. The first shard leads a shutdown, and numbers its attempts.
+#[derive(Clone, PartialEq, Debug)]
+pub enum ShardSignal {
+    /// About settings, clients, statistics or memory.
+    Engine(ShardMessage),
+    /// To the first: the dataset is loaded.
+    Started,
+    /// To the first: a client has asked for this.
+    ShutdownAsked(ShutdownOptions, Option<Restart>),
+    ShutdownBegun {
+        attempt: u64,
+        options: ShutdownOptions,
+    },
+    /// To the first: the data is saved, and no request runs any more.
+    Stopped {
+        attempt: u64,
+    },
+    /// To the first, which passes it on.
+    ShutdownCancelled {
+        attempt: u64,
+    },
+}
+
+/// The process has to start again after its exit (`DEBUG RESTART`, `DEBUG CRASH-AND-RECOVER`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Restart {
+    pub delay: Nanos,
+    /// Whether data and the current configuration are kept.
+    pub is_orderly: bool,
+    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes on.
+    pub reshards: bool,
+}
 
 /// An open file, named by the node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]

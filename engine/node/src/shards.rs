@@ -5,34 +5,10 @@ use squall_base::Address;
 use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::{Config, Shard};
 pub(crate) use squall_commands::shards::SHARD_HOST as HOST;
-use squall_commands::shards::ShardMessage;
-use squall_commands::{Engine, ReplyTicket, ShutdownOptions};
+use squall_commands::{Engine, ReplyTicket};
 
-use crate::Restart;
+pub use crate::effect::ShardSignal;
 use crate::effect::{Effect, Effects};
-
-/// What one shard tells another. The first shard leads a shutdown, and numbers its attempts.
-#[derive(Clone, PartialEq, Debug)]
-pub enum ShardSignal {
-    /// About settings, clients, statistics or memory.
-    Engine(ShardMessage),
-    /// To the first: the dataset is loaded.
-    Started,
-    /// To the first: a client has asked for this.
-    ShutdownAsked(ShutdownOptions, Option<Restart>),
-    ShutdownBegun {
-        attempt: u64,
-        options: ShutdownOptions,
-    },
-    /// To the first: the data is saved, and no request runs any more.
-    Stopped {
-        attempt: u64,
-    },
-    /// To the first, which passes it on.
-    ShutdownCancelled {
-        attempt: u64,
-    },
-}
 
 impl Effects {
     pub fn signal_first_shard(&mut self, signal: ShardSignal) {

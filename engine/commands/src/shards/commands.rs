@@ -12,6 +12,9 @@ use crate::state::siblings::{Answer, Asker, Body, Change, Question};
 use crate::table::{Row, Scope};
 use crate::{CommandError, CommandResult, Context, Engine, Handler, NodeControl, Session};
 
+const NOT_AT_FIRST: &str = "ERR With 'shards' above 1 this runs at the first one. Send it to 'port' when the server is \
+    ready, and not in a transaction with keys";
+
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
     /// Runs at each shard, and the replies are merged.
@@ -96,14 +99,14 @@ fn run_for_server(context: &mut Context<'_>) -> CommandResult {
     let request: Vec<Bytes> = context.args.iter().map(Bytes::copy_from_slice).collect();
     let (question, own) = match kind {
         // The proxy of a cluster asks all nodes, and so the first shard too.
-        Kind::File if shard.index != 0 && session.frontend.runs_anywhere() => {
+        Kind::File
+            if shard.index != 0 && session.frontend.runs_anywhere() && knows_first_shard(context.engine) =>
+        {
             context.reply.ok();
             return Ok(());
         }
         _ if shard.index != 0 && (kind == Kind::File || is_for_first && is_of_server) => {
-            return Err(CommandError::line(
-                "ERR With 'shards', send this to 'port', and not in a transaction with keys",
-            ));
+            return Err(CommandError::line(NOT_AT_FIRST));
         }
         Kind::File | Kind::Ping | Kind::Publish => return run_here(context),
         _ if !is_of_server => return run_here(context),
@@ -132,6 +135,11 @@ fn run_for_server(context: &mut Context<'_>) -> CommandResult {
             .broadcast(&context.engine.config, &Body::Ask(None, Question::Command(request)));
     }
     Ok(())
+}
+
+fn knows_first_shard(engine: &Engine) -> bool {
+    let first = (engine.node_status.own_host.clone(), engine.config.port_of_shard(0));
+    engine.routing.as_ref().is_some_and(|routing| routing.other_nodes.contains(&first))
 }
 
 fn change(context: &mut Context<'_>, kind: Kind, request: Vec<Bytes>) -> CommandResult {

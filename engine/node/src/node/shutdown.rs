@@ -13,18 +13,9 @@ use squall_commands::{ClientId, Engine, ShutdownOptions};
 use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::Effect;
+pub use crate::effect::Restart;
 use crate::persistence::SaveFor;
 use crate::shards::{self, ShardSignal};
-
-/// The process has to start again after its exit (`DEBUG RESTART`, `DEBUG CRASH-AND-RECOVER`).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Restart {
-    pub delay: Nanos,
-    /// Whether data and the current configuration are kept.
-    pub is_orderly: bool,
-    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes on.
-    pub reshards: bool,
-}
 
 /// Exit status of a restart. A supervisor that does not know it restarts the process as after a fault.
 const RESTART_STATUS: i32 = 75;
