@@ -36,6 +36,8 @@ pub(super) struct ProxyClient {
     /// The directives that tell a server about this client. Empty when they are out of date.
     pub context: Bytes,
     pub context_version: u32,
+    /// Between shards: what the context says beside the address, and the directive for that alone.
+    pub short_context: Option<(Bytes, Bytes)>,
     /// The version of the routes by which the parts in flight were sent.
     pub routes_version: u64,
     /// Some of them are on the loopback link, where later requests for this server must not overtake them.
@@ -215,6 +217,7 @@ impl ProxyClient {
             awaits_drain: false,
             context: Bytes::new(),
             context_version: 0,
+            short_context: None,
             routes_version: 0,
             uses_loopback: false,
             has_data_requests: false,

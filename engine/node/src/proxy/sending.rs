@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
-use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
+use squall_commands::proxy::forwarded::{AS, CLIENT, DO, FROM, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
@@ -56,6 +56,13 @@ impl ProxyClient {
         }
         (self.context, self.is_tracking) = (context.freeze(), options.is_some());
         self.context_version += 1;
+        self.short_context = (engine.config.has_fixed_slots() && !self.is_tracking).then(|| {
+            let mut out = BytesMut::new();
+            put(&mut out, &[db.as_bytes(), protocol, no_touch, &session.user, &session.name, is_shared]);
+            let settings = out.split().freeze();
+            put(&mut out, &[FROM, address]);
+            (settings, out.freeze())
+        });
     }
 
     /// WAIT has to know of the first write since a server's role has last changed: that one may be lost.
@@ -157,6 +164,7 @@ impl Proxy {
     ) {
         let (now, entry) = (engine.data.now.mono, client.queue.first + index as u64);
         let kind = &mut client.queue.entries[index].kind;
+        let is_gather = matches!(kind, Kind::Gather(_));
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
         let part = &mut kind.parts_mut()[number];
         let waited = part.began.map(|began| now.since(began));
@@ -188,7 +196,21 @@ impl Proxy {
             }
             let context = Some((client.id, client.context_version));
             if std::mem::replace(&mut link.context, context) != context {
-                out.put_slice(&client.context);
+                match &client.short_context {
+                    Some((settings, from)) if link.settings.as_ref() == Some(settings) => out.put_slice(from),
+                    Some((settings, _)) => {
+                        out.put_slice(&client.context);
+                        link.settings = Some(settings.clone());
+                    }
+                    None => {
+                        out.put_slice(&client.context);
+                        link.settings = None;
+                    }
+                }
+            }
+            if is_gather {
+                // A transaction may select another database.
+                link.settings = None;
             }
             let unsent = part.scripts.iter().filter(|digest| link.scripts.insert(**digest));
             unsent
