@@ -85,7 +85,7 @@ impl Server {
                 return None;
             }
             let (line, address) =
-                (line.to_owned(), Address::new(&self.world.machine_name(self.machine), self.port));
+                (line.to_owned(), Address::new(self.world.machine_name(self.machine), self.port));
             let call = async move |host| {
                 let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
                 Client::new(&host, vec![address], Nanos::from_millis(200)).call(&words).await

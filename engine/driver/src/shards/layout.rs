@@ -39,7 +39,7 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
     if old.is_in_cluster && !config.has_cluster_bus() {
         return Err(format!(
             "The directory holds {count} members of a cluster. Start it with 'cluster-enabled yes', or choose another \
-             directory. --backup and --restore with --cluster bring a cluster's data to a server with one shard"
+             directory. --backup and --restore with --cluster bring a cluster's data to a standalone server"
         ));
     }
     let is_alone = !config.has_cluster_bus() && config.group_members.is_empty() && config.site_id.is_empty();
@@ -67,9 +67,6 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
 }
 
 async fn check_shards(disk: &impl Disk, config: &Config, old: &Layout, new: &Layout) -> Result<(), String> {
-    if let Some(db) = new.whole_databases.last().filter(|db| **db >= config.database_count()) {
-        return Err(format!("'cluster-whole-databases' names database {db}: raise 'databases'"));
-    }
     let preloaded = config.preload_file.split_once(':').map(|(_, path)| path);
     for folder in old.folders() {
         if old.count > 1 {
@@ -97,15 +94,26 @@ async fn check_shards(disk: &impl Disk, config: &Config, old: &Layout, new: &Lay
             ));
         }
     }
-    check_new_folders(disk, config, old, new).await
+    check_new_layout(disk, config, old, new).await
 }
 
-pub(super) async fn check_new_folders(
+pub(super) async fn check_new_layout(
     disk: &impl Disk,
     config: &Config,
     old: &Layout,
     new: &Layout,
 ) -> Result<(), String> {
+    if let Some(db) = new.whole_databases.last().filter(|db| **db >= config.database_count()) {
+        return Err(format!("'cluster-whole-databases' names database {db}: raise 'databases'"));
+    }
+    let (settings, has_proxy) =
+        (&config.shared_settings_file, config.proxy_port != 0 || config.tls_proxy_port != 0);
+    if old.count == 1 && has_proxy && files::exists(disk, settings).await? {
+        return Err(format!(
+            "A standalone server with shards does not read {settings}. Put its users and parameters into the \
+             configuration, and move the file away"
+        ));
+    }
     let known = old.folders();
     for folder in new.folders().iter().filter(|folder| !known.contains(folder)) {
         if let Some(path) = DataFiles::find(disk, config, folder).await?.all().next() {
@@ -116,10 +124,10 @@ pub(super) async fn check_new_folders(
 }
 
 async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &Layout) -> Result<(), String> {
-    if new.count > 1 && config.cluster_config_file.contains('/') {
-        return Err(
-            "With 'shards', 'cluster-config-file' has to be a name without a path: each shard has one".into(),
-        );
+    for name in [&config.cluster_config_file, &config.shared_settings_file] {
+        if new.count > 1 && name.contains('/') {
+            return Err(format!("Each shard needs its own {name}: configure a name without a path"));
+        }
     }
     if new.count > 1 && !config.preload_file.is_empty() {
         return Err(

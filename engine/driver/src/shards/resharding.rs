@@ -1,7 +1,6 @@
 //! Changes the layout while no node runs: loads the old shards one by one, divides their data, and replaces the files.
 
 use std::cell::Cell;
-use std::pin::Pin;
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -103,15 +102,7 @@ impl<'a, H: Host> Resharder<'a, H> {
                 Some(_) => {}
             }
         }
-        let mut part = node.take_part();
-        if self.reads_settings(old) {
-            part.settings = files::read(disk, &join(&folder, &self.config.shared_settings_file)).await?;
-        }
-        Ok(part)
-    }
-
-    fn reads_settings(&self, layout: &Layout) -> bool {
-        layout.count > 1 || self.config.proxy_port != 0 || self.config.tls_proxy_port != 0
+        Ok(node.take_part())
     }
 
     /// Replaces the files, and returns the folders of the new shards. In a cluster there are no parts.
@@ -153,11 +144,11 @@ impl<'a, H: Host> Resharder<'a, H> {
         let (mut change, had_data) = self.old_files(old, new).await?;
         let (mut small, mut snapshots) = (Vec::<(String, Bytes)>::new(), Vec::new());
         if new.count > 1 && !new.is_in_cluster {
-            small.extend(config.appendonly.then(|| (files::manifest_of(config), Layout::PLACEHOLDER.into())));
-            small.push((config.dbfilename.clone(), Layout::PLACEHOLDER.into()));
+            let names = [files::manifest_of(config), config.dbfilename.clone()];
+            small.extend(names.map(|name| (name, Layout::PLACEHOLDER.into())));
         }
         small.extend((new.count > 1).then(|| (Layout::FILE.to_owned(), new.to_string().into())));
-        for (folder, part) in new.folders().iter().zip(&*parts) {
+        for folder in new.folders().iter().take(parts.len()) {
             if config.appendonly {
                 let (base, others) = first_log(config, self.host.now());
                 snapshots.push(join(folder, &base));
@@ -165,7 +156,6 @@ impl<'a, H: Host> Resharder<'a, H> {
             } else if self.saves() || had_data {
                 snapshots.push(join(folder, &config.dbfilename));
             }
-            small.extend(part.settings.clone().map(|it| (join(folder, &config.shared_settings_file), it)));
         }
         change.written = small.iter().map(|(path, _)| path).chain(&snapshots).cloned().collect();
         change.begin(disk).await?;
@@ -183,12 +173,6 @@ impl<'a, H: Host> Resharder<'a, H> {
             self.say(
                 LogLevel::Warning,
                 &format!("Files that were not loaded are set aside in {}", change.aside),
-            );
-        }
-        if !self.reads_settings(new) && parts.iter().any(|part| part.settings.is_some()) {
-            self.say(
-                LogLevel::Warning,
-                "With one shard, users and parameters come from the configuration alone",
             );
         }
         Ok(())
@@ -210,9 +194,9 @@ impl<'a, H: Host> Resharder<'a, H> {
             had_data |= found.all().next().is_some();
             change.removed.extend_from_slice(loaded);
             change.kept.extend(found.all().filter(|path| !loaded.contains(path)).cloned());
-            change.kept.extend(old.is_in_cluster.then(|| join(&folder, &config.cluster_config_file)));
-            if old.count > 1 && !config.shared_settings_file.starts_with('/') {
-                change.removed.push(join(&folder, &config.shared_settings_file));
+            if old.is_in_cluster {
+                let names = [&config.cluster_config_file, &config.shared_settings_file];
+                change.kept.extend(names.iter().filter(|it| !it.contains('/')).map(|it| join(&folder, it)));
             }
         }
         change.removed.extend(DataFiles::find(disk, config, "").await?.placeholders);
@@ -252,7 +236,7 @@ impl<'a, H: Host> Resharder<'a, H> {
 
 /// Polls the futures in their order, so that every run behaves the same.
 async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
-    let mut all: Vec<(Pin<Box<F>>, Option<F::Output>)> = futures.map(|it| (Box::pin(it), None)).collect();
+    let mut all: Vec<(_, Option<F::Output>)> = futures.map(|it| (Box::pin(it), None)).collect();
     std::future::poll_fn(|cx| {
         for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
             if let Poll::Ready(value) = future.as_mut().poll(cx) {

@@ -8,7 +8,7 @@ use squall_store::rdb::{Loaded, NO_DATASET_ID};
 use super::subsystems::Subsystems;
 use super::{Node, NodeOptions, Restart, shutdown};
 use crate::persistence::Outcome;
-use crate::resharding::{Part, settings_of};
+use crate::resharding::Part;
 use crate::snapshot;
 
 /// A server with `shards` is one node while it is a replica.
@@ -58,7 +58,6 @@ impl Node {
             aux,
             options: snapshot::options(engine),
             users: subsystems.listeners.has_begun().then(|| engine.acl.file_text().into()),
-            settings: settings_of(engine),
             is_logged: engine.config.appendonly,
             is_unsaved: false,
         };
@@ -71,13 +70,8 @@ impl Node {
 
 impl Subsystems {
     pub(super) fn start_with_part(&mut self, engine: &mut Engine, part: Part) {
-        let Part { keyspace, aux, users, settings, is_logged, is_unsaved, .. } = part;
+        let Part { keyspace, aux, users, is_logged, is_unsaved, .. } = part;
         (engine.data.keyspace, engine.data.loading) = (keyspace, true);
-        if settings
-            .is_some_and(|settings| engine.shared.is_active(&engine.config) && engine.shared.load(&settings))
-        {
-            engine.apply_shared_settings(self);
-        }
         let users = users.map_or(Ok(()), |text| engine.load_users("the users", &text).map(drop));
         if let Err(reason) = users.and_then(|()| engine.adopt(&aux.attachments)) {
             return self.effects.fatal(format!("Can't start after the resharding: {reason}"));

@@ -30,8 +30,6 @@ pub struct Part {
     pub(crate) options: SnapshotOptions,
     /// Those of a server that was running, as in `aclfile`.
     pub(crate) users: Option<Bytes>,
-    /// As in `shared-settings-file`.
-    pub settings: Option<Bytes>,
     /// The shard's append-only file holds exactly this data.
     pub(crate) is_logged: bool,
     /// The snapshot on the disk is older.
@@ -59,7 +57,7 @@ impl Part {
 }
 
 pub struct Resharding {
-    /// Has no keys. It collects the functions, indexes and settings, which all shards get.
+    /// Has no keys. It collects the functions and indexes, which all shards get.
     common: Box<Engine>,
     layout: Layout,
     shard_of_slot: Vec<u16>,
@@ -91,9 +89,6 @@ impl Resharding {
     /// Takes all but the keys. After a crash the shards may differ: each name keeps its first definition.
     pub fn add(&mut self, part: &Part) -> Result<(), String> {
         check_rules(&part.keyspace, &self.layout)?;
-        if part.settings.as_ref().is_some_and(|settings| !self.common.shared.load(settings)) {
-            return Err(format!("{} is damaged", self.common.config.shared_settings_file));
-        }
         self.header.get_or_insert_with(|| (part.aux.clone(), part.users.clone()));
         let (mut all, theirs) = (self.common.attachments(), &part.aux.attachments);
         let known = self.common.data.indexes.definitions().into_iter();
@@ -130,28 +125,21 @@ impl Resharding {
     }
 
     /// All parts have the id of the first old one, and continue no replication history.
-    pub fn finish(mut self) -> Vec<Part> {
+    pub fn finish(self) -> Vec<Part> {
         let (header, users) = self.header.unwrap_or_default();
         let Attachments { functions, indexes, .. } = self.common.attachments();
         let attachments = Attachments { functions, indexes, ..Attachments::default() };
-        let (aux, settings) =
-            (Aux { attachments, replication: None, ..header }, settings_of(&mut self.common));
+        let aux = Aux { attachments, replication: None, ..header };
         let part = |keyspace: Keyspace| Part {
             aux: Aux { hash_seed: Some(keyspace.hash_seed()), ..aux.clone() },
             keyspace,
             options: crate::snapshot::options(&self.common),
             users: users.clone(),
-            settings: settings.clone(),
             is_logged: self.common.config.appendonly,
             is_unsaved: false,
         };
         self.targets.into_iter().map(part).collect()
     }
-}
-
-pub(crate) fn settings_of(engine: &mut Engine) -> Option<Bytes> {
-    engine.shared.saved_generation = 0;
-    engine.shared.unsaved().map(|(_, bytes)| bytes.into())
 }
 
 fn insert(target: &mut Db, key: &[u8], entry: Removed) {

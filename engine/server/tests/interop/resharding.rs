@@ -136,6 +136,9 @@ fn a_start_that_would_hide_data_is_refused() {
     let whole = "--appendonly yes --shards 2 --cluster-whole-databases 1";
     assert_refused(&directory, whole, "in use by process");
     drop(server);
+    fs::write(file("settings"), "").unwrap();
+    let with_settings = format!("{whole} --proxy-port {} --shared-settings-file settings", free_port());
+    assert_refused(&directory, &with_settings, "does not read settings");
     assert_refused(&directory, "--shards 2", "'appendonly no' would leave out");
     assert_refused(&directory, "--appendonly yes --shards 2", "has a rule for \"b\"");
 
