@@ -24,6 +24,8 @@ pub enum ShardSignal {
     Engine(ShardMessage),
     /// To the first: the dataset is loaded.
     Started,
+    /// The sender has reached a save point, which counts for the whole server.
+    SavePoint,
     /// To the first: a client has asked for this.
     ShutdownAsked(ShutdownOptions, Option<Restart>),
     ShutdownBegun {

@@ -6,6 +6,7 @@ use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::{Config, Shard};
 pub(crate) use squall_commands::shards::SHARD_HOST as HOST;
 use squall_commands::{Engine, ReplyTicket};
+use squall_store::Slot;
 
 pub use crate::effect::ShardSignal;
 use crate::effect::{Effect, Effects};
@@ -58,4 +59,13 @@ pub(crate) fn set_fixed_routes(engine: &mut Engine, own: Shard) {
     }
     (engine.routing, engine.node_status.own_host) = (Some(Box::new(routing)), HOST.to_owned());
     engine.handle_slot_changes(None);
+}
+
+/// Whether the loaded keys lie mostly in the fixed slots of other shards, where no client would find them.
+pub(crate) fn has_files_of_another(engine: &Engine) -> bool {
+    let shard = engine.config.shard.filter(|shard| shard.has_fixed_slots && !engine.data.keyspace.is_empty());
+    let Some((first, last)) = shard.map(|shard| Shard::slots(shard.index, shard.count)) else { return false };
+    let own: usize =
+        (first.index()..=last.index()).map(|slot| engine.data.keys_in_slot(Slot::at(slot))).sum();
+    2 * own < engine.data.keyspace.len()
 }

@@ -119,7 +119,7 @@ impl Engine {
     }
 }
 
-fn offer(task: &Task<'_>, node: &NodeAddress) {
+pub(crate) fn offer(task: &Task<'_>, node: &NodeAddress) {
     let is_lost = |command: &Vec<Vec<u8>>| {
         task.call(node, [LOCAL].into_iter().chain(command.iter().map(Vec::as_slice)));
         let is_away = |error: &str| error.starts_with("CLUSTERDOWN") || error.starts_with("LOADING");

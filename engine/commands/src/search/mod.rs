@@ -14,7 +14,7 @@
 //! As in RediSearch, the commands check the number of their arguments themselves. Their errors have no code.
 
 mod aggregate;
-mod broadcast;
+pub(crate) mod broadcast;
 mod command_table;
 mod cursors;
 mod definitions;

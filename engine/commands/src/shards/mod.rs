@@ -20,7 +20,7 @@ pub use crate::state::command_log::LogSummary;
 pub use crate::state::latency::LatencyMonitor;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question, Round};
 pub use crate::state::siblings::{SHARD_HOST, ShardMessage};
-use crate::{Engine, NodeControl, memcached, tracking};
+use crate::{Engine, NodeControl, memcached, search, tracking};
 
 /// What the page of metrics shows of a server.
 pub struct Figures {
@@ -43,7 +43,7 @@ pub fn announce_start(engine: &mut Engine) {
         settings::send(engine, Change::Libraries(engine.scripts.libraries.codes_by_name()));
     }
     engine.siblings.have_started = true;
-    engine.siblings.broadcast(&engine.config, &Body::Started);
+    engine.siblings.broadcast(&engine.config, &Body::Started(engine.data.indexes.commands()));
 }
 
 /// Takes a message of the shard `from`.
@@ -68,7 +68,14 @@ pub fn receive(
             }
         }
         Body::Usage(usage, orders) => memory::note_usage(engine, from, usage, &orders),
-        Body::Started => engine.siblings.have_started = true,
+        Body::Started(indexes) => {
+            engine.siblings.have_started = true;
+            if engine.config.has_fixed_slots() && indexes != engine.data.indexes.commands() {
+                engine.siblings.send(from, Body::IndexesDiffer);
+                engine.config.shard?.others().for_each(|other| offer_indexes(engine, other));
+            }
+        }
+        Body::IndexesDiffer => offer_indexes(engine, from),
         Body::Published(channel, message) => {
             _ = engine.subscriptions.publish(&mut engine.clients, &channel, &message, true)
         }
@@ -86,6 +93,11 @@ pub fn receive(
         }
     }
     None
+}
+
+/// A crash may leave an index in the files of some shards only. A query needs it at all of them.
+fn offer_indexes(engine: &mut Engine, to: u16) {
+    engine.tasks.spawn(move |task| search::broadcast::offer(task, &(SHARD_HOST.to_owned(), to)));
 }
 
 /// Gives the changes of other shards their effect, unless a script is running.

@@ -27,8 +27,10 @@ pub(crate) enum Body {
     Usage(Usage, Vec<u64>),
     /// To the shard itself: it evicts a first slice in a turn of its own. The node's scheduler does the rest.
     Evict,
-    /// From the first: all shards have loaded their datasets.
-    Started,
+    /// From the first: all shards have loaded their datasets. With the commands that define its indexes.
+    Started(Vec<Vec<Vec<u8>>>),
+    /// To the first, from a shard whose files had other indexes.
+    IndexesDiffer,
     /// A channel and a message.
     Published(Bytes, Bytes),
     Invalidate {

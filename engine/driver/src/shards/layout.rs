@@ -156,3 +156,19 @@ async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &La
         commands.join(" and ")
     ))
 }
+
+/// A folder that lacks the files which another one has. That is no refusal, since a crash in the first save leaves it so.
+pub(super) async fn folder_without_data(
+    disk: &impl Disk,
+    config: &Config,
+    layout: &Layout,
+) -> Option<String> {
+    let (mut empty, mut has_any) = (None, false);
+    for folder in layout.folders().into_iter().filter(|_| !layout.is_in_cluster) {
+        match DataFiles::find(disk, config, &folder).await.ok()?.all().next() {
+            Some(_) => has_any = true,
+            None => empty = Some(folder),
+        }
+    }
+    empty.filter(|_| has_any)
+}

@@ -66,6 +66,12 @@ pub async fn start_shards<H: Host>(
             Failure::Incomplete(reason) => format!("Can't complete the resharding: {reason}"),
         })?;
     } else if new.count > 1 {
+        if let Some(folder) = layout::folder_without_data(disk, &config, &new).await {
+            resharder.say(
+                LogLevel::Warning,
+                &format!("{folder} has no data file, unlike other shards: it starts empty"),
+            );
+        }
         // A member that has lost its folder joins anew. The nodes report a directory that cannot be written.
         for folder in folders.iter().skip(1).filter(|_| new.is_in_cluster) {
             let _ = disk.create_dir(folder).await;

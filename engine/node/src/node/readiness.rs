@@ -30,6 +30,9 @@ impl Subsystems {
     pub(super) fn log_readiness(&mut self, engine: &mut Engine) {
         match engine.config.is_first_shard() {
             _ if !self.has_started() => {}
+            _ if crate::shards::has_files_of_another(engine) => self
+                .effects
+                .fatal("This shard's files have the keys of another one. Put the right files back"),
             true => {
                 squall_commands::shards::announce_start(engine);
                 self.effects.notice("Ready to accept connections")

@@ -40,6 +40,9 @@ impl Subsystems {
                 self.cron.is_expiry_due |=
                     engine.siblings.eviction_target.is_some() && engine.siblings.outbox.is_empty();
             }
+            ShardSignal::SavePoint => {
+                self.persistence.scheduled |= engine.data.dirty > 0 && !self.persistence.is_saving()
+            }
             ShardSignal::Started => {
                 self.starting_shards -= 1;
                 self.log_readiness(engine);

@@ -210,14 +210,17 @@ impl Persistence {
         let since_save = engine.data.now.unix_ms().0.saturating_sub(self.last_save.0) / 1_000;
         let may_retry =
             self.last_save_ok || engine.data.now.mono.since(self.last_attempt).as_secs() > RETRY_SECONDS;
+        // When all shards together have enough changes, at least one has its part of them.
+        let changes = engine.data.dirty * engine.config.shard.map_or(1, |shard| shard.count.into());
         let due = engine
             .config
             .save
             .iter()
-            .find(|point| engine.data.dirty >= point.changes && since_save > point.seconds)
+            .find(|point| changes >= point.changes && since_save > point.seconds)
             .filter(|point| point.changes > 0 && may_retry);
         if let Some(point) = due {
             effects.notice(format!("{} changes in {} seconds. Saving...", point.changes, point.seconds));
+            effects.signal_other_shards(&engine.config, &crate::effect::ShardSignal::SavePoint);
         } else if !self.scheduled {
             return;
         }
@@ -280,7 +283,11 @@ impl Persistence {
             }
             Err(reason) => {
                 let (directory, file) = (&engine.config.dir, &engine.config.dbfilename);
-                effects.warning(format!("Error saving DB on disk, to '{directory}/{file}': {reason}"));
+                let path = match engine.config.shard {
+                    Some(_) => format!("this shard's '{file}'"),
+                    None => format!("'{directory}/{file}'"),
+                };
+                effects.warning(format!("Error saving DB on disk, to {path}: {reason}"));
             }
         }
         engine.node_status.snapshot_failed = result.is_err();

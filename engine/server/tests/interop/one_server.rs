@@ -208,3 +208,27 @@ fn nothing_covers_one_shard_silently() {
     expect(&mut b, "SCRIPT KILL", "OK");
     assert!(flat(c.read()).contains("killed"));
 }
+
+#[test]
+fn clients_that_share_a_link_keep_their_databases() {
+    let (server, _others) = start(&[]);
+    let mut clients: Vec<Client> = (0..9).map(|_| server.client()).collect();
+    clients[3..6].iter_mut().for_each(|client| expect(client, "SELECT 1", "OK"));
+    for _ in 0..2 {
+        clients.iter_mut().for_each(|client| _ = ask(client, "INCR a"));
+    }
+    assert_eq!([0, 3].map(|at| ask(&mut clients[at], "GET a")), ["12", "6"]);
+}
+
+#[test]
+fn all_shards_go_on_if_one_cannot_save_for_a_shutdown() {
+    let (mut server, mut clients) = start(&[]);
+    std::fs::create_dir(server.file("shard-2/dump.rdb")).unwrap();
+    for client in &mut clients {
+        expect(client, "SHUTDOWN SAVE", "Errors trying to SHUTDOWN");
+        expect(client, "MSET a 1 b 1 c 1", "OK");
+    }
+    std::fs::remove_dir(server.file("shard-2/dump.rdb")).unwrap();
+    clients[1].send(b"SHUTDOWN SAVE\r\n");
+    assert!(server.await_exit().success() && server.file("shard-2/dump.rdb").is_file());
+}

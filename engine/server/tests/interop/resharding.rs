@@ -280,3 +280,32 @@ fn a_backup_has_all_shards_and_restores_into_any_number() {
         );
     }
 }
+
+#[test]
+fn an_index_that_one_shard_has_not_saved_returns_there() {
+    for file in ["shard-0/dump.rdb", "shard-2/dump.rdb"] {
+        let directory = directory();
+        let server = start(&directory, "--shards 3");
+        call(&mut server.client(), "HSET a title car; HSET b title car; SAVE");
+        let older = fs::read(server.file(file)).unwrap();
+        call(&mut server.client(), "FT.CREATE i SCHEMA title TEXT; SAVE");
+        fs::write(server.file(file), older).unwrap();
+        drop(server);
+        let server = start(&directory, "--shards 3");
+        let found = || server.client().ask(&["FT.SEARCH", "i", "car", "LIMIT", "0", "0"]);
+        eventually("all shards have the index", || found() == Value::Array(vec![Value::Integer(2)]));
+    }
+}
+
+#[test]
+fn a_save_point_counts_the_changes_of_all_shards_and_their_files_are_told_apart() {
+    let directory = directory();
+    let server = start(&directory, "--shards 3");
+    call(&mut server.client(), "INCR a; INCR a; INCR a; INCR a; INCR b; INCR c");
+    server.client().done(&["CONFIG", "SET", "save", "1 6"]);
+    eventually("all have saved", || server.info("rdb_changes_since_last_save") == "0");
+    fs::rename(server.file("shard-1/dump.rdb"), server.file("shard-2/dump.rdb")).unwrap();
+    drop(server);
+    assert_refused(&directory, "--shards 3", "the keys of another one");
+    assert_refused(&directory, "--shards 3", "shard-1 has no data file");
+}
