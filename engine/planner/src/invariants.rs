@@ -66,9 +66,10 @@ fn check_step(step: &Step, view: &View) -> Checked {
                 has_drain && policy.evicts || to.members.iter().all(has_room),
                 "slots move only to where they fit",
             )?;
-            // No shard has to leave while each one is complete.
-            let all_stay =
-                nodes.iter().all(Node::stays) && shards.iter().all(|it| it.members.len() >= policy.copies);
+            // No shard has to leave while each one is complete, but a fourth one among servers with shards.
+            let all_stay = nodes.iter().all(Node::stays)
+                && shards.iter().all(|it| it.members.len() >= policy.copies)
+                && !(view.has_shared_processes() && shards.len() == 4);
             let weight = bytes + slots.len() as u64 * SLOT_WEIGHT;
             ensure(!all_stay || to.weight() + weight < from.weight(), "a move makes the shards more even")
         }

@@ -43,5 +43,6 @@ pub fn plan(view: &View) -> Plan {
     layout.claim_first_slots();
     layout.move_slots();
     layout.spread_primaries();
+    layout.warn_of_process_with_half_the_votes();
     layout.plan
 }

@@ -1,9 +1,9 @@
 //! Servers with `shards`, whose nodes fail together. Copies may share a zone for want of zones, but never a process. So
 //! the free nodes of one process may have to be exchanged for those of others before a shard can use them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::layout::Layout;
+use crate::layout::{Layout, SHARDS_FOR_FAILOVER};
 use crate::step::Step;
 
 impl Layout<'_> {
@@ -16,8 +16,28 @@ impl Layout<'_> {
         for node in self.view.nodes.iter().filter(|node| node.stays()) {
             *sizes.entry(node.process.as_ref().unwrap_or(&node.name)).or_default() += 1;
         }
+        let domains = self.view.domains(SHARDS_FOR_FAILOVER).into_iter().zip(&self.view.nodes);
+        let domains: BTreeSet<usize> =
+            domains.filter(|(_, node)| node.stays()).map(|(domain, _)| domain).collect();
         let usable = |shards: usize| sizes.values().map(|size| shards.min(*size)).sum::<usize>();
-        (1..).take_while(|shards| usable(*shards) >= shards * self.view.policy.copies).count()
+        match (1..).take_while(|shards| usable(*shards) >= shards * self.view.policy.copies).count() {
+            // One of three servers or zones would have half of the primaries, and its loss would leave no majority.
+            4 if domains.len() == 3 && self.view.policy.copies > 1 => 3,
+            shards => shards,
+        }
+    }
+
+    pub fn warn_of_process_with_half_the_votes(&mut self) {
+        if !self.plan.is_settled() || self.view.policy.copies == 1 {
+            return;
+        }
+        let mut votes: BTreeMap<&String, usize> = BTreeMap::new();
+        for process in self.staying.iter().filter_map(|shard| self.primary(*shard).process.as_ref()) {
+            *votes.entry(process).or_default() += 1;
+        }
+        if let Some((process, _)) = votes.into_iter().find(|(_, votes)| 2 * votes >= self.staying.len()) {
+            self.warn(format!("the server of {process} has at least half of the primaries, so no failover would follow its loss"));
+        }
     }
 
     pub fn lacks_other_process(&self, members: &[usize]) -> bool {

@@ -70,7 +70,7 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
 /// One server is away at a time, for longer than clients may have to wait.
 fn cluster(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     let names: Vec<String> = ["a", "b", "c", "d"].map(str::to_owned)[..3 + below(rng, 2) as usize].into();
-    let shards = *pick(rng, &[2, 4]);
+    let shards = *pick(rng, &[2, 3, 4]);
     let server = settings([
         ("shards", &shards.to_string()),
         ("cluster-enabled", "yes"),

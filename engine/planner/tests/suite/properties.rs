@@ -181,7 +181,12 @@ fn servers_with_several_nodes_give_each_shard_at_most_one_and_are_used_fully() {
                 assert!(processes.len() == members.len() && members.len() >= copies, "{what}");
             }
             let one_more = model.serving().count() + 1;
-            assert!(usable(one_more) < one_more * copies, "{what}");
+            assert!(
+                usable(one_more) < one_more * copies || one_more == 4 && (servers.len() == 3 || zones >= 3),
+                "{what}"
+            );
+            let has_no_failover = last.warnings.iter().any(|line| line.contains("half of the primaries"));
+            assert!(!is_even || has_no_failover == (servers.len() < 3), "{what}");
         }
     }
 }
