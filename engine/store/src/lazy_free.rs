@@ -72,6 +72,11 @@ impl LazyFreeQueue {
         self.is_empty()
     }
 
+    /// Takes some entries out instead of freeing them. None if there are no more.
+    pub fn take_entries(&mut self) -> Option<Vec<Entry>> {
+        self.pop().map(|segment| segment.into_entries())
+    }
+
     /// Frees the entries of a segment, and queues their large collections.
     fn queue_large_values(&mut self, segment: Segment) {
         let values = segment.into_entries().into_iter().filter_map(Entry::into_object);

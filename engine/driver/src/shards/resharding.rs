@@ -56,6 +56,14 @@ impl<'a, H: Host> Resharder<'a, H> {
         seed
     }
 
+    async fn offload<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        match self.host.offload(work).await {
+            Ok(outcome) => outcome,
+            // The machine stops.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
     pub fn begin(&self, new: &Layout) -> Resharding {
         Resharding::new(self.config, new, self.seed(), self.host.now())
     }
@@ -72,11 +80,10 @@ impl<'a, H: Host> Resharder<'a, H> {
     /// If the first part is refused, it is unchanged.
     pub async fn pour(&self, part: &mut Part, resharding: &mut Resharding) -> Result<(), String> {
         resharding.add(part)?;
-        let all = part.key_count();
-        while part.key_count() > 0 {
-            resharding.move_keys(part)?;
-            self.progress(|| format!("{} of a shard's {all} keys are moved", all - part.key_count()));
-            self.host.yield_now().await;
+        while let Some(batches) = resharding.begin_round(part) {
+            let inserted = join_all(batches.into_iter().map(|batch| self.offload(|| batch.insert()))).await;
+            let keys = resharding.end_round(inserted.into_iter().collect::<Result<_, _>>()?);
+            self.progress(|| format!("{keys} keys are moved"));
         }
         Ok(())
     }
@@ -212,12 +219,7 @@ impl<'a, H: Host> Resharder<'a, H> {
         };
         let mut bytes = 0;
         loop {
-            let Ok(((pieces, is_last), rest)) =
-                self.host.offload(move || (part.snapshot_slice(), part)).await
-            else {
-                // The machine stops.
-                return std::future::pending().await;
-            };
+            let ((pieces, is_last), rest) = self.offload(move || (part.snapshot_slice(), part)).await;
             part = rest;
             for piece in pieces {
                 bytes += piece.len();

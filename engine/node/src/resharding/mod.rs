@@ -13,14 +13,14 @@ use squall_commands::{Dataset, Engine};
 use squall_store::rdb::{Attachments, Aux};
 use squall_store::time_series::TimeSeries;
 use squall_store::{
-    Cursor, Db, Keyspace, Removed, SnapshotOptions, SnapshotState, StringRef, slot_of, slot_of_database,
+    Entry, Keyspace, LazyFreeQueue, SLOT_COUNT, SnapshotOptions, SnapshotState, slot_of, slot_of_database,
 };
 
 pub use crate::persistence::first_log;
 pub use layout::Layout;
 
-/// Few enough to stay in the processor's cache between the scan and the move.
-const BATCH_KEYS: usize = 1024;
+/// Dozens for each slot, so that its table stays in the processor's cache while they are inserted.
+const ROUND_KEYS: usize = 1 << 20;
 const SLICE_BYTES: usize = 1 << 20;
 
 /// The data of one shard, without a node.
@@ -60,29 +60,40 @@ pub struct Resharding {
     /// Has no keys. It collects the functions and indexes, which all shards get.
     common: Box<Engine>,
     layout: Layout,
-    shard_of_slot: Vec<u16>,
     targets: Vec<Keyspace>,
     /// Of the first part.
     header: Option<(Aux, Option<Bytes>)>,
-    /// Where the next keys of the current part are.
-    cursor: Cursor,
+    /// The database of the current part that is being moved, and what is left of it.
+    source: (usize, LazyFreeQueue),
+}
+
+/// Keys on their way into one shard. Any thread can insert them.
+pub struct Batch {
+    target: Keyspace,
+    db: usize,
+    by_slot: Vec<Vec<Entry>>,
+}
+
+impl Batch {
+    pub fn insert(mut self) -> Result<Batch, String> {
+        let (db, target) = (self.db, self.target.db_mut(self.db));
+        let inserted = self.by_slot.drain(..).flatten().try_for_each(|entry| target.insert_entry(entry));
+        inserted.map(|()| self).map_err(|entry| {
+            format!("two shards have the key \"{}\" of database {db}", entry.key().escape_ascii())
+        })
+    }
 }
 
 impl Resharding {
     pub fn new(config: &Config, layout: &Layout, seed: [u8; 32], now: Now) -> Resharding {
         let common = Box::new(Engine::new(config.clone(), seed, now));
         let mut model = Dataset::new(Arc::new(layout.config_of(config, 0)), seed, now);
-        let slots_of = |index| {
-            let (first, last) = Shard::slots(index, layout.count);
-            (first.number()..=last.number()).map(move |_| index)
-        };
         Resharding {
             common,
             layout: layout.clone(),
-            shard_of_slot: (0..layout.count).flat_map(slots_of).collect(),
             targets: (0..layout.count).map(|_| model.create_keyspace()).collect(),
             header: None,
-            cursor: Cursor::START,
+            source: Default::default(),
         }
     }
 
@@ -103,25 +114,39 @@ impl Resharding {
         self.common.adopt(&all)
     }
 
-    /// Moves some keys of a part that was added.
-    pub fn move_keys(&mut self, part: &mut Part) -> Result<(), String> {
-        let keyspace = &mut part.keyspace;
-        let Some(db) = (0..keyspace.databases()).find(|db| !keyspace.db(*db).is_empty()) else {
-            return Ok(());
-        };
-        let (source, mut keys) = (keyspace.db_mut(db), Vec::with_capacity(BATCH_KEYS));
-        self.cursor = source.scan(self.cursor, BATCH_KEYS, |entry| keys.push(entry.key().to_vec()));
+    /// The next keys of a part that was added, as a batch for each shard. None if there are no more.
+    pub fn begin_round(&mut self, part: &mut Part) -> Option<Vec<Batch>> {
+        if self.source.1.is_empty() {
+            let db = (0..part.keyspace.databases()).find(|db| !part.keyspace.db(*db).is_empty())?;
+            self.source = (db, part.keyspace.flush(db));
+        }
+        let (db, source) = (self.source.0, &mut self.source.1);
         let only_slot = self.layout.whole_databases.contains(&db).then(|| slot_of_database(db));
-        for key in keys {
-            let shard = self.shard_of_slot[usize::from(only_slot.unwrap_or_else(|| slot_of(&key)).number())];
-            let target = self.targets[usize::from(shard)].db_mut(db);
-            let before = target.len();
-            insert(target, &key, source.remove(&key).expect("the scan has found it"));
-            if target.len() == before {
-                return Err(format!("two shards have the key \"{}\" of database {db}", key.escape_ascii()));
+        let (mut by_slot, mut count) = (Vec::new(), 0);
+        by_slot.resize_with(SLOT_COUNT, Vec::new);
+        while count < ROUND_KEYS
+            && let Some(entries) = source.take_entries()
+        {
+            count += entries.len();
+            for entry in entries {
+                by_slot[usize::from(only_slot.unwrap_or_else(|| slot_of(entry.key())).number())].push(entry);
             }
         }
-        Ok(())
+        let batch = |(target, index)| {
+            let (first, last) = Shard::slots(index, self.layout.count);
+            Batch {
+                target,
+                db,
+                by_slot: by_slot.drain(..=usize::from(last.number() - first.number())).collect(),
+            }
+        };
+        Some(self.targets.drain(..).zip(0..).map(batch).collect())
+    }
+
+    /// Takes the inserted batches back, in their order. Returns how many keys the shards have.
+    pub fn end_round(&mut self, batches: Vec<Batch>) -> usize {
+        self.targets.extend(batches.into_iter().map(|batch| batch.target));
+        self.targets.iter().map(Keyspace::len).sum()
     }
 
     /// All parts have the id of the first old one, and continue no replication history.
@@ -139,23 +164,6 @@ impl Resharding {
             is_unsaved: false,
         };
         self.targets.into_iter().map(part).collect()
-    }
-}
-
-fn insert(target: &mut Db, key: &[u8], entry: Removed) {
-    let (expire_at, item, is_blessed) = (entry.expire_at(), entry.item_metadata(), entry.is_blessed());
-    target.set_new_entry_access(entry.access());
-    match entry.string() {
-        Some(StringRef::Bytes(bytes)) => target.set_item(key, bytes, expire_at, item),
-        _ => target.insert(key, entry.into_value(), expire_at),
-    };
-    if (is_blessed || item.is_some())
-        && let Some(mut entry) = target.lookup_mut(key)
-    {
-        entry.set_blessed(is_blessed);
-        if let Some(item) = item {
-            entry.set_item_metadata(item);
-        }
     }
 }
 

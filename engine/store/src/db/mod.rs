@@ -148,6 +148,16 @@ impl Db {
         self.store(key, string_content(bytes), expire_at, item)
     }
 
+    /// Stores an entry of another database as it is. Returns it if its key exists.
+    pub fn insert_entry(&mut self, entry: Entry) -> Result<(), Entry> {
+        let location = self.locator.locate(entry.key());
+        if self.find(location, entry.key()).is_some() {
+            return Err(entry);
+        }
+        self.insert_new(location, entry);
+        Ok(())
+    }
+
     /// Prepares an empty database for about `keys` keys: allocates their segments at once. The number may be
     /// wrong; the memory that it can take is limited.
     pub fn reserve_keys(&mut self, keys: u64) {
@@ -288,6 +298,7 @@ impl Db {
     }
 
     /// Adds an entry for a key that does not exist.
+    #[inline(always)]
     fn insert_new(&mut self, location: KeyLocation, entry: Entry) {
         self.ensure_partitions();
         self.stats.add(&entry);
