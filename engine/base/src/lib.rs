@@ -1,5 +1,5 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
-//! patterns, formatted numbers, size classes, budgets, digests, and errors without passwords.
+//! patterns, formatted numbers, size classes, budgets, digests, invariants, and errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
@@ -8,6 +8,7 @@ pub mod budget;
 pub mod fnv;
 #[doc(hidden)]
 pub mod glob;
+pub mod invariants;
 pub mod number_format;
 mod secrets;
 mod slot;

@@ -1,5 +1,6 @@
 //! What holds for a node of a cluster between two turns, and from one turn to the next. Tests and the simulator check it.
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::TICK;
@@ -8,8 +9,6 @@ use crate::member::Vote;
 use crate::slots::SLOT_COUNT;
 use crate::wire::MessageKind;
 use crate::{Cluster, ClusterProbe, Epoch, JoinState, Member, NodeId, SlotSet, management};
-
-pub(crate) type Checked = Result<(), &'static str>;
 
 /// Larger tables are not compared entry by entry, which would take longer than the turn.
 const COMPARED_MEMBERS_MAX: usize = 16;
@@ -462,8 +461,4 @@ fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_hear
         !(has_heard && is_replaced && my_new.slots == 0 && my_new.primary.is_none()),
         "a primary follows the node of its shard that has taken its slots",
     )
-}
-
-pub(crate) fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

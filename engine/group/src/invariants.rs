@@ -3,13 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 
 use crate::group::{Group, Role};
 use crate::primary::Leading;
 use crate::{Address, LogEnd, MemberId, MemberList, Message, Service, Stored, Term};
-
-type Checked = Result<(), &'static str>;
 
 /// What the checks remember of the members that they have seen, also across restarts. So it assumes disks that keep what
 /// they have synced, or lose everything.
@@ -211,8 +210,4 @@ fn check_replica(stored: &Stored, before: &Snapshot, after: &Snapshot, history: 
 
 fn is_majority(list: &MemberList, counts: impl Fn(MemberId) -> bool) -> bool {
     2 * list.members.iter().filter(|member| counts(member.id)).count() > list.members.len()
-}
-
-fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::invariants::{Checked, ensure};
+
 use crate::layout::SHARDS_FOR_FAILOVER;
 use crate::{Node, Plan, Presence, SLOT_WEIGHT, Shard, Step, View};
-
-type Checked = Result<(), &'static str>;
 
 const COPIES_LIE_APART: &str = "the copies of a shard lie in different processes";
 
@@ -124,8 +124,4 @@ fn check_spread(view: &View) -> Checked {
         serving().all(|shard| shard.members.iter().all(|node| beside(node) + 1 >= beside(&shard.primary))),
         "no handover would spread the primaries of a settled cluster better",
     )
-}
-
-fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector, Versions};
+use squall_base::invariants::{Checked, ensure};
 
-pub(crate) type Checked = Result<(), &'static str>;
+use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector, Versions};
 
 /// Longer batches are not read.
 const BATCH_BYTES_MAX: usize = 1_024;
@@ -87,8 +87,4 @@ impl LastValues {
             versions.with_element(Key { db: *db, name: key }, *kind, element, check).unwrap_or(Ok(()))
         })
     }
-}
-
-pub(crate) fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_planner::Presence;
 
 use super::Management;
 use super::survey::Decision;
-use crate::invariants::{Checked, ensure};
 use crate::{Cluster, ClusterId, JoinState, Member};
 
 /// Management notices a change of the table within so many ticks.

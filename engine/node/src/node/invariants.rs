@@ -4,14 +4,13 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use squall_base::invariants::{Checked, ensure};
 use squall_cluster::{NodeId, ShardId};
 use squall_commands::{Engine, Role};
 
 use super::subsystems::Subsystems;
 use super::{Node, site_invariants};
 use crate::cluster::ClusterState;
-
-pub(super) type Checked = Result<(), &'static str>;
 
 /// What the checks remember of one process.
 #[derive(Default)]
@@ -183,8 +182,4 @@ fn check_cluster(
         ensure(engine.data.indexes.is_empty(), "a drained node keeps no index")?;
     }
     Ok(())
-}
-
-pub(super) fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

@@ -1,11 +1,11 @@
 //! What holds for the primary of a site between two turns.
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::sites::{Histories, ObservedKeys};
 use squall_site::{VersionVector, Writer};
 
-use super::invariants::{Checked, ensure};
 use super::subsystems::Subsystems;
 use crate::site::Reach;
 

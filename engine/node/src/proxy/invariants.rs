@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::{Mono, Nanos};
 use squall_commands::proxy::forwarded::PARTS;
 use squall_commands::{BlockedOn, Client, ClientId, Engine, Flag};
@@ -15,8 +16,6 @@ use crate::effect::LinkId;
 
 /// Longer replies are not read again in each turn.
 const READ_BYTES_MAX: usize = 1024;
-
-type Checked = Result<(), &'static str>;
 
 /// For each client, entry and part: the link that awaits its reply, and its place there.
 type Places<'p> = BTreeMap<(ClientId, u64, usize), (&'p ShardLink, usize)>;
@@ -212,8 +211,4 @@ fn check_output(engine: &Engine, Client { session, output, .. }: &Client) -> Che
     let has_failed =
         [&b"-MOVED "[..], b"-ASK ", b"-UNBLOCKED force"].iter().any(|code| next[0].starts_with(code));
     ensure(!has_failed, "a request whose keys are elsewhere is sent there, and gets no error")
-}
-
-fn ensure(holds: bool, invariant: &'static str) -> Checked {
-    if holds { Ok(()) } else { Err(invariant) }
 }

@@ -1,10 +1,11 @@
 //! What holds for a writer between two turns, and from one turn to the next. Tests and the simulator check it.
 
+use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 
 use super::full_sync::CONNECTING_TIME;
 use super::{Exchange, Peer, Recovery};
-use crate::invariants::{Checked, LastValues, ensure};
+use crate::invariants::LastValues;
 use crate::{Ledger, State, VersionVector, Writer};
 
 /// A site may lack a batch that is not on its way while this writer sends so many statuses for each site.
