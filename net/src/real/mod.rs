@@ -33,6 +33,9 @@ use tls::{SharedTlsConfigs, TlsConfigs};
 /// slow reads as `io-threads` says. A thread exists only while there is work for it.
 const BLOCKING_THREADS_MAX: usize = 8 + 128;
 
+/// As much as the main thread usually has, since a worker may execute commands.
+const WORKER_STACK_BYTES: usize = 8 << 20;
+
 /// The wall clock is read again after this time; in between, the monotonic clock advances it. Each request asks for
 /// the time, so reading it must be cheap. A change of the system's clock takes effect within this time.
 const WALL_CLOCK_AGE_MAX: Nanos = Nanos::from_millis(10);
@@ -174,7 +177,8 @@ impl Host for RealHost {
         let Shared { start, disk, tls, .. } = &*self.shared;
         let (start, disk, tls) = (*start, disk.clone(), tls.clone());
         let (report, outcome) = mpsc::sync_channel(1);
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || match runtime() {
+        let builder = std::thread::Builder::new().name(name.to_owned()).stack_size(WORKER_STACK_BYTES);
+        let thread = builder.spawn(move || match runtime() {
             Ok(runtime) => {
                 let _ = report.send(Ok(()));
                 RealHost::new(start, disk, tls).block_on(runtime, async |host| body(host).await);

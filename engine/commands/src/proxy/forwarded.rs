@@ -132,8 +132,8 @@ impl Engine {
                 && has_data
                 && next.slot.zip(routing).is_none_or(|(slot, routing)| routing.has_all_of(slot, &self.config))
                 && next.owns.is_none_or(owns)
-// No other node would take it, so the client is told of a load.
-|| self.config.has_fixed_slots()
+            // No other node would take it, so the client is told of a load.
+            || self.config.has_fixed_slots()
     }
 
     /// `None` if the directive is malformed, or has failed.
