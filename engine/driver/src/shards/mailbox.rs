@@ -101,12 +101,20 @@ pub(crate) async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: R
     Connection::new(driver, ConnectionKind::Link(link), notify, near).await;
 }
 
-pub(crate) async fn receive<H: Host>(driver: Rc<Driver<H>>, mut inbox: UnboundedReceiver<Mail>) {
+pub(crate) async fn receive<H: Host>(
+    driver: Rc<Driver<H>>,
+    mut inbox: UnboundedReceiver<Mail>,
+    shares_core: bool,
+) {
     // Until then the node may not know its users.
     while !driver.inspect(Node::is_listening) {
         driver.listeners.applied_for_shards.notified().await;
     }
-    while let Some(mail) = inbox.recv().await {
+    while let (was_idle, Some(mail)) = (inbox.is_empty(), inbox.recv().await) {
+        if was_idle && shares_core {
+            // This thread may have preempted the sender, which has more for it.
+            driver.host.yield_core();
+        }
         driver.pause_over().await;
         match mail {
             Mail::Wake(task) => task.wake(),

@@ -34,6 +34,8 @@ pub struct Launcher {
     folder: String,
     mail: Option<(Mailboxes, UnboundedReceiver<Mail>)>,
     part: Option<Part>,
+    /// The server has more shards than cores.
+    shares_core: bool,
 }
 
 /// Starts a server with as many shards as `config` asks for on a machine with these `cores`, and returns the first one.
@@ -47,6 +49,8 @@ pub async fn start_shards<H: Host>(
     log: &dyn Fn(LogLine<'_>),
     launch: impl Fn(H, Config, Launcher) -> RunningServer<H> + Clone + Send + 'static,
 ) -> Result<RunningServer<H>, String> {
+    let shares_core = usize::from(config.shard_count(cores)) > cores;
+    let launch = move |host, config, launcher| launch(host, config, Launcher { shares_core, ..launcher });
     let (disk, resharder) = (host.disk(), Resharder::new(&host, &config, log));
     if journal::complete(disk).await.map_err(|reason| format!("Can't complete the resharding: {reason}"))? {
         resharder.say(LogLevel::Notice, "Cleaned up after an interrupted resharding");
@@ -109,8 +113,12 @@ fn launch_all<H: Host>(
 ) -> Result<RunningServer<H>, String> {
     let (count, mut parts) = (folders.len() as u16, parts.into_iter());
     let mut mail = Mailboxes::for_each_of(if count > 1 { count } else { 0 });
-    let mut launchers =
-        folders.into_iter().map(|folder| Launcher { folder, mail: mail.next(), part: parts.next() });
+    let mut launchers = folders.into_iter().map(|folder| Launcher {
+        folder,
+        mail: mail.next(),
+        part: parts.next(),
+        shares_core: false,
+    });
     let first = launchers.next().expect("a server has a shard");
     for (index, launcher) in (1..).zip(launchers) {
         let (launch, config) = (launch.clone(), config.for_shard(index, count));
@@ -139,7 +147,7 @@ impl Launcher {
         let driver = Rc::new(Driver::new(host, node, log, self.folder, mailboxes.unwrap_or_default()));
         driver.start();
         if let Some(inbox) = inbox {
-            driver.host.spawn(mailbox::receive(driver.clone(), inbox));
+            driver.host.spawn(mailbox::receive(driver.clone(), inbox, self.shares_core));
         }
         RunningServer { driver, follows: false }
     }
