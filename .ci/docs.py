@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Checks the links of all Markdown pages, and runs the commands that the pages show.
 
-The blocks of a page run in order, in a temporary folder. A block's language says how:
+The blocks of a page run in order, in a temporary folder with a copy of `examples`. A `cd` lasts.
+A block's language says how:
 
   sh        runs in bash, and must succeed
   console   each line behind "$ " runs in bash, and must print the lines below it
@@ -16,6 +17,7 @@ Comments of the form `<!-- test: INSTRUCTION -->` on the lines before a block ch
   exit STATUS       its commands may end with this status, too
   replace OLD NEW   runs with NEW in place of OLD, for example to shorten a hunt
   eventually        each command is repeated until it passes: for what happens asynchronously
+  output            the block shows what the block before it has printed
 
 The ports in a page are replaced by free ones, and servers listen on 127.0.0.1 only.
 """
@@ -26,6 +28,7 @@ import os
 import random
 import re
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -46,7 +49,7 @@ NOT_RUN = {
     "docs/testing/format.md": "it is generated",
 }
 RUN_LANGUAGES = {"sh", "console", "redis", "conf"}
-INSTRUCTIONS = {"skip", "file", "exit", "replace", "eventually"}
+INSTRUCTIONS = {"skip", "file", "exit", "replace", "eventually", "output"}
 COMMAND_SECONDS_MAX = 60
 EVENTUALLY_SECONDS_MAX = 30
 POLL_SECONDS = 0.05
@@ -150,7 +153,12 @@ class Terminal:
         self.has_own_server = False
         for path in (self.work, self.programs, self.pids):
             path.mkdir()
-        (self.work / "examples").symlink_to(ROOT / "examples")
+        left_by_runs = shutil.ignore_patterns("findings", "node_modules", "target")
+        shutil.copytree(ROOT / "examples", self.work / "examples", ignore=left_by_runs)
+        # A link to the folder in which the last script has ended.
+        self.current = folder / "current"
+        self.current.symlink_to(self.work)
+        self.printed = ""
         port = self.ports["6379"]
         self.wrap("squall", f'exec {shlex.quote(str(squall))} "$@"')
         self.wrap("redis-cli", f'PATH=${{PATH#*:}} exec redis-cli -e --no-raw -p {port} "$@"')
@@ -169,10 +177,11 @@ class Terminal:
     def bash(self, script: str, stdin: str = "") -> tuple[int, str]:
         """The exit status and the output. That goes to a file, because a daemon could hold a pipe open."""
         environment = os.environ | {"PATH": f"{self.programs}:{os.environ['PATH']}", "TMPDIR": str(self.work)}
+        keep_folder = shlex.quote(f'ln -sfn "$PWD" {shlex.quote(str(self.current))}')
         with tempfile.TemporaryFile("w+", encoding="utf-8") as output:
             process = subprocess.Popen(
-                ["bash", "-e", "-o", "pipefail", "-c", script],
-                cwd=self.work,
+                ["bash", "-e", "-o", "pipefail", "-c", f"trap {keep_folder} EXIT; {script}"],
+                cwd=self.current.resolve(),
                 env=environment,
                 stdin=subprocess.PIPE,
                 stdout=output,
@@ -196,6 +205,7 @@ class Terminal:
         while True:
             status, printed = self.bash(script, stdin)
             if status in statuses and matches(shown, printed):
+                self.printed = printed
                 return
             if time.monotonic() >= deadline:
                 command = (stdin or script).strip()
@@ -203,7 +213,7 @@ class Terminal:
             time.sleep(POLL_SECONDS)
 
     def run(self, block: Block) -> None:
-        text = block.text.replace("cargo run --profile quick --bin squall --", "squall")
+        text = re.sub(r"cargo run --profile quick --bin (\S+) --", r"\1", block.text)
         for replacement in block.arguments("replace"):
             old, new = shlex.split(replacement)
             if old not in text:
@@ -214,9 +224,12 @@ class Terminal:
         if OTHER_MACHINE.search(text):
             raise Failure("the block names another machine: use 127.0.0.1, or skip it")
         if names:
-            (self.work / names[0]).write_text(text, encoding="utf-8")
+            (self.current / names[0]).write_text(text, encoding="utf-8")
+        elif block.arguments("output"):
+            if not matches(text, self.printed):
+                raise Failure(f"the block before has printed:\n{self.printed}\nThe page has:\n{text}")
         elif block.language == "conf":
-            (self.work / "checked.conf").write_text(text, encoding="utf-8")
+            (self.current / "checked.conf").write_text(text, encoding="utf-8")
             self.expect(block, f"squall-server --check checked.conf --port {self.ports[str(UNUSED_PORT)]}")
         elif block.language == "sh":
             self.expect(block, text)
@@ -258,7 +271,7 @@ def run_page(name: str, squall: Path, server: Path) -> int:
                     raise Failure(f"unknown instruction: {', '.join(unknown)}")
                 if reasons := block.arguments("skip"):
                     print(f"not run: {name}:{block.line}: {reasons[0]}")
-                elif block.language in RUN_LANGUAGES or block.arguments("file"):
+                elif block.language in RUN_LANGUAGES or block.arguments("file") or block.arguments("output"):
                     terminal.run(block)
                     ran += 1
                 elif block.language != "mermaid":

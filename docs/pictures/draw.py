@@ -16,6 +16,8 @@ from typing import Any
 FOLDER = Path(__file__).resolve().parent
 RESULTS = FOLDER.parent.parent / "bench" / "results.md"
 WIDTH = 860
+# Two space-time diagrams stand side by side in the README.
+DIAGRAM_WIDTH = 480
 MARGIN = 16
 
 # The data of a report, as `scenarios/src/html_report` writes it. Times are in microseconds.
@@ -27,8 +29,9 @@ Palette = dict[str, tuple[str, str]]
 class Picture:
     """An SVG with a background of its own, so that it is legible where the page's theme is not the system's."""
 
-    def __init__(self, title: str) -> None:
+    def __init__(self, title: str, width: int = WIDTH) -> None:
         self.title = title
+        self.width = width
         self.elements: list[str] = []
         self.colours = {"card"}
 
@@ -57,8 +60,9 @@ class Picture:
             "".join(f".{name}{{fill:{palette[name][theme]}}}" for name in sorted(self.colours)) for theme in (0, 1)
         )
         lines = [
-            f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height:g}"',
-            f' viewBox="0 0 {WIDTH} {height:g}" font-family="Helvetica,Arial,sans-serif" font-size="13" role="img">',
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="{self.width}" height="{height:g}"',
+            f' viewBox="0 0 {self.width} {height:g}"'
+            ' font-family="Helvetica,Arial,sans-serif" font-size="13" role="img">',
             f"<title>{escape(self.title)}</title>",
             f"<style>{light}@media(prefers-color-scheme:dark){{{dark}}}</style>",
             '<rect class="card" width="100%" height="100%" rx="8"/>',
@@ -87,7 +91,7 @@ def report(squall: Path, scenario: str) -> tuple[Run, Palette]:
 OUTCOMES = {
     "acknowledged": "acknowledged",
     "refused": "refused",
-    "unknown": "outcome unknown",
+    "unknown": "unknown",
     "stale": "stale read",
     "lost": "acknowledged, then lost",
 }
@@ -104,13 +108,13 @@ def outcomes(operations: Run) -> list[str]:
 
 def space_time(run: Run, palette: Palette) -> str:
     """The lanes of the report's diagram: the role of each node, and the operations of each client."""
-    picture = Picture(f"{run['replay']}: {', '.join(run['harms']) or 'no write lost, no stale read'}")
+    picture = Picture(", ".join(run["harms"]) or "No write lost, no stale read", DIAGRAM_WIDTH)
     left, top, node_pitch, client_pitch = 112, 76, 26, 15
     clients_top = top + node_pitch * len(run["nodes"]) + 8
     bottom = clients_top + client_pitch * len(run["clients"])
 
     def x(time: int) -> float:
-        return left + (WIDTH - MARGIN - left) * min(max(time / int(run["stopped"]), 0), 1)
+        return left + (DIAGRAM_WIDTH - MARGIN - left) * min(max(time / int(run["stopped"]), 0), 1)
 
     picture.heading()
     for second in range(0, run["stopped"] // 10**6 + 1, 5):
@@ -155,8 +159,10 @@ def space_time(run: Run, palette: Palette) -> str:
             picture.add("path", kind, f'd="{path}"')
 
     counts = Counter(kinds)
-    picture.legend(bottom + 46, [(kind, f"{label} ({counts[kind]})") for kind, label in OUTCOMES.items()])
-    return picture.svg(bottom + 62, palette)
+    entries = [(kind, f"{label} ({counts[kind]})") for kind, label in OUTCOMES.items()]
+    picture.legend(bottom + 46, entries[:3])
+    picture.legend(bottom + 66, entries[3:])
+    return picture.svg(bottom + 82, palette)
 
 
 def stretches(numbers: set[int]) -> list[tuple[int, int]]:
