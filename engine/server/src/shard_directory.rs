@@ -4,6 +4,7 @@
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
+use squall_net::real::platform;
 use squall_node::Config;
 use squall_node::resharding::Layout;
 
@@ -20,7 +21,10 @@ pub fn lock(config: &Config) -> Result<Option<File>, String> {
     let other = match locked {
         Err(TryLockError::WouldBlock) => Some("another server".to_owned()),
         // A server with one shard may hold no lock, and would go on writing to removed files.
-        _ if has_shards && !is_marked => process_with_file_in(&directory.join(&config.appenddirname)),
+        _ if has_shards && !is_marked => {
+            platform::process_with_file_in(&directory.join(&config.appenddirname))
+                .map(|id| format!("process {id}"))
+        }
         _ => None,
     };
     match other {
@@ -30,16 +34,6 @@ pub fn lock(config: &Config) -> Result<Option<File>, String> {
         )),
         None => Ok(Some(file)),
     }
-}
-
-fn process_with_file_in(folder: &Path) -> Option<String> {
-    let folder = fs::canonicalize(folder).ok()?;
-    let has_file = |process: &fs::DirEntry| {
-        let mut files = fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten();
-        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path.parent() == Some(&folder)))
-    };
-    let process = fs::read_dir("/proc").ok()?.flatten().find(has_file)?;
-    Some(format!("process {}", process.file_name().display()))
 }
 
 /// Removes the folders of former shards, if they are empty.

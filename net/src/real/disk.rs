@@ -16,8 +16,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rustix::fd::OwnedFd;
-use rustix::fs::{Advice, Mode, OFlags, fadvise, fstat, open};
+use rustix::fs::{Mode, OFlags, fstat, open};
 
+use super::platform::{drop_cached_pages, file_creation_mask};
 use crate::{Disk, DiskFile, OpenMode};
 
 /// Bytes of page cache that are freed in one step, which takes some hundredths of a millisecond.
@@ -27,7 +28,6 @@ const CACHE_DROP_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(512 * 1024).expect("m
 const PRIVATE_MODE: u32 = 0o600;
 /// Of any other new file, less the bits of the umask.
 const NEW_FILE_MODE: u32 = 0o666;
-const USUAL_MASK: u32 = 0o022;
 
 /// The file system as seen from one directory.
 #[derive(Clone)]
@@ -187,13 +187,6 @@ fn permissions_of(path: &Path) -> Permissions {
     )
 }
 
-/// The process's umask. The system call that returns it also changes it, for all threads.
-fn file_creation_mask() -> u32 {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("Umask:"));
-    mask.and_then(|mask| u32::from_str_radix(mask.trim(), 8).ok()).unwrap_or(USUAL_MASK)
-}
-
 /// Opens a file that is about to lose its last name, so that its data is not freed at once. `None` if there is no
 /// such file.
 fn keep_open(path: &Path) -> Option<OwnedFd> {
@@ -208,8 +201,7 @@ fn drop_page_cache(held: Option<OwnedFd>) {
     tokio::task::spawn_blocking(move || {
         let len = fstat(&file).map_or(0, |stat| stat.st_size as u64);
         for offset in (0..len).step_by(CACHE_DROP_CHUNK_BYTES.get() as usize) {
-            // Advice only: if the kernel ignores it, the pages are freed when the file is closed.
-            let _ = fadvise(&file, offset, Some(CACHE_DROP_CHUNK_BYTES), Advice::DontNeed);
+            drop_cached_pages(&file, offset, CACHE_DROP_CHUNK_BYTES);
             std::thread::yield_now();
         }
     });

@@ -4,6 +4,9 @@
 //! This file has the clocks, random numbers and tasks; [`network`], [`stream`], [`tls`] and [`disk`] have the rest.
 mod disk;
 mod network;
+// For `squall-server`. It is no stable interface.
+#[doc(hidden)]
+pub mod platform;
 mod stream;
 mod tls;
 

@@ -11,6 +11,7 @@ use squall_clock::Nanos;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::platform::poll_send;
 use super::tls::TlsSocket;
 use crate::{CertifiedNames, DetachedStream, RawWriter, Stream};
 
@@ -146,7 +147,7 @@ impl AsyncWrite for RealStream {
         let RealStream { socket, is_full } = self.get_mut();
         let written = match socket {
             Socket::Tcp(stream) if *is_full => Pin::new(stream).poll_write(cx, buf),
-            Socket::Tcp(stream) => send_first(stream, cx, buf),
+            Socket::Tcp(stream) => poll_send(stream, cx, buf),
             Socket::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
         };
@@ -186,18 +187,6 @@ impl AsyncWrite for RealStream {
             Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
-}
-
-/// A socket nearly always has room for a reply. So this sends first, and asks tokio for readiness only if that fails. The
-/// system call also bypasses the C library's cancellation point.
-#[inline]
-fn send_first(stream: &mut TcpStream, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-    #[cfg(target_os = "linux")]
-    match rustix::net::send(&*stream, buf, rustix::net::SendFlags::NOSIGNAL) {
-        Err(rustix::io::Errno::WOULDBLOCK) => {}
-        sent => return Poll::Ready(Ok(sent?)),
-    }
-    Pin::new(stream).poll_write(cx, buf)
 }
 
 fn tcp_name(address: Option<io::Result<SocketAddr>>) -> String {

@@ -220,6 +220,30 @@ fn unsafe_code_lives_in_the_store_in_lua_and_in_one_file_of_the_tracer() {
     complain(open.map(|source| format!("{}: no `#![forbid(unsafe_code)]`", source.path)).collect());
 }
 
+const PLATFORM: &str = "net/src/real/platform/";
+/// Paths, calls and flags that macOS lacks.
+const LINUX_ONLY: &str = r#""/proc "/sys "/dev/log "/dev/shm target_os os::linux libc:: rustix::thread rustix::event
+    sysinfo fadvise fallocate sync_file_range pipe_size TMPFILE NOSIGNAL memfd eventfd timerfd inotify prctl
+    quickack tcp_cork user_timeout bind_device Boottime MonotonicCoarse RealtimeCoarse"#;
+
+#[test]
+fn what_only_linux_has_is_in_one_module_with_a_fallback() {
+    let sources = sources();
+    let is_of_server =
+        |path: &str| (path.starts_with("engine/") || path.starts_with("net/")) && path.contains("/src/");
+    let mut faults = Vec::new();
+    for source in sources.iter().filter(|it| is_of_server(&it.path) && !it.path.starts_with(PLATFORM)) {
+        let found = LINUX_ONLY.split_whitespace().filter(|word| source.text.contains(word));
+        faults.extend(found.map(|word| format!("{}: {word} belongs in {PLATFORM}", source.path)));
+    }
+    complain(faults);
+    let items = |file: &str| -> Vec<_> {
+        let source = sources.iter().find(|it| it.path == format!("{PLATFORM}{file}")).expect("it exists");
+        source.text.lines().filter_map(|line| line.strip_prefix("pub ")?.split(['(', ':']).next()).collect()
+    };
+    assert_eq!(items("linux.rs"), items("portable.rs"));
+}
+
 /// The crates that each crate may use, as the table of `docs/architecture.md` has them.
 fn allowed_crates() -> BTreeMap<&'static str, Vec<&'static str>> {
     let page = include_str!("../../../docs/architecture.md");

@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use squall_net::real::RealHost;
+use squall_net::real::{RealHost, platform};
 use squall_net::{Address, Endpoint, Host};
 use squall_node::{CONFIG_READER, Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
@@ -78,7 +78,7 @@ fn of_files(config: &Config) -> Vec<String> {
         let error = match path.is_file() && name == "logfile" {
             true => std::fs::OpenOptions::new().append(true).open(&path).err(),
             false if path == directory => None,
-            false => directories::unwritable(folder),
+            false => platform::unwritable(folder),
         };
         faults.extend(error.map(|error| format!("{name}: can't write '{}': {error}", shown(&path))));
     }

@@ -1,10 +1,8 @@
 //! Whether the server can write where it keeps its data. A server that can't takes writes and loses them with its end.
 
-use std::io;
 use std::path::Path;
 
-use rustix::fs::{Access, Mode, OFlags, access, open};
-use rustix::io::Errno;
+use squall_net::real::platform;
 use squall_node::Config;
 use squall_node::resharding::Layout;
 
@@ -29,7 +27,7 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
         directories.extend(logs.filter(|path| path.exists()));
     }
     let complaint = |path: &std::path::PathBuf| {
-        let error = unwritable(path)?;
+        let error = platform::unwritable(path)?;
         Some(format!(
             "can't write to '{}' as user {}: {error}. The data is kept there. {}",
             path.display(),
@@ -48,20 +46,5 @@ fn remedy() -> String {
             "{owner}. For a folder of the host: -v FOLDER:/data:U with Podman, or --user $(id -u) with Docker"
         ),
         false => owner.to_owned(),
-    }
-}
-
-/// Tries to create a file without a name, which leaves nothing behind. None if that succeeds, or says nothing: a full disk
-/// can be emptied. Where the file system has no such files, the permissions have to do.
-pub fn unwritable(directory: &Path) -> Option<io::Error> {
-    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
-    match open(directory, flags, Mode::RUSR | Mode::WUSR) {
-        Err(error @ (Errno::ACCESS | Errno::PERM | Errno::ROFS | Errno::NOENT | Errno::NOTDIR)) => {
-            Some(error.into())
-        }
-        Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => {
-            access(directory, Access::WRITE_OK | Access::EXEC_OK).err().map(io::Error::from)
-        }
-        _ => None,
     }
 }

@@ -1,5 +1,5 @@
 //! What INFO shows about the process and its memory, from the allocator and the kernel.
-#![allow(clippy::disallowed_methods, reason = "the figures are read from /proc")]
+#![allow(clippy::disallowed_methods, reason = "the figures are those of a real process")]
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use quanta::Clock;
 use rustix::time::{ClockId, clock_gettime};
 use squall_clock::Mono;
+use squall_net::real::platform;
 use squall_node::{Config, ProcessInfo};
 use tikv_jemalloc_ctl::{Access, AsName, background_thread, epoch, stats, version};
 
@@ -37,7 +38,7 @@ fn last_backup_unix_seconds() -> u64 {
 
 impl Observer {
     pub fn new(config: &Config) -> Observer {
-        // Freed memory goes back to the system even if the server is idle.
+        // Freed memory goes back to the system even if the server is idle. On macOS, jemalloc declines.
         let _ = background_thread::write(true);
         // For the arenas that are made later, and for that of this thread.
         for name in ["arenas.dirty_decay_ms\0", "arena.0.dirty_decay_ms\0"] {
@@ -54,12 +55,10 @@ impl Observer {
                 system.release().to_string_lossy(),
                 system.machine().to_string_lossy()
             ),
-            boot_id: std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
-                .map(|id| id.trim().to_owned())
-                .unwrap_or_default(),
-            multiplexing_api: "epoll".to_owned(),
+            boot_id: platform::boot_id().unwrap_or_default(),
+            multiplexing_api: platform::MULTIPLEXING_API.to_owned(),
             allocator: allocator_name(),
-            total_system_memory_bytes: rustix::system::sysinfo().totalram,
+            total_system_memory_bytes: platform::total_memory_bytes().unwrap_or(0),
             clients_max: open_files::clients_max(config),
             reports_lua_memory: true,
             stopwatch: Some(stopwatch()),
@@ -90,13 +89,13 @@ impl Observer {
             self.last_backup_unix_seconds = last_backup_unix_seconds();
             self.last_backup_read = Some(Instant::now());
         }
-        let (cpu_user_us, cpu_system_us) = cpu_times_us();
+        let (cpu_user_us, cpu_system_us) = platform::cpu_times_us();
         ProcessInfo {
             used_memory_bytes: allocated,
             used_memory_peak_bytes: self.used_memory_peak_bytes,
             used_memory_peak_unix_seconds: self.used_memory_peak_unix_seconds,
             startup_memory_bytes: startup,
-            resident_bytes: resident_bytes(),
+            resident_bytes: platform::resident_bytes().unwrap_or_else(|| figure(stats::resident::read)),
             allocator_allocated_bytes: allocated,
             allocator_active_bytes: figure(stats::active::read),
             allocator_resident_bytes: figure(stats::resident::read),
@@ -113,8 +112,7 @@ impl Observer {
 /// keeps comparing it with other clocks.
 fn stopwatch() -> fn() -> Mono {
     static COUNTER: LazyLock<Clock> = LazyLock::new(Clock::new);
-    let source = std::fs::read_to_string("/sys/devices/system/clocksource/clocksource0/current_clocksource");
-    if source.is_ok_and(|source| source.trim() == "tsc") {
+    if platform::clock_is_tsc() {
         // Calibrates the counter before the first command.
         LazyLock::force(&COUNTER);
         return || Mono(COUNTER.delta_as_nanos(0, COUNTER.raw()));
@@ -129,20 +127,4 @@ fn stopwatch() -> fn() -> Mono {
 fn allocator_name() -> String {
     let release = version::read().unwrap_or_default();
     format!("jemalloc-{}", release.split('-').next().unwrap_or_default())
-}
-
-/// In `/proc/self/stat`, the 12th and 13th field after the program's name in brackets, in clock ticks.
-fn cpu_times_us() -> (u64, u64) {
-    let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let fields = text.rsplit(") ").next().unwrap_or_default();
-    let ticks = |index| fields.split(' ').nth(index).and_then(|field| field.parse::<u64>().ok()).unwrap_or(0);
-    let tick_us = 1_000_000 / rustix::param::clock_ticks_per_second().max(1);
-    (ticks(11) * tick_us, ticks(12) * tick_us)
-}
-
-/// The second number of `/proc/self/statm`, in pages.
-fn resident_bytes() -> u64 {
-    let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = text.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
-    pages.unwrap_or(0) * rustix::param::page_size() as u64
 }

@@ -13,6 +13,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::process::{CommandExt, parent_id};
 use std::process::{Command, Stdio};
 
+use squall_net::real::platform;
 use squall_node::config::shown_arguments;
 
 /// Names the process that has written the arguments into the pipe. A process that only inherits the variable is neither
@@ -72,7 +73,7 @@ pub fn read() -> Result<Launch, String> {
 
 /// `disable-thp no`: begins anew with an allocator that asks for huge pages. Returns if the allocator has options already.
 pub fn use_huge_pages(launch: &Launch) -> io::Result<()> {
-    if std::env::var_os(ALLOCATOR_OPTIONS).is_some() {
+    if !platform::HAS_TRANSPARENT_HUGE_PAGES || std::env::var_os(ALLOCATOR_OPTIONS).is_some() {
         return Ok(());
     }
     let mut command = command(launch)?;
@@ -82,13 +83,8 @@ pub fn use_huge_pages(launch: &Launch) -> io::Result<()> {
 
 /// Replaces this process. Returns only if that is not possible.
 fn succeed(mut command: Command, launch: &Launch) -> io::Result<()> {
-    let (reader, mut writer) = io::pipe()?;
-    let letter = letter(launch, Role::Successor);
-    // Nobody reads while this process writes.
-    if rustix::pipe::fcntl_getpipe_size(&writer)? < letter.len() {
-        rustix::pipe::fcntl_setpipe_size(&writer, letter.len())?;
-    }
-    writer.write_all(&letter)?;
+    let (reader, writer) = io::pipe()?;
+    platform::fill_pipe(writer, &letter(launch, Role::Successor))?;
     Err(command.stdin(reader).exec())
 }
 

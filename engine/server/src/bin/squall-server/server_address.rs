@@ -1,10 +1,11 @@
 //! Which server a command is about. It is named by an address, or by the configuration that it uses: a file, parameters,
 //! or those of process 1, which is the server in a container. Ports, certificates and the password come from there.
-#![allow(clippy::disallowed_methods, reason = "the command line of another process is read")]
+#![allow(clippy::disallowed_methods, reason = "the password may come from the environment")]
 
 use std::fmt;
 use std::path::PathBuf;
 
+use squall_net::real::platform;
 use squall_net::{Address, TlsSettings};
 use squall_node::Config;
 use squall_node::config::HIDDEN;
@@ -114,8 +115,7 @@ fn own_host(bind: &[String]) -> String {
 
 /// The configuration of process 1, if that is a server.
 fn of_container() -> Option<Config> {
-    let text = std::fs::read("/proc/1/cmdline").ok()?;
-    of_command_line(&text)
+    of_command_line(&platform::command_line_of_init()?)
 }
 
 /// The arguments of a process, each with a NUL behind it.

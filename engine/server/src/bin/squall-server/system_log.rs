@@ -1,15 +1,14 @@
-//! The system log (`syslog-enabled`): each line is a datagram to `/dev/log` in the format of a local daemon (RFC 3164
+//! The system log (`syslog-enabled`): each line is a datagram to its socket, in the format of a local daemon (RFC 3164
 //! without time and host): `<priority>ident[pid]: message`.
 
 #![allow(clippy::disallowed_methods, reason = "lines of the system log name the process")]
 
 use std::os::unix::net::UnixDatagram;
 
+use squall_net::real::platform;
 use squall_node::Config;
 use squall_node::config::choices::SyslogFacility;
 use tracing::Level;
-
-const SOCKET: &str = "/dev/log";
 
 pub struct SystemLog {
     socket: UnixDatagram,
@@ -29,7 +28,7 @@ impl SystemLog {
 
     pub fn write(&self, level: Level, message: &str) {
         // A line that cannot be sent is still in the server's own log.
-        let _ = self.socket.send_to(self.datagram(level, message).as_bytes(), SOCKET);
+        let _ = self.socket.send_to(self.datagram(level, message).as_bytes(), platform::SYSLOG_SOCKET);
     }
 
     fn datagram(&self, level: Level, message: &str) -> String {

@@ -1,0 +1,112 @@
+//! The system calls of Linux, and its files in `/proc` and `/sys`.
+#![allow(clippy::disallowed_methods, reason = "the kernel answers in files")]
+
+use std::fs;
+use std::io::{self, PipeWriter, Write};
+use std::num::NonZeroU64;
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use rustix::fs::{Advice, Mode, OFlags, fadvise, open};
+use rustix::io::Errno;
+use tokio::io::AsyncWrite;
+use tokio::net::TcpStream;
+
+use super::portable;
+
+pub const MULTIPLEXING_API: &str = "epoll";
+pub const SYSLOG_SOCKET: &str = "/dev/log";
+pub const HAS_TRANSPARENT_HUGE_PAGES: bool = true;
+
+/// Changes when the machine starts again.
+pub fn boot_id() -> Option<String> {
+    Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
+}
+
+pub fn total_memory_bytes() -> Option<u64> {
+    Some(rustix::system::sysinfo().totalram)
+}
+
+/// The second number of `/proc/self/statm`, in pages.
+pub fn resident_bytes() -> Option<u64> {
+    let pages: u64 = fs::read_to_string("/proc/self/statm").ok()?.split(' ').nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size() as u64)
+}
+
+/// User and system time. In `/proc/self/stat`, the 12th and 13th field after the program's name in brackets, in clock ticks.
+pub fn cpu_times_us() -> (u64, u64) {
+    let text = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let fields = text.rsplit(") ").next().unwrap_or_default();
+    let ticks = |index| fields.split(' ').nth(index).and_then(|field| field.parse::<u64>().ok()).unwrap_or(0);
+    let tick_us = 1_000_000 / rustix::param::clock_ticks_per_second().max(1);
+    (ticks(11) * tick_us, ticks(12) * tick_us)
+}
+
+/// Whether the kernel takes its time from the processor's time stamp counter.
+pub fn clock_is_tsc() -> bool {
+    let source = fs::read_to_string("/sys/devices/system/clocksource/clocksource0/current_clocksource");
+    source.is_ok_and(|source| source.trim() == "tsc")
+}
+
+/// The arguments of process 1, each with a NUL behind it.
+pub fn command_line_of_init() -> Option<Vec<u8>> {
+    fs::read("/proc/1/cmdline").ok()
+}
+
+/// The id of a process that has a file of this folder open.
+pub fn process_with_file_in(folder: &Path) -> Option<u32> {
+    let folder = fs::canonicalize(folder).ok()?;
+    let has_file = |process: &fs::DirEntry| {
+        let mut files = fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten();
+        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path.parent() == Some(&folder)))
+    };
+    let mut processes = fs::read_dir("/proc").ok()?.flatten().filter(has_file);
+    processes.find_map(|process| process.file_name().to_str()?.parse().ok())
+}
+
+/// The process's umask. The system call that returns it also changes it, for all threads.
+pub fn file_creation_mask() -> u32 {
+    const USUAL_MASK: u32 = 0o022;
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("Umask:"));
+    mask.and_then(|mask| u32::from_str_radix(mask.trim(), 8).ok()).unwrap_or(USUAL_MASK)
+}
+
+/// Tries to create a file without a name, which leaves nothing behind. None if that succeeds, or says nothing: a full disk
+/// can be emptied. Where the file system has no such files, the permissions have to do.
+pub fn unwritable(directory: &Path) -> Option<io::Error> {
+    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+    match open(directory, flags, Mode::RUSR | Mode::WUSR) {
+        Err(error @ (Errno::ACCESS | Errno::PERM | Errno::ROFS | Errno::NOENT | Errno::NOTDIR)) => {
+            Some(error.into())
+        }
+        Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => portable::unwritable(directory),
+        _ => None,
+    }
+}
+
+/// Advice only: if the kernel ignores it, the pages are freed when the file is closed.
+pub fn drop_cached_pages(file: &OwnedFd, offset: u64, len: NonZeroU64) {
+    let _ = fadvise(file, offset, Some(len), Advice::DontNeed);
+}
+
+/// Writes to an empty pipe that nobody reads yet. Fails if the pipe cannot hold that much.
+pub fn fill_pipe(mut pipe: PipeWriter, bytes: &[u8]) -> io::Result<()> {
+    if rustix::pipe::fcntl_getpipe_size(&pipe)? < bytes.len() {
+        rustix::pipe::fcntl_setpipe_size(&pipe, bytes.len())?;
+    }
+    pipe.write_all(bytes)
+}
+
+/// A socket nearly always has room for a reply. So this sends first, and asks tokio for readiness only if that fails. The
+/// system call also bypasses the C library's cancellation point.
+#[inline]
+pub fn poll_send(stream: &mut TcpStream, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    match rustix::net::send(&*stream, buf, rustix::net::SendFlags::NOSIGNAL) {
+        Err(Errno::WOULDBLOCK) => {}
+        sent => return Poll::Ready(Ok(sent?)),
+    }
+    Pin::new(stream).poll_write(cx, buf)
+}
