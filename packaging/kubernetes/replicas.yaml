@@ -20,7 +20,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 999, fsGroup: 999 }
       containers:
         - name: squall
-          image: your-registry/squall:0.1.0
+          image: your-registry/squall:0.2.0
           # Without `replica-serve-stale-data`, a replica that has lost its primary refuses requests, and the probe.
           args: [--replicaof, squall, "6379", --save, "", --replica-serve-stale-data, "no"]
           ports: [{ name: redis, containerPort: 6379 }]

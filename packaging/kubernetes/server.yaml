@@ -21,7 +21,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 999, fsGroup: 999 }
       containers:
         - name: squall
-          image: your-registry/squall:0.1.0
+          image: your-registry/squall:0.2.0
           args: [--appendonly, "yes", --maxmemory, 1gb, --metrics-port, "9121", --metrics-bind, 0.0.0.0]
           ports: [{ name: redis, containerPort: 6379 }, { name: metrics, containerPort: 9121 }]
           # 2.25 times maxmemory plus 50 MB: see "Sizing a container" in docs/operations.md.

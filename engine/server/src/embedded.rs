@@ -149,7 +149,11 @@ async fn serve(
     };
     let (cores, node_log) = (thread::available_parallelism().map_or(1, usize::from), log.clone());
     let start = move |host, config, launcher: Launcher| {
-        let environment = ProcessInfo { process_id: std::process::id(), ..ProcessInfo::default() };
+        let environment = ProcessInfo {
+            process_id: std::process::id(),
+            commit: squall_version::COMMIT,
+            ..ProcessInfo::default()
+        };
         launcher.start(host, ServerOptions { config, environment, log: Box::new(node_log.clone()) })
     };
     let running = match start_shards(host.clone(), config.clone(), cores, &log, start).await {

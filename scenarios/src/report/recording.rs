@@ -6,15 +6,10 @@ use std::path::Path;
 
 use serde_json::Value;
 use squall_sim::page::embedded_data;
+pub use squall_version::VERSION;
 
 use crate::report::inputs::changes;
 use crate::run::seeds::Seeds;
-
-/// The version of this program. A release adds its commit.
-pub const VERSION: &str = match option_env!("SQUALL_VERSION") {
-    Some(version) => version,
-    None => env!("CARGO_PKG_VERSION"),
-};
 
 /// A recorded run, or the runs of a comparison of variants.
 #[derive(Clone, Debug)]

@@ -7,6 +7,8 @@ use squall_clock::Mono;
 pub struct ProcessInfo {
     pub process_id: u32,
     pub executable: String,
+    /// The commit of the build. None in simulation.
+    pub commit: Option<&'static str>,
     pub os: String,
     /// Names the machine's current run: another one after a restart of the machine. Empty if unknown.
     pub boot_id: String,

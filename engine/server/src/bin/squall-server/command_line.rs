@@ -193,9 +193,9 @@ fn check(kind: FileKind, arguments: &[String]) -> Result<Invocation, String> {
 
 /// Tools look for ` v=` or for the first number to find the Redis version.
 pub fn version() -> String {
-    let bits = usize::BITS;
+    let (bits, commit) = (usize::BITS, squall_version::COMMIT.unwrap_or("00000000"));
     format!(
-        "Redis server v={REDIS_VERSION} sha=00000000:0 malloc=jemalloc bits={bits} build=0 (Squall {SQUALL_VERSION})"
+        "Redis server v={REDIS_VERSION} sha={commit}:0 malloc=jemalloc bits={bits} build=0 (Squall {SQUALL_VERSION})"
     )
 }
 

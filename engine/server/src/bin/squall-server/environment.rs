@@ -48,6 +48,7 @@ impl Observer {
         let system = rustix::system::uname();
         let constant = ProcessInfo {
             process_id: std::process::id(),
+            commit: squall_version::COMMIT,
             executable: executable.to_string_lossy().into_owned(),
             os: format!(
                 "{} {} {}",

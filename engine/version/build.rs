@@ -1,0 +1,36 @@
+//! Finds the commit: in `SQUALL_COMMIT`, in a packaged crate, or in the checkout.
+#![allow(clippy::disallowed_methods, reason = "a build script gets its input from the environment")]
+
+use std::process::Command;
+use std::{env, fs};
+
+const DIGITS: usize = 8;
+
+fn main() {
+    println!("cargo::rerun-if-env-changed=SQUALL_COMMIT");
+    if env::var("PROFILE").is_ok_and(|profile| profile == "release")
+        && let Some(commit) = env::var("SQUALL_COMMIT").ok().or_else(of_package).or_else(of_checkout)
+        && let Some(commit) = commit.get(..DIGITS)
+    {
+        println!("cargo::rustc-env=SQUALL_COMMIT={commit}");
+        println!("cargo::rustc-env=SQUALL_VERSION={}+{commit}", env!("CARGO_PKG_VERSION"));
+    }
+}
+
+fn of_package() -> Option<String> {
+    let info = fs::read_to_string(".cargo_vcs_info.json").ok()?;
+    info.split('"').skip_while(|word| *word != "sha1").nth(2).map(str::to_owned)
+}
+
+fn of_checkout() -> Option<String> {
+    // Unpacked sources may lie within another project's checkout.
+    git(&["rev-parse", "--show-prefix"]).filter(|prefix| prefix == "engine/version/")?;
+    // Each commit and checkout appends to the reflog. Without one, this script runs for every build.
+    println!("cargo::rerun-if-changed={}", git(&["rev-parse", "--git-path", "logs/HEAD"])?);
+    git(&["rev-parse", "HEAD"])
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok().filter(|it| it.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
+}
