@@ -2,8 +2,7 @@
 # Builds squall-server with profile-guided optimisation: builds an instrumented server, runs
 # `squall-bench train` on it, and builds the server again with the counts.
 #
-#   packaging/pgo.sh                    for this machine; the result is target/pgo/squall-server
-#   packaging/pgo.sh zigbuild TARGET    with another command of cargo, for a target whose programs run on this machine
+#   packaging/pgo.sh        the result is target/pgo/squall-server
 #
 # Needs Linux, two cores, and `rustup component add llvm-tools`.
 set -euo pipefail
@@ -11,9 +10,8 @@ cd "$(dirname "$0")/.."
 
 usage() { sed -n '2,/^set /s/^# \?//p' packaging/pgo.sh; }
 case ${1:-} in -h | --help) usage; exit ;; esac
-[ $# = 0 ] || [ $# = 2 ] || { usage >&2; exit 2; }
-command=${1:-build}
-target=${2:-$(rustc --print host-tuple)}
+[ $# = 0 ] || { usage >&2; exit 2; }
+target=$(rustc --print host-tuple)
 profdata=$(rustc --print target-libdir)/../bin/llvm-profdata
 [ -x "$profdata" ] || { echo "there is no llvm-profdata; install it with: rustup component add llvm-tools" >&2; exit 1; }
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/pgo")
@@ -22,12 +20,11 @@ server=$work/build/$target/release/squall-server
 # With `--target`, the flags do not reach build scripts and macros. In this form a flag may contain spaces.
 build() {
     local IFS=$'\x1f'
-    CARGO_ENCODED_RUSTFLAGS="$*" cargo "$command" --release --target "$target" --target-dir "$work/build" --bin squall-server
+    CARGO_ENCODED_RUSTFLAGS="$*" cargo build --release --target "$target" --target-dir "$work/build" --bin squall-server
 }
 
 echo "== the instrumented server"
-# Zig's linker refuses an argument that the instrumentation needs.
-build "-Cprofile-generate=$work/prof" -Clinker=cc
+build "-Cprofile-generate=$work/prof"
 
 echo "== training"
 rm -rf "$work/prof"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Makes everything that a release consists of: the server and the testbed as static programs, Debian packages and container images;
-# all sources, a bill of materials and checksums.
+# all sources, a bill of materials and checksums. Then it tries the files for this machine.
 #
 #   packaging/release.sh [FOLDER]       all of it; the default folder is target/release-files
 #   TARGETS=x86_64 packaging/release.sh one architecture (x86_64, aarch64)
 #
-# Needs rustup's targets for musl and its `llvm-tools`, and from PyPI `ziglang` and `cargo-zigbuild`. Images are made where
+# Needs rustup's targets for musl, and from PyPI `ziglang` and `cargo-zigbuild`. Images are made where
 # `buildah` is installed, the bill of materials where `cargo cyclonedx` is.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -17,12 +17,14 @@ mkdir -p "$out"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# A page of the testbed names the version that replays it.
-SQUALL_VERSION=$version$(git log -1 --format=+%h 2> /dev/null || true)
-export SQUALL_VERSION
-packaging/testbed/static-sources.sh "$work/sources"
+git diff --quiet HEAD || { echo "the programs name their commit: commit your changes first" >&2; exit 1; }
+SQUALL_COMMIT=$(git rev-parse HEAD)
 CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-export CARGO_TARGET_DIR
+export SQUALL_COMMIT CARGO_TARGET_DIR
+# Always the same folder, so that a second run compiles only what has changed.
+sources=$CARGO_TARGET_DIR/static-sources
+rm -rf "$sources" "$sources.madsim"
+packaging/testbed/static-sources.sh "$sources"
 
 for architecture in ${TARGETS:-x86_64 aarch64}; do
     target=$architecture-unknown-linux-musl
@@ -30,14 +32,7 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
     echo "== $target"
     binaries=$CARGO_TARGET_DIR/$target/release
-    # Profile-guided optimisation has to run the server.
-    if [ "$architecture" = "$(uname -m)" ]; then
-        packaging/pgo.sh zigbuild "$target"
-        install -D -t "$binaries" "$CARGO_TARGET_DIR/pgo/squall-server"
-    else
-        cargo zigbuild --release --target "$target" --bin squall-server
-    fi
-    (cd "$work/sources" && cargo zigbuild --release --target "$target" --bin squall)
+    (cd "$sources" && cargo zigbuild --release --target "$target" --bin squall --bin squall-server)
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
     name=squall-$version-$architecture-linux
@@ -79,4 +74,7 @@ if cargo cyclonedx --version > /dev/null 2>&1; then
     find . -name squall-bom.json -not -path './target/*' -delete
 fi
 (cd "$out" && sha256sum -- *[!S] > SHA256SUMS)
+if [ -e "$out/squall-$version-$(uname -m)-linux.tar.gz" ]; then
+    packaging/smoke-test.sh "$out"
+fi
 ls -lh "$out"

@@ -17,7 +17,7 @@ jobs:
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Tools
         run: |
-          rustup toolchain install stable --profile minimal --component llvm-tools --target x86_64-unknown-linux-musl,aarch64-unknown-linux-musl
+          rustup toolchain install stable --profile minimal --target x86_64-unknown-linux-musl,aarch64-unknown-linux-musl
           python3 -m venv ~/tools
           ~/tools/bin/pip install ziglang cargo-zigbuild
           echo ~/tools/bin >> "$GITHUB_PATH"

@@ -10,9 +10,11 @@ copy=$(realpath -m "$1")
 cd "$(dirname "$0")/../.."
 
 mkdir -p "$copy"
-tar --exclude=.git --exclude=target -c . | tar -C "$copy" -x
+git ls-files -z | tar --null --files-from=- -c | tar -C "$copy" -x
 madsim=$(cargo metadata --locked --format-version 1 | grep -o '"manifest_path":"[^"]*/madsim-[0-9][^"]*' | cut -d'"' -f4)
 cp -R "$(dirname "$madsim")" "$copy.madsim"
 find "$copy.madsim/src" -name '*.rs' -exec sed -i '/^#\[no_mangle\]$/d; /unsafe { getentropy(std::ptr::null_mut(), 0) };/d' {} +
 sed -i '1i #![allow(warnings)]' "$copy.madsim/src/lib.rs"
+# So that cargo does not take it for changed each time.
+find "$copy.madsim" -exec touch -r packaging/testbed/static-sources.sh {} +
 printf '\n[patch.crates-io]\nmadsim = { path = "%s" }\n' "$copy.madsim" >> "$copy/Cargo.toml"
