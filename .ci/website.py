@@ -118,9 +118,9 @@ def check_pictures(browser: Browser, address: str, folder: Path, screenshots: Pa
 def check_search(browser: Browser, address: str, screenshots: Path | None) -> None:
     browser.call("POST", "/url", url=address)
     browser.call("POST", browser.element("input[name=query]") + "/value", text="compatibility promise")
-    result = browser.element(".md-search-result a[href*='stability.html'][href*='h=compatibility+promise']")
+    found = browser.wait_for("document.querySelector('.md-search-result a[href*=stability][href*=promise]')?.href")
     browser.screenshot(screenshots, "search")
-    browser.call("POST", "/url", url=browser.call("GET", result + "/property/href"))
+    browser.call("POST", "/url", url=found)
     browser.wait_for("document.title.startsWith('Stability')")
     browser.screenshot(screenshots, "found")
     print("search finds the page on stability")

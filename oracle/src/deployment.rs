@@ -105,7 +105,7 @@ impl Deployment {
             || self.topology == Topology::Cluster && nested.any(|word| is(word, &["publish", "pubsub"]))
     }
 
-    /// Whether the reply to a request names a limit that docs/proxy.md states.
+    /// Whether the reply to a request names a limit that docs/proxy-reference.md states.
     pub fn has_met_limit(&self, reply: &[u8]) -> bool {
         const OF_ALL: [&str; 4] = [
             "cluster support disabled",

@@ -1,4 +1,4 @@
-//! Generates what the clients of the differential test send. It leaves out what `docs/proxy.md` lists as limits.
+//! Generates what the clients of the differential test send. It leaves out the limits of `docs/proxy-reference.md`.
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
