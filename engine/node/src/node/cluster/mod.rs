@@ -47,10 +47,8 @@ impl Subsystems {
         state.map(|state| tell(&mut state.cluster)).is_some()
     }
 
-    pub fn cluster_timeout(&mut self, engine: &mut Engine) {
-        self.cluster_state.report_records(engine);
-        self.report_recorded(engine);
-        self.advance_set_slot(engine);
+    /// Tells the protocol how far replication is: at each tick, and before it decides about an import.
+    fn report_replication(&mut self, engine: &Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         let ClusterState { cluster, has_synced, assigned_role, .. } = state;
         let (link_up, down_since) = self.replication.stream_state(engine.data.now.mono);
@@ -87,6 +85,14 @@ impl Subsystems {
                 && engine.data.keyspace.is_empty(),
             replicas_online: self.replication.replicas_online(),
         });
+    }
+
+    pub fn cluster_timeout(&mut self, engine: &mut Engine) {
+        self.cluster_state.report_records(engine);
+        self.report_recorded(engine);
+        self.advance_set_slot(engine);
+        self.report_replication(engine);
+        let Some(cluster) = self.cluster_state.protocol() else { return };
         if cluster.poll_timeout() <= engine.data.now.mono {
             self.inform_management(engine);
             self.cluster_state.running_mut().expect("looked at above").cluster.timeout(engine.data.now);

@@ -124,6 +124,7 @@ impl Subsystems {
     fn read_bridge(&mut self, engine: &mut Engine, link: MigrationLink) {
         let bytes = self.slot_migrator.share_of_slice();
         let Some(mut bridge) = self.slot_migrator.bridges.remove(&link) else { return };
+        self.report_replication(engine);
         let read = bridge.read(engine, self, bytes);
         self.slot_migrator.bridges.insert(link, bridge);
         self.due.mark(Phase::Flush);
@@ -160,12 +161,14 @@ impl Subsystems {
             _ if session.is_primary_link() => return Ok(()),
             _ if session.deny_blocking => return Err(CommandError::Syntax),
             (b"ESTABLISH", Some((job, Some(import)))) => {
+                self.report_replication(engine);
                 let accepted =
                     self.with_migrator(engine, |it, cx| it.accept_valkey_source(cx, session, job, import));
                 return accepted.expect("clients get here only in a cluster");
             }
             _ => {
                 let message = MigrationMessage::parse_request(&rest).ok_or(CommandError::Syntax)?;
+                self.report_replication(engine);
                 self.with_migrator(engine, |migrator, cx| migrator.request(cx, session, message));
                 return Ok(());
             }
