@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_base::invariants::{Checked, ensure};
 
-use crate::layout::SHARDS_FOR_FAILOVER;
+use crate::layout::{Layout, SHARDS_FOR_FAILOVER};
 use crate::{Node, Plan, Presence, SLOT_WEIGHT, Shard, Step, View};
 
 const COPIES_LIE_APART: &str = "the copies of a shard lie in different processes";
@@ -57,6 +57,8 @@ fn check_step(step: &Step, view: &View) -> Checked {
             ensure(view.founder.is_some() || policy.discards_lost_slots, "lost slots stay unserved")
         }
         Step::Move { from, to, slots, bytes } => {
+            let layout = Layout::new(view);
+            let is_surplus = shards.len() > layout.separable_shards() && layout.leaving.contains(from);
             let (from, to) = (&shards[*from], &shards[*to]);
             let has_drain = nodes.iter().any(|node| node.is_draining);
             let has_room = |node: &usize| {
@@ -66,10 +68,10 @@ fn check_step(step: &Step, view: &View) -> Checked {
                 has_drain && policy.evicts || to.members.iter().all(has_room),
                 "slots move only to where they fit",
             )?;
-            // No shard has to leave while each one is complete, but a fourth one among servers with shards.
+            // No shard has to leave while each one is complete, unless the processes allow fewer.
             let all_stay = nodes.iter().all(Node::stays)
                 && shards.iter().all(|it| it.members.len() >= policy.copies)
-                && !(view.has_shared_processes() && shards.len() == 4);
+                && !is_surplus;
             let weight = bytes + slots.len() as u64 * SLOT_WEIGHT;
             ensure(!all_stay || to.weight() + weight < from.weight(), "a move makes the shards more even")
         }
