@@ -343,8 +343,9 @@ impl<N: Surroundings> Request<'_, N> {
                         begin: BeginSearch::Index(index), find: FindKeys::Range { last: 0, .. }, ..
                     },
                 ],
-                None,
-            ) => {
+                finder,
+                // For a first argument, a finder only refines the flags.
+            ) if finder.is_none() || *index == 1 => {
                 return Ok(args.get(*index).map(slot_of));
             }
             (Placement::Split(split), ..) => keys_of(split, args).collect(),
