@@ -49,7 +49,7 @@ pub(super) async fn run<H: Host>(driver: Rc<Driver<H>>, count: u16, launch: impl
         }
     }
     driver.pause_for_good();
-    let config = Config { preload_file: String::new(), io_threads: 1, ..driver.node().config().clone() };
+    let config = Config { preload_file: String::new(), ..driver.node().config().clone() };
     let part = driver.continue_turn().0.take_part();
     let (resharder, new) = (Resharder::new(host, &config, &*driver.log), Layout::of(&config, count));
     let divided = match layout::check_new_layout(host.disk(), &config, &Layout::SINGLE, &new).await {

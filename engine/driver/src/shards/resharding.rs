@@ -1,9 +1,9 @@
 //! Changes the layout while no node runs: loads the old shards one by one, divides their data, and replaces the files.
 
 use std::cell::Cell;
-use std::task::Poll;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::resharding::{Layout, Part, Resharding, first_log};
@@ -234,19 +234,4 @@ impl<'a, H: Host> Resharder<'a, H> {
             }
         }
     }
-}
-
-/// Polls the futures in their order, so that every run behaves the same.
-async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
-    let mut all: Vec<(_, Option<F::Output>)> = futures.map(|it| (Box::pin(it), None)).collect();
-    std::future::poll_fn(|cx| {
-        for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
-            if let Poll::Ready(value) = future.as_mut().poll(cx) {
-                *output = Some(value);
-            }
-        }
-        if all.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
-    all.into_iter().filter_map(|(_, output)| output).collect()
 }

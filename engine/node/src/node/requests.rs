@@ -144,13 +144,11 @@ pub(crate) fn data(
     subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
     taken.closes = client.session.close_after_reply && client.output.is_empty();
-    let may_be_evicted = may_be_evicted(&client.session);
     engine.clients.put_back(client);
     let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
     let consumed = taken.consumed as u64;
-    if may_be_evicted
-        && limit.is_some_and(|limit| consumed > limit)
-        && engine.clients.get(id).is_some_and(|it| !it.session.is_shard_link())
+    if limit.is_some_and(|limit| consumed > limit)
+        && engine.clients.get(id).is_some_and(|it| may_be_evicted(&it.session))
     {
         // The requests alone were too long. They are executed, as in Redis.
         evict_client(engine, subsystems, id, consumed);
@@ -410,7 +408,7 @@ pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
     let mut held: Vec<(u64, ClientId)> = engine
         .clients
         .iter()
-        .filter(|client| may_be_evicted(&client.session) && !client.session.is_shard_link())
+        .filter(|client| may_be_evicted(&client.session))
         .map(|client| (client.memory_bytes(), client.session.id))
         .collect();
     held.sort_unstable();
@@ -427,7 +425,8 @@ pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
 }
 
 fn may_be_evicted(session: &Session) -> bool {
-    !session.is_replica() && !session.is_primary_link() && !session.no_evict && !session.frontend.is_link()
+    let is_link = session.is_primary_link() || session.frontend.is_link() || session.is_shard_link();
+    !is_link && !session.is_replica() && !session.no_evict
 }
 
 fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {

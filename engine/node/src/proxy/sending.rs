@@ -198,13 +198,9 @@ impl Proxy {
             if std::mem::replace(&mut link.context, context) != context {
                 match &client.short_context {
                     Some((settings, from)) if link.settings.as_ref() == Some(settings) => out.put_slice(from),
-                    Some((settings, _)) => {
+                    short => {
                         out.put_slice(&client.context);
-                        link.settings = Some(settings.clone());
-                    }
-                    None => {
-                        out.put_slice(&client.context);
-                        link.settings = None;
+                        link.settings = short.as_ref().map(|(settings, _)| settings.clone());
                     }
                 }
             }
