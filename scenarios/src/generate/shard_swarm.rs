@@ -1,5 +1,5 @@
 //! Servers with `shards`. Most seeds have one, which restarts with other numbers of shards and crashes while it moves its
-//! keys. The others have a cluster, which loses whole servers.
+//! keys. Some of these are full caches. The others have a cluster, which loses whole servers.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,21 @@ use crate::format::file::{
     Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
 };
 
+/// Of the faults at a single server.
+const LASTING_MS: u64 = 12_000;
+
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
     let rng = &mut seeded_rng(seed, "shard swarm", 0);
-    let scenario = if seed.is_multiple_of(5) { cluster(rng, seed) } else { alone(rng, seed) };
+    let scenario = match seed % 10 {
+        0 | 5 => cluster(rng, seed),
+        3 => full_cache(alone(rng, seed), rng),
+        _ => alone(rng, seed),
+    };
     Scenario { links: swarm::links(rng), ..scenario }
 }
 
 fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
-    const LASTING_MS: u64 = 12_000;
     let (node, names, lasting) = (|| "a".to_owned(), ["a".to_owned()], Span::from_millis(LASTING_MS));
     let shards = |rng: &mut ChaCha8Rng| settings([("shards", *pick(rng, &["1", "2", "3", "auto", "7"]))]);
     let is_synced = chance(rng, 0.7);
@@ -65,6 +71,22 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
         expectations: zeros.map(expect_zero).map(unspanned).into(),
         ..swarm::scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(30))
     }
+}
+
+/// Clients write several times `maxmemory`.
+fn full_cache(mut scenario: Scenario, rng: &mut ChaCha8Rng) -> Scenario {
+    let policy =
+        *pick(rng, &["allkeys-lru", "allkeys-lfu", "allkeys-random", "allkeys-adaptive", "noeviction"]);
+    scenario.server.extend(settings([("maxmemory", "1mb"), ("maxmemory-policy", policy)]));
+    let on_node = Workload::on_nodes(WorkloadKind::Registers, vec!["a".to_owned()], 500);
+    let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_node };
+    scenario.clients = vec![unspanned(ClientGroup { name: "cache".to_owned(), count: 2, work })];
+    if policy == "noeviction" {
+        // Then all shards have to take writes again.
+        let order = Order::Send { node: "a".to_owned(), words: vec!["FLUSHALL".to_owned()] };
+        scenario.operator.push(unspanned(OperatorStep { at: Span::from_millis(LASTING_MS), order }));
+    }
+    scenario
 }
 
 /// One server is away at a time, for longer than clients may have to wait.

@@ -65,6 +65,14 @@ impl Samples {
         self.states.borrow_mut().push(sample);
     }
 
+    /// The shards of a server have one `maxmemory`, so their datasets add up.
+    fn add_memory(&self, mut sample: MemorySample) {
+        let (mut all, round) = (self.memory.borrow_mut(), |it: &MemorySample| it.at.0 / self.interval.0);
+        let mut of_round = all.iter().rev().take_while(|it| round(it) == round(&sample));
+        sample.dataset += of_round.find(|it| it.node == sample.node).map_or(0, |it| it.dataset);
+        all.push(sample);
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.states.borrow().is_empty()
     }
@@ -106,7 +114,7 @@ pub(crate) async fn sample_periodically<H: TestbedHost>(
         if let Some(state) = for_digest {
             let held = inspector.memory().await;
             let held = held.map(|held| MemorySample { at, node: node.clone(), ..held });
-            samples.memory.borrow_mut().extend(held.map(|held| with_role_limits(held, &state)));
+            held.into_iter().for_each(|held| samples.add_memory(with_role_limits(held, &state)));
             // The offset is zero until the first replica connects, so data could not be compared by it.
             let data = inspector.dataset(&node).await;
             // Shards with the same writes may have different slots.

@@ -57,7 +57,7 @@ impl Subsystems {
     pub fn listened(&mut self, engine: &mut Engine) {
         match self.listeners.listened(&mut self.effects) {
             None => {}
-            Some(Listened::Started) => self.log_readiness(engine),
+            Some(Listened::Started) => self.finish_start(engine),
             Some(Listened::Ready { client, change }) => self.apply_change(engine, client, &change),
             Some(Listened::Failed { client, change }) => {
                 let line = change.listen_error();

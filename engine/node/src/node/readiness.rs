@@ -26,10 +26,17 @@ impl Subsystems {
             && !matches!(self.cluster_state, ClusterPart::Reading(_))
     }
 
-    /// The last log line of a start.
-    pub(super) fn log_readiness(&mut self, engine: &mut Engine) {
+    /// Ends the start, once nothing is missing.
+    pub(super) fn finish_start(&mut self, engine: &mut Engine) {
+        if !self.has_started() {
+            return;
+        }
+        if engine.config.shard.is_some() {
+            // The datasets may exceed `maxmemory` together, and no client must add to that.
+            squall_commands::shards::memory::review(engine);
+            self.tell_other_shards(engine);
+        }
         match engine.config.is_first_shard() {
-            _ if !self.has_started() => {}
             _ if crate::shards::has_files_of_another(engine) => self
                 .effects
                 .fatal("This shard's files have the keys of another one. Put the right files back"),

@@ -45,7 +45,7 @@ impl Subsystems {
             }
             ShardSignal::Started => {
                 self.starting_shards -= 1;
-                self.log_readiness(engine);
+                self.finish_start(engine);
             }
             ShardSignal::ShutdownAsked(options, restart) => {
                 shutdown::begin(engine, self, options, restart, None)

@@ -192,7 +192,7 @@ impl Subsystems {
             self.replication.start(engine, &mut self.effects);
         }
         self.cluster_loaded(engine);
-        self.log_readiness(engine);
+        self.finish_start(engine);
     }
 
     pub fn disk_done(&mut self, engine: &mut Engine, done: DiskDone) {

@@ -185,7 +185,7 @@ impl Subsystems {
                 if !engine.data.loading {
                     self.cluster_state.reconcile_slots(engine, &mut self.effects);
                 }
-                self.log_readiness(engine);
+                self.finish_start(engine);
             }
             Err(error) => {
                 let path = &engine.config.cluster_config_file;
