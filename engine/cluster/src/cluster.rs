@@ -274,7 +274,7 @@ impl Cluster {
     // --- Internal ---
 
     fn tick(&mut self) {
-        self.members.set_partial_mesh(PartialMesh::applies_to(self));
+        self.members.set_partial_mesh(crate::needs_partial_mesh(self));
         self.forgotten.retain(|_, until| *until > self.now.mono);
         self.unconfirmed_nodes.retain(|_, (_, until)| *until > self.now.mono);
         let is_watch_due =

@@ -70,6 +70,7 @@ pub use member::{Health, JoinState, Member};
 pub use members::Members;
 pub use nodes_conf::NodesConfError;
 pub use options::Options;
+pub use partial_mesh::needs_partial_mesh;
 pub use probes::{ClusterProbe, ClusterProbes};
 pub use shard_group::ShardGroup;
 pub use slot_migration::{

@@ -72,6 +72,7 @@ pub use effect::{
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
 pub use node::invariants::Observed;
+pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};

@@ -14,7 +14,7 @@ use squall_net::real::RealHost;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use crate::shard_directory;
+use crate::{previews, shard_directory};
 
 /// Another process may take a free port before the server has it.
 const PORT_ATTEMPTS: usize = 5;
@@ -148,13 +148,16 @@ async fn serve(
         _ => tracing::debug!("{}", line.message),
     };
     let (cores, node_log) = (thread::available_parallelism().map_or(1, usize::from), log.clone());
-    let start = move |host, config, launcher: Launcher| {
+    let start = move |host: RealHost, config, launcher: Launcher| {
         let environment = ProcessInfo {
             process_id: std::process::id(),
             commit: squall_version::COMMIT,
             ..ProcessInfo::default()
         };
-        launcher.start(host, ServerOptions { config, environment, log: Box::new(node_log.clone()) })
+        let options = ServerOptions { config, environment, log: Box::new(node_log.clone()) };
+        let running = launcher.start(host.clone(), options);
+        host.spawn(previews::announce(host.clone(), running.clone(), node_log.clone()));
+        running
     };
     let running = match start_shards(host.clone(), config.clone(), cores, &log, start).await {
         Ok(running) => running,

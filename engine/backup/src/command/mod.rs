@@ -99,6 +99,10 @@ async fn perform<T: Target, D: Dialer>(
 ) -> Result<u8> {
     let shown = Cell::new(false);
     let is_terminal = std::io::stderr().is_terminal();
+    // Cron would send a mail for each line.
+    if is_terminal {
+        eprintln!("{}", squall_node::Preview::BACKUPS.notice());
+    }
     let report = |progress: Progress| {
         if is_terminal {
             shown.set(output::show_progress(&progress) || shown.get());

@@ -55,16 +55,15 @@ enum MeshEvent {
     CloseIdle(BusLink, Option<NodeId>),
 }
 
-impl PartialMesh {
-    /// A node without `cluster-seeds` pings all others, so all return to the full mesh that it needs.
-    pub fn applies_to(cluster: &Cluster) -> bool {
-        let founding = cluster.options.management.as_ref().filter(|_| cluster.members.assigned_slots() == 0);
-        let nodes = cluster.members.len().max(founding.map_or(0, |options| options.founding_nodes));
-        let is_large =
-            nodes > cluster.options.full_mesh_nodes_max && cluster.membership.cluster_id().is_some();
-        is_large && cluster.members.tally().unmanaged == 0
-    }
+/// A node without `cluster-seeds` pings all others, so all return to the full mesh that it needs.
+pub fn needs_partial_mesh(cluster: &Cluster) -> bool {
+    let founding = cluster.options.management.as_ref().filter(|_| cluster.members.assigned_slots() == 0);
+    let nodes = cluster.members.len().max(founding.map_or(0, |options| options.founding_nodes));
+    let is_large = nodes > cluster.options.full_mesh_nodes_max && cluster.membership.cluster_id().is_some();
+    is_large && cluster.members.tally().unmanaged == 0
+}
 
+impl PartialMesh {
     /// Whether this tick looks at other nodes. A partial mesh passes over some: at rest, where there is nothing to do
     /// but to ping now and then, and while many nodes owe an answer, where a tick is long.
     pub fn is_watch_due(&mut self, members: &Members, node_timeout: Nanos, tick: u64) -> bool {

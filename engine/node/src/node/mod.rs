@@ -4,6 +4,7 @@
 //! - `timers`: what is due when; `scheduler`: long work, in slices;
 //! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
+//! - `previews`: which less tested parts are in use;
 //! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
 //!
 //! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
@@ -17,6 +18,7 @@ pub(crate) mod invariants;
 mod log_reload;
 mod loopback;
 mod memcached;
+pub(crate) mod previews;
 mod readiness;
 mod requests;
 mod resharding;

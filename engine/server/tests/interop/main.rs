@@ -41,6 +41,7 @@ mod moving;
 mod one_server;
 mod openssl;
 mod persistence;
+mod previews;
 mod process;
 mod redis_benchmark;
 mod redis_cli;

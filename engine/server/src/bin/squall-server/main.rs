@@ -29,7 +29,7 @@ use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{Launcher, RunningServer, ServerOptions, shard_directory, start_shards};
+use squall_server::{Launcher, RunningServer, ServerOptions, previews, shard_directory, start_shards};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -164,6 +164,7 @@ async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, S
     let start = move |host: RealHost, config, launcher: Launcher| {
         let options = ServerOptions { config, environment: environment.clone(), log: Box::new(log::write) };
         let running = launcher.start(host.clone(), options);
+        host.spawn(previews::announce(host.clone(), running.clone(), log::write));
         host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
         running
     };
