@@ -4,6 +4,9 @@ inputs:
   scenarios:
     description: Files or patterns, separated by spaces. Without any, `squall` is only put on the PATH
     default: ""
+  exec:
+    description: A command that runs in each scenario, as with `--exec`
+    default: ""
   seeds:
     description: The range of seeds
     default: 1..20
@@ -11,7 +14,7 @@ inputs:
     description: I/N, for one of several jobs that share the seeds
     default: 0/1
   version:
-    description: The release, such as 0.1.0. By default that of the commit at which the action is used
+    description: The release, such as 0.2.0. By default that of the commit at which the action is used
     default: ""
   files:
     description: The address of the folder with the files of the release, for a mirror
@@ -40,18 +43,35 @@ runs:
         for file in "$name.tar.gz" SHA256SUMS; do curl -fsSL --retry 3 -o "$folder/$file" "$SQUALL_FILES/$file"; done
         (cd "$folder" && grep -F " $name.tar.gz" SHA256SUMS | sha256sum -c - && tar -xzf "$name.tar.gz")
         echo "$folder/$name" >> "$GITHUB_PATH"
+    # Programs and real servers run in user namespaces, which Ubuntu 24.04 restricts. A self-hosted runner outlives the job,
+    # so its settings are left to its owner.
+    - name: Allow user namespaces
+      if: runner.environment == 'github-hosted'
+      shell: bash
+      run: |
+        setting=kernel.apparmor_restrict_unprivileged_userns
+        if [ "$(id -u)" != 0 ] && [ "$(sysctl -n "$setting" 2> /dev/null)" = 1 ]; then
+          sudo -n sysctl "$setting=0" || echo "::warning::Scenarios with programs need $setting=0"
+        fi
     - name: Run
       if: inputs.scenarios != ''
       shell: bash
       env:
         SCENARIOS: ${{ inputs.scenarios }}
+        EXEC: ${{ inputs.exec }}
         SEEDS: ${{ inputs.seeds }}
         SHARD: ${{ inputs.shard }}
       run: |
-        mkdir -p squall-results
-        trap 'head -n 500 squall-results/summary.txt | sed "s/^/    /" >> "$GITHUB_STEP_SUMMARY"' EXIT
-        squall run $SCENARIOS --seeds "$SEEDS" --shard "$SHARD" --jobs "$(nproc)" \
-          --junit squall-results/junit.xml --artefacts squall-results | tee squall-results/summary.txt
+        # Programs see the workspace. A file that grows there would keep their runs from replaying.
+        out=$(mktemp -d)
+        finish() {
+          head -n 500 "$out/summary.txt" | sed "s/^/    /" >> "$GITHUB_STEP_SUMMARY"
+          mkdir -p squall-results
+          mv "$out"/* squall-results
+        }
+        trap finish EXIT
+        squall run $SCENARIOS ${EXEC:+--exec "$EXEC"} --seeds "$SEEDS" --shard "$SHARD" --jobs "$(nproc)" \
+          --junit "$out/junit.xml" --artefacts squall-results 2>&1 | tee "$out/summary.txt"
     - if: always() && inputs.scenarios != ''
       uses: actions/upload-artifact@v4
       with:

@@ -1,5 +1,6 @@
 # A job to extend: it plays failover scenarios, and keeps a page that replays each failure. It needs the variables SQUALL_RELEASE
-# (0.1.0), SQUALL_FILES (the address of the folder with that release's files) and SQUALL_SCENARIOS. Jobs of `parallel` share the seeds.
+# (0.2.0), SQUALL_FILES (the address of the folder with that release's files) and SQUALL_SCENARIOS. Jobs of `parallel` share the seeds.
+# SQUALL_EXEC adds a program, as `--exec` does. Programs need a privileged runner, and an image that has them.
 .squall:
   image: buildpack-deps:stable-curl
   variables:
@@ -14,7 +15,7 @@
   script:
     - >
       squall run $SQUALL_SCENARIOS --seeds "$SQUALL_SEEDS" --shard "$((${CI_NODE_INDEX:-1} - 1))/${CI_NODE_TOTAL:-1}"
-      --jobs "$(nproc)" --junit squall-results/junit.xml --artefacts squall-results
+      ${SQUALL_EXEC:+--exec "$SQUALL_EXEC"} --jobs "$(nproc)" --junit squall-results/junit.xml --artefacts squall-results
   artifacts:
     when: always
     paths: [squall-results]

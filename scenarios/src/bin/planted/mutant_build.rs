@@ -128,6 +128,9 @@ impl MutantBuild {
         let mut command = Command::new("git");
         command.args(["ls-files", "--cached", "--others", "--exclude-standard"]).current_dir(&self.root);
         let output = command.output().map_err(|error| format!("git: {error}"))?;
+        if !output.status.success() {
+            return Err(format!("git ls-files: {}", String::from_utf8_lossy(&output.stderr).trim_end()));
+        }
         let text = String::from_utf8_lossy(&output.stdout);
         let files = text.lines().map(str::to_owned).filter(|path| self.root.join(path).is_file());
         Ok(files.collect())
