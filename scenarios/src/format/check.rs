@@ -384,7 +384,8 @@ impl Checker<'_> {
             for node in order.node_names() {
                 match order {
                     // Sentinels take commands as nodes do.
-                    Order::Send { .. } | Order::SendOnce { .. } if self.is_sentinel(node) => {}
+                    Order::Send { .. } | Order::SendOnce { .. } | Order::Upgrade { .. }
+                        if self.is_sentinel(node) => {}
                     _ => self.check_node_name(step.span(), node)?,
                 }
             }

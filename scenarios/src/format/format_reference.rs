@@ -32,6 +32,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("measure", "\"lost-writes\""),
     ("messages", "[\"ping\", \"pong\"]"),
     ("node", "\"a\""),
+    ("binary", "\"valkey-server\""),
     ("nodes", "[\"a\", \"b\"]"),
     ("of", "\"b\""),
     ("path", "\"dump.rdb\""),

@@ -225,6 +225,7 @@ impl Order {
             | Order::SendOnce { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
+            | Order::Upgrade { node, .. }
             | Order::Failover { node, .. }
             | Order::Transaction { node, .. }
             | Order::Await { node, .. } => Some(node),

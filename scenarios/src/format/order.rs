@@ -60,6 +60,14 @@ pub enum Order {
         /// The nodes, in this order.
         nodes: Vec<String>,
     },
+    /// Replaces a real server by another binary: sends `SHUTDOWN`, starts that binary on the same disk, and waits until
+    /// it is ready. The time of `[faults]` lasts until then.
+    Upgrade {
+        /// A node or a sentinel that runs a real server.
+        node: String,
+        /// The server that it runs from then on.
+        binary: String,
+    },
     /// Promotes a replica of a cluster: CLUSTER FAILOVER.
     Failover {
         /// The replica.
@@ -138,6 +146,7 @@ impl Order {
             | Order::SendOnce { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
+            | Order::Upgrade { node, .. }
             | Order::Transaction { node, .. }
             | Order::Failover { node, .. }
             | Order::Await { node, .. } => vec![node],

@@ -22,6 +22,7 @@ impl fmt::Display for Order {
             }
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
+            Order::Upgrade { node, binary } => write!(f, "upgrade {node} to {binary}"),
             Order::RollingRestart { nodes } => write!(f, "restart {} in turn", nodes.join(", ")),
             Order::Failover { node, how: FailoverMode::Agreed } => write!(f, "fail over to {node}"),
             Order::Failover { node, .. } => write!(f, "fail over to {node} by force"),

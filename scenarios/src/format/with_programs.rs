@@ -1,8 +1,9 @@
 //! What a scenario says about its real programs and servers.
 
+use squall_sim::is_role;
 use toml::Spanned;
 
-use crate::format::file::{Scenario, Zone};
+use crate::format::file::{Order, Scenario, Zone};
 use crate::format::programs::{Additions, OWN_SERVER, PROGRAM, ProgramSpec, Readiness};
 use crate::measures::measure_by_name;
 
@@ -25,6 +26,24 @@ impl Scenario {
         chosen
             .filter_map(|(name, binary)| Some((name, binary.filter(|it| *it != OWN_SERVER)?.as_str())))
             .collect()
+    }
+
+    /// The node and the binary of each `upgrade`.
+    pub(crate) fn upgrades(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.operator.iter().filter_map(|step| match &step.get_ref().order {
+            Order::Upgrade { node, binary } => Some((node.as_str(), binary.as_str())),
+            _ => None,
+        })
+    }
+
+    /// Why an `upgrade` cannot be played. The simulated server has another kind of disk than real ones.
+    pub(crate) fn impossible_upgrade(&self) -> Option<String> {
+        let is_real = |name: &str| self.real_servers().iter().any(|(machine, _)| machine == name);
+        let are_all_real = || self.nodes.iter().all(|node| is_real(&node.get_ref().name));
+        let (node, _) = self.upgrades().find(|(node, binary)| {
+            *binary == OWN_SERVER || !(is_real(node) || is_role(node) && are_all_real())
+        })?;
+        Some(format!("`{node}` has to run a real server before and after an upgrade, such as squall-server"))
     }
 
     /// Whether a simulated run has real processes.

@@ -21,7 +21,7 @@ use squall_net::Host;
 use squall_sim::{MachineId, SimHost, World};
 
 use crate::format::file::Scenario;
-use crate::nodes::binary::ServerProgram;
+use crate::nodes::binary::{InstalledServers, ServerProgram};
 use crate::run::run_record::GuestRecord;
 use crate::tls::TlsPorts;
 
@@ -46,7 +46,7 @@ struct Shared {
     world: World,
     scenario: Scenario,
     inherited: BTreeMap<String, String>,
-    binaries: BTreeMap<String, ServerProgram>,
+    installed: InstalledServers,
     tracer: Tracer,
     tls: TlsPorts,
     record: RefCell<GuestRecord>,
@@ -64,7 +64,9 @@ impl GuestSetup {
         for (machine, binary) in scenario.real_servers() {
             servers.insert(machine, ServerProgram::find(binary).map_err(cannot_run)?);
         }
-        if !servers.is_empty() && !scenario.sites.is_empty() {
+        let upgrades = scenario.upgrades().map(|(_, binary)| ServerProgram::find(binary));
+        let upgrades = upgrades.collect::<Result<Vec<_>, _>>().map_err(cannot_run)?;
+        if !scenario.sites.is_empty() && servers.values().chain(&upgrades).any(|server| !server.is_squall) {
             return Err(cannot_run("only Squall's own server has [[site]]".to_owned()));
         }
         if let Some(reason) =
@@ -86,22 +88,18 @@ impl GuestSetup {
 
 impl Guests {
     pub(crate) fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
-        let GuestSetup { options, watchdog, inherited, servers: binaries } = setup;
+        let GuestSetup { options, watchdog, inherited, servers } = setup;
         let tracer = Tracer::new(options, watchdog)?;
-        let mut servers: Vec<(String, Vec<String>)> = Vec::new();
-        for (machine, server) in &binaries {
-            match servers.iter_mut().find(|(name, _)| *name == server.name) {
-                Some((_, machines)) => machines.push(machine.clone()),
-                None => servers.push((server.name.clone(), vec![machine.clone()])),
-            }
-        }
+        let installed = InstalledServers::default();
+        servers.iter().for_each(|(machine, server)| installed.install(machine, server.clone()));
+        let servers = servers.into_iter().map(|(machine, server)| (machine, vec![server])).collect();
         let record = RefCell::new(GuestRecord { servers, ..GuestRecord::default() });
         let (world, scenario) = (world.clone(), scenario.clone());
         Ok(Guests(Rc::new(Shared {
             world,
             scenario,
             inherited,
-            binaries,
+            installed,
             tracer,
             record,
             tls: TlsPorts::default(),
@@ -124,6 +122,16 @@ impl Guests {
 
     pub(crate) fn files(&self, id: MachineId) -> Option<MachineFiles> {
         self.0.tracer.files(&self.0.world, id)
+    }
+
+    /// A file in the folder in which the machine's guest has started.
+    #[allow(clippy::disallowed_methods, reason = "guests have real files")]
+    pub(crate) fn read_file(&self, id: MachineId, name: &str) -> Option<Vec<u8>> {
+        std::fs::read(self.files(id)?.folder.join(name)).ok()
+    }
+
+    pub(crate) fn installed(&self) -> InstalledServers {
+        self.0.installed.clone()
     }
 
     pub(crate) fn record(&self) -> GuestRecord {

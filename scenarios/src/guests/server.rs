@@ -24,6 +24,7 @@ use crate::run::processes::restart_after_exit;
 
 /// Each request to a guest costs as much as hundreds of simulated events.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(250);
+const PANIC_STATUS: i32 = 101;
 const LAST_LINES: usize = 3;
 /// A server that exits before this time has not accepted its configuration.
 const STARTED_BY: Mono = Mono(Nanos::from_millis(500).0);
@@ -38,42 +39,45 @@ struct ServerProcess {
 impl Guests {
     /// The program of a node's machine, if that is a real server.
     pub(crate) fn node_program(&self, spec: &NodeSpec, samples: &Samples) -> Option<Program> {
-        let server = self.0.binaries.get(&spec.name)?.clone();
+        self.0.installed.on(&spec.name)?;
         let (guests, spec, samples) = (self.clone(), spec.clone(), samples.clone());
-        // Other servers do not know the settings that make Squall behave like them.
-        let compatible = self.0.scenario.compatible.filter(|_| server.is_squall);
         // Sentinels would correct a replica that knows its primary by name.
         let by_address = |primary: String| {
             if self.0.scenario.sentinels.is_empty() { primary } else { self.0.world.ip_of(&primary) }
         };
         let configured = NodeSpec { replica_of: spec.replica_of.clone().map(by_address), ..spec.clone() };
-        let text = Scenario { compatible, ..self.0.scenario.clone() }.config_text(&configured);
         Some(Rc::new(move |host: SimHost| {
-            let mut files = vec![("server.conf", text.clone().into_bytes())];
+            let server = guests.server_to_start(&spec.name);
+            // Other servers do not know the settings that make Squall behave like them.
+            let compatible = guests.0.scenario.compatible.filter(|_| server.is_squall);
+            let text = Scenario { compatible, ..guests.0.scenario.clone() }.config_text(&configured);
+            let mut files = vec![("server.conf", text.into_bytes())];
             if host.world().start_count(host.machine()) == 1 {
                 let (scenario, format) = (&guests.0.scenario, NodesConfFormat::Plain);
                 files.extend(first_files(host.world(), scenario, &spec, &samples.roles, format));
             }
             let command = guests.server_command(&server, &["./server.conf"], files);
-            let (guests, samples, name) = (guests.clone(), samples.clone(), server.name.clone());
+            let (guests, samples) = (guests.clone(), samples.clone());
             Box::pin(async move {
                 let here = Address {
                     host: "localhost".to_owned(),
                     port: host.world().address_of(&host.name()).port,
                 };
-                let _registration = poll_state(&host, here.clone(), &samples.roles, POLL_INTERVAL);
-                let inspector = NodeClient::local(&host, here, samples.roles.is_clustered(), TIMEOUT);
+                let _registration =
+                    poll_state(&host, &guests.0.scenario, here.clone(), &samples.roles, POLL_INTERVAL);
+                let inspector = NodeClient::local(&host, &guests.0.scenario, here, TIMEOUT);
                 host.spawn(sample_periodically(host.clone(), inspector, samples));
-                guests.serve(host, name, command).await;
+                guests.serve(host, server, command).await;
             }) as Process
         }))
     }
 
     /// The same for a sentinel. A restart finds the file that it has written.
     pub(crate) fn sentinel_program(&self, group: &SentinelGroup, name: &str) -> Option<Program> {
-        let server = self.0.binaries.get(name)?.clone();
+        self.0.installed.on(name)?;
         let (guests, group, written_to) = (self.clone(), group.clone(), Cell::new(None));
         Some(Rc::new(move |host: SimHost| {
+            let server = guests.server_to_start(&host.name());
             let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
             let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
             let text = group.file_text(world.address_of(&host.name()).port, &address)
@@ -83,8 +87,18 @@ impl Guests {
             let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
             let command =
                 guests.server_command(&server, &["./sentinel.conf", "--sentinel"], Vec::from_iter(file));
-            Box::pin(guests.clone().serve(host, server.name.clone(), command)) as Process
+            Box::pin(guests.clone().serve(host, server, command)) as Process
         }))
+    }
+
+    /// Records that the machine has run it.
+    fn server_to_start(&self, machine: &str) -> ServerProgram {
+        let server = self.0.installed.on(machine).expect("the machine has a real server");
+        let mut record = self.0.record.borrow_mut();
+        let started = record.servers.entry(machine.to_owned()).or_default();
+        started.push(server.clone());
+        started.dedup();
+        server
     }
 
     fn server_command(
@@ -108,21 +122,21 @@ impl Guests {
         }
     }
 
-    async fn serve(self, host: SimHost, server: String, command: Command) {
-        let who = format!("{server} on {}", host.name());
+    async fn serve(self, host: SimHost, server: ServerProgram, command: Command) {
+        let who = format!("{} on {}", server.name, host.name());
         let process = Rc::new(ServerProcess {
             guests: self.clone(),
             host: host.clone(),
             last_lines: RefCell::default(),
         });
         let status = self.run(&host, &who, &command, process.clone()).await;
-        if status.signal().is_some() {
+        if status.signal().is_some() || server.is_squall && status.code() == Some(PANIC_STATUS) {
             self.0.record.borrow_mut().crashes.push(format!("{who} crashed ({status})"));
         } else if !status.success() && host.now().mono < STARTED_BY {
             let said = Vec::from(process.last_lines.take()).join(" ");
             return self.halt(cannot_run(format!("{who} does not start: {said}")));
         }
-        if !status.success() {
+        if !status.success() || self.0.installed.on(&host.name()) != Some(server) {
             restart_after_exit(&host);
         }
     }

@@ -2,9 +2,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "real programs lie on a real disk")]
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
 /// A server program: Squall's or another one.
@@ -14,6 +16,20 @@ pub struct ServerProgram {
     /// The name and version that the program reports.
     pub name: String,
     pub is_squall: bool,
+}
+
+/// The real server that each simulated machine runs at its next start.
+#[derive(Clone, Default)]
+pub(crate) struct InstalledServers(Rc<RefCell<BTreeMap<String, ServerProgram>>>);
+
+impl InstalledServers {
+    pub(crate) fn on(&self, machine: &str) -> Option<ServerProgram> {
+        self.0.borrow().get(machine).cloned()
+    }
+
+    pub(crate) fn install(&self, machine: &str, server: ServerProgram) {
+        self.0.borrow_mut().insert(machine.to_owned(), server);
+    }
 }
 
 impl ServerProgram {

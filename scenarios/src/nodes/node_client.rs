@@ -49,23 +49,23 @@ impl<H: TestbedHost> NodeClient<H> {
 
     /// A client for each node of the scenario.
     pub fn for_all(host: &H, scenario: &Scenario, timeout: Nanos) -> Vec<NodeClient<H>> {
-        let clustered = scenario.cluster.is_some() || scenario.has_cluster_sites();
         let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
         nodes
-            .map(|node| NodeClient {
-                in_site: !scenario.sites.is_empty(),
-                ..NodeClient::new(host, &node.name, clustered, timeout)
-            })
+            .map(|node| NodeClient::of_scenario(scenario, &node.name, client(host, &node.name, timeout)))
             .collect()
     }
 
     /// A client for the process on its own machine, which listens at `address`.
-    pub(crate) fn local(host: &H, address: Address, clustered: bool, timeout: Nanos) -> NodeClient<H> {
+    pub(crate) fn local(host: &H, scenario: &Scenario, address: Address, timeout: Nanos) -> NodeClient<H> {
+        NodeClient::of_scenario(scenario, &host.name(), Client::logged_in(host, vec![address], timeout))
+    }
+
+    fn of_scenario(scenario: &Scenario, node: &str, client: Client<H>) -> NodeClient<H> {
         NodeClient {
-            node: host.name(),
-            client: Client::logged_in(host, vec![address], timeout),
-            clustered,
-            in_site: false,
+            node: node.to_owned(),
+            client,
+            clustered: scenario.cluster.is_some() || scenario.has_cluster_sites(),
+            in_site: !scenario.sites.is_empty(),
             last_view: None,
         }
     }

@@ -8,6 +8,7 @@ use squall_clock::Nanos;
 use squall_net::{Address, Host};
 use squall_sim::TestbedHost;
 
+use crate::format::file::Scenario;
 use crate::nodes::node_client::NodeClient;
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::{Registration, RoleDirectory};
@@ -17,13 +18,14 @@ const TIMEOUT: Nanos = Nanos::from_millis(500);
 /// Polls the process of this machine at the address `here`, as long as the returned registration exists.
 pub(crate) fn poll_state(
     host: &impl TestbedHost,
+    scenario: &Scenario,
     here: Address,
     roles: &RoleDirectory,
     interval: Nanos,
 ) -> Registration {
     let known = Known::default();
     let last = Rc::clone(&known);
-    let client = NodeClient::local(host, here, roles.is_clustered(), TIMEOUT);
+    let client = NodeClient::local(host, scenario, here, TIMEOUT);
     host.spawn(query(host.clone(), client, known, interval));
     roles.register(host.name(), Rc::new(move || last.borrow().clone()))
 }

@@ -118,11 +118,13 @@ pub(crate) async fn sample_periodically<H: TestbedHost>(
             // The offset is zero until the first replica connects, so data could not be compared by it.
             let data = inspector.dataset(&node).await;
             // Shards with the same writes may have different slots.
-            let by_writes = state
-                .site
-                .filter(|_| state.view.is_none())
-                .zip(data.as_ref())
-                .and_then(|(site, data)| site.by_writes(data));
+            let mut site = state.site.filter(|_| state.view.is_none());
+            // A real server goes on between two requests.
+            if site.is_some() {
+                let later = inspector.state().await.and_then(|state| state.site);
+                site = site.filter(|site| later.is_some_and(|later| later.writes == site.writes));
+            }
+            let by_writes = site.zip(data.as_ref()).and_then(|(site, data)| site.by_writes(data));
             samples
                 .digests
                 .borrow_mut()

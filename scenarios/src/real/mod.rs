@@ -201,8 +201,8 @@ fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<Re
                 return;
             }
             let here = Address { host: address.ip.to_string(), port: address.server_port };
-            let _registration = poll_state(&host, here.clone(), &samples.roles, STATE_INTERVAL);
-            let inspector = NodeClient::local(&host, here, samples.roles.is_clustered(), TIMEOUT);
+            let _registration = poll_state(&host, &scenario, here.clone(), &samples.roles, STATE_INTERVAL);
+            let inspector = NodeClient::local(&host, &scenario, here, TIMEOUT);
             host.spawn(sample_periodically(host.clone(), inspector, samples));
             world.run_server(id).await;
         }) as Process

@@ -32,6 +32,7 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     let mut programs = scenario.programs.iter().map(toml::Spanned::get_ref);
     let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
     let simulated = [
+        (scenario.upgrades().next().is_some(), "upgrade", "all servers are the one of --server"),
         (scenario.nodes.is_empty(), "a scenario without nodes", "only connections to nodes pass the proxies"),
         (
             needs_machines || !scenario.hosts.is_empty(),

@@ -284,10 +284,16 @@ fn with_hint(program: &ProgramRun, scenario: &Scenario, record: &RunRecord) -> P
 }
 
 fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {
-    let servers = &record.guests.servers;
+    let mut servers: Vec<(String, Vec<&str>)> = Vec::new();
+    for (machine, started) in &record.guests.servers {
+        let names = started.iter().map(|server| server.name.as_str()).collect::<Vec<_>>().join(", then ");
+        match servers.iter_mut().find(|(known, _)| *known == names) {
+            Some((_, machines)) => machines.push(machine),
+            None => servers.push((names, vec![machine])),
+        }
+    }
     let sentinels: u32 = scenario.sentinels.iter().map(|group| group.get_ref().count).sum();
-    let others =
-        scenario.nodes.len() + sentinels as usize - servers.iter().map(|(_, on)| on.len()).sum::<usize>();
+    let others = scenario.nodes.len() + sentinels as usize - record.guests.servers.len();
     match &servers[..] {
         [] => None,
         [(name, _)] if others == 0 => Some(name.clone()),

@@ -10,8 +10,9 @@ use squall_sim::{FaultInjector, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
 use crate::format::file::{Condition, FailoverMode, OperatorStep, Order};
+use crate::nodes::binary::ServerProgram;
 use crate::nodes::node_client::{
-    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, send_to_until_accepted, send_until_accepted,
+    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, client, send_to_until_accepted, send_until_accepted,
 };
 use crate::nodes::roles::RoleDirectory;
 use crate::run::processes::NodeStarter;
@@ -127,6 +128,7 @@ impl<H: TestbedHost> Operator<H> {
                 node.inspect(|node| self.starter.restart(node, config)).is_some()
             }
             Order::RollingRestart { nodes } => self.restart_in_turn(nodes).await,
+            Order::Upgrade { node, binary } => self.upgrade(node, binary).await,
             Order::Failover { node, how } => self.fail_over(node, *how).await,
             Order::Reshard { from, to, slots } => self.slot_mover().reshard(from, to, *slots).await,
             Order::Close { slot } => {
@@ -162,12 +164,38 @@ impl<H: TestbedHost> Operator<H> {
         for machine in machines {
             let Some(machine) = machine else { return false };
             self.starter.restart(&machine, &BTreeMap::new());
-            let probe = self.starter.readiness_probe(&machine);
-            if !send_until_accepted(&self.host, &machine, &[&[probe]], self.deadline).await {
+            if !self.await_readiness(&machine).await {
                 return false;
             }
         }
         true
+    }
+
+    /// The machine starts the installed binary when the other one has ended, also after a fault.
+    async fn upgrade(&self, node: &str, binary: &str) -> bool {
+        let (world, installed) = (self.host.world(), &self.starter.installed);
+        let Some(name) = self.roles.resolve(node) else { return false };
+        let machine = world.machine_by_name(&name).expect("the scenario has been checked");
+        let server = ServerProgram::find(binary).expect("it was found before the run");
+        if installed.on(&name).as_ref() != Some(&server) {
+            world.annotate("operator", format_args!("installs {} on {name}", server.name));
+            installed.install(&name, server);
+            let start = world.start_count(machine);
+            while world.start_count(machine) == start && self.host.now().mono < self.deadline {
+                let mut client = client(&self.host, &name, TIMEOUT);
+                // A connection that took long may have reached the next process.
+                if client.call(&[b"PING"]).await.is_ok() && world.start_count(machine) == start {
+                    let _ = client.call(&[b"SHUTDOWN"]).await;
+                }
+                self.host.sleep_until(self.host.now().mono + RETRY_AFTER).await;
+            }
+        }
+        self.await_readiness(&name).await
+    }
+
+    async fn await_readiness(&self, machine: &str) -> bool {
+        let probe = self.starter.readiness_probe(machine);
+        send_until_accepted(&self.host, machine, &[&[probe]], self.deadline).await
     }
 
     fn slot_mover(&self) -> SlotMover<'_, H> {

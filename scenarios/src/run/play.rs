@@ -102,7 +102,7 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
             return RunRecord::default();
         }
         let mut record = runner.run().await;
-        super::site_review::review(&world, &script, &mut record);
+        super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         record
     })
 }
@@ -114,7 +114,7 @@ fn refusal(scenario: &Scenario) -> Option<String> {
     let mut with_tls = nodes.filter(|node| {
         scenario.tls_port(&node.name).is_some() && !real.iter().any(|(name, _)| *name == node.name)
     });
-    scenario.lockout().or_else(|| {
+    scenario.lockout().or_else(|| scenario.impossible_upgrade()).or_else(|| {
         with_tls.find_map(|node| {
             let error = server_config(tls_settings(&scenario.parsed_config(node))).err()?;
             Some(format!("TLS of `{}` cannot be set up: {error}", node.name))

@@ -16,6 +16,7 @@ use squall_net::Host;
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
 use crate::format::file::{NodeSpec, Scenario, Setting};
+use crate::nodes::binary::InstalledServers;
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::invariants;
@@ -79,8 +80,7 @@ type NodeProgram<W> = dyn Fn(&NodeSpec) -> Program<<W as Testbed>::Host>;
 pub(crate) struct NodeStarter<W: Testbed> {
     world: W,
     nodes: Vec<NodeSpec>,
-    /// The machines with a real server in the simulator.
-    real: Vec<String>,
+    pub(crate) installed: InstalledServers,
     program: Rc<NodeProgram<W>>,
 }
 
@@ -95,13 +95,22 @@ impl<W: Testbed> NodeStarter<W> {
         program: impl Fn(&NodeSpec) -> Program<W::Host> + 'static,
     ) -> NodeStarter<W> {
         let nodes = scenario.nodes.iter().map(|node| node.get_ref().clone()).collect();
-        let real = scenario.real_servers().into_iter().map(|(machine, _)| machine).collect();
-        NodeStarter { world: world.clone(), nodes, real, program: Rc::new(program) }
+        NodeStarter {
+            world: world.clone(),
+            nodes,
+            installed: InstalledServers::default(),
+            program: Rc::new(program),
+        }
     }
 
-    /// The command that a node accepts once it is ready. Only Squall has READY.
+    /// The command that a node accepts once it is ready. Only Squall's nodes have READY.
     pub(crate) fn readiness_probe(&self, name: &str) -> &'static str {
-        if self.real.iter().any(|machine| machine == name) { "PING" } else { "READY" }
+        let is_node = self.nodes.iter().any(|spec| spec.name == name);
+        if is_node && self.installed.on(name).is_none_or(|server| server.is_squall) {
+            "READY"
+        } else {
+            "PING"
+        }
     }
 
     /// Adds and starts a machine for each node. A replica may start before its primary, and retries then.
@@ -126,7 +135,7 @@ impl<W: Testbed> NodeStarter<W> {
 impl<W: Testbed> Clone for NodeStarter<W> {
     fn clone(&self) -> NodeStarter<W> {
         let (world, nodes, program) = (self.world.clone(), self.nodes.clone(), Rc::clone(&self.program));
-        NodeStarter { world, nodes, real: self.real.clone(), program }
+        NodeStarter { world, nodes, installed: self.installed.clone(), program }
     }
 }
 

@@ -10,12 +10,16 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
 
+use crate::nodes::binary::ServerProgram;
 use crate::nodes::dataset_log::Versions;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
 use crate::run::operator::CompletedOrder;
 use crate::run::program::ProgramRun;
+
+/// The kind of digest that each release of the server returns.
+const SQUALL: &str = "Squall";
 
 /// Tells a partition from a crash, but not one partition from another.
 pub(crate) type FaultKind = std::mem::Discriminant<Fault>;
@@ -84,8 +88,8 @@ pub struct RunRecord {
 /// What real programs and servers have done in a simulated run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GuestRecord {
-    /// The name and version of each real server, and its machines.
-    pub(crate) servers: Vec<(String, Vec<String>)>,
+    /// The real servers that each machine has run, in this order.
+    pub(crate) servers: BTreeMap<String, Vec<ServerProgram>>,
     pub(crate) crashes: Vec<String>,
     pub(crate) halt: Option<Halt>,
     pub(crate) inputs: Inputs,
@@ -93,12 +97,19 @@ pub(crate) struct GuestRecord {
 
 impl RunRecord {
     /// Different servers compute different digests of the same data, so only those of one server can be compared.
+    /// All releases of Squall count as one server. A simulated node is sampled with a quicker digest, but answers with theirs
+    /// at the end.
     pub(crate) fn keep_digests_apart(&mut self) {
-        for sample in self.digests.iter_mut().chain(&mut self.final_datasets) {
-            if let Some((server, _)) =
-                self.guests.servers.iter().find(|(_, machines)| machines.contains(&sample.node))
-            {
-                sample.replid = format!("{} ({server})", sample.replid);
+        let kinds_on = |node: &str| {
+            let servers = self.guests.servers.get(node).into_iter().flatten();
+            servers.map(|server| if server.is_squall { SQUALL } else { &server.name })
+        };
+        // A sample does not tell whether it was taken before or after an upgrade.
+        self.digests.retain(|sample| kinds_on(&sample.node).min() == kinds_on(&sample.node).max());
+        let of_others = |sample: &&mut DatasetSample| kinds_on(&sample.node).last() != Some(SQUALL);
+        for sample in self.digests.iter_mut().chain(self.final_datasets.iter_mut().filter(of_others)) {
+            if let Some(kind) = kinds_on(&sample.node).last() {
+                sample.replid = format!("{} ({kind})", sample.replid);
             }
         }
     }

@@ -104,7 +104,8 @@ impl Runner<World> {
                 server_program(scenario, spec, samples, reached, tls(traced))
             })
         };
-        let runner = Runner::prepare(world, scenario, samples, &reached, program);
+        let mut runner = Runner::prepare(world, scenario, samples, &reached, program);
+        runner.starter.installed = traced.as_ref().map(Guests::installed).unwrap_or_default();
         runner.start_sentinels(|group, name| {
             let real = traced.as_ref().and_then(|traced| traced.sentinel_program(group, name));
             real.unwrap_or_else(|| sentinel_program(scenario, group, name, tls(&traced)))
@@ -385,7 +386,9 @@ impl<W: Testbed> Runner<W> {
     /// Between two restarts the nodes agree for a moment, which must not count as their recovery.
     async fn await_rolling_restarts(&self, deadline: Mono) {
         let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
-        let Some(last) = orders.rposition(|order| matches!(order, Order::RollingRestart { .. })) else {
+        let Some(last) =
+            orders.rposition(|order| matches!(order, Order::RollingRestart { .. } | Order::Upgrade { .. }))
+        else {
             return;
         };
         while self.orders.borrow().len() <= last && self.world.now() < deadline {

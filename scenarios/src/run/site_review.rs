@@ -10,19 +10,20 @@ use squall_sim::checkers::lost_writes;
 use squall_sim::{Action, Answer, BROKEN_PROMISE, Outcome, World, pair_key};
 
 use crate::format::file::Scenario;
+use crate::guests::Guests;
 use crate::nodes::node_state::reply_text;
 use crate::run::run_record::RunRecord;
 
 const EXCUSED: &str = "excused by a reconciliation";
 
-pub(crate) fn review(world: &World, scenario: &Scenario, record: &mut RunRecord) {
+pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario, record: &mut RunRecord) {
     let Some(first) = scenario.sites.first() else { return };
     // The clusters of two sites claim the same slots, so only the claims within the first are compared.
     let of_others = record.samples.iter().filter(|sample| !first.nodes.contains(&sample.node));
     for view in of_others.filter_map(|sample| sample.state.view.as_ref()) {
         record.initial_members.remove(&view.myself);
     }
-    let keys = recorded_keys(world, scenario);
+    let keys = recorded_keys(world, guests, scenario);
     record.reconciled_keys = keys.len() as u64;
     let keys: BTreeSet<_> =
         keys.into_iter().filter_map(|(key, is_reconciled)| is_reconciled.then_some(key)).collect();
@@ -32,11 +33,12 @@ pub(crate) fn review(world: &World, scenario: &Scenario, record: &mut RunRecord)
 }
 
 /// False for a key of which only late writes are recorded.
-fn recorded_keys(world: &World, scenario: &Scenario) -> BTreeMap<String, bool> {
+fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) -> BTreeMap<String, bool> {
     let mut keys = BTreeMap::new();
     let machines =
         scenario.sites.iter().flat_map(|site| &site.nodes).filter_map(|name| world.machine_by_name(name));
-    for file in machines.filter_map(|machine| world.read_file(machine, LOST_VALUES_FILE)) {
+    let read = |id| world.read_file(id, LOST_VALUES_FILE).or_else(|| guests?.read_file(id, LOST_VALUES_FILE));
+    for file in machines.filter_map(read) {
         let mut rest = &file[..];
         while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();

@@ -152,6 +152,29 @@ fn real_servers_fail_over_with_sentinels_and_in_a_mixed_cluster() {
 }
 
 #[test]
+fn an_upgrade_starts_another_server_on_the_same_disk() {
+    let refused = squall(GUESTS, &["run", "upgrade.toml"]);
+    assert!(text(&refused).contains("`a` has to run a real server"), "{}", text(&refused));
+    if has("redis-server --version && valkey-server --version") {
+        let report = assert_passes_twice_alike(GUESTS, &["upgrade.toml", "--server", "redis-server"]);
+        assert!(report["servers"].to_string().contains(", then valkey-server"), "{report}");
+    }
+}
+
+/// Only the weekly run plays them.
+#[test]
+fn the_upgrades_from_the_previous_release_are_valid() {
+    let files: Vec<_> =
+        std::fs::read_dir(format!("{GUESTS}/../../upgrades")).expect("a folder").flatten().collect();
+    assert!(!files.is_empty());
+    for file in files {
+        let text = std::fs::read_to_string(file.path()).expect("a scenario");
+        let scenario = squall_scenarios::Scenario::read(&file.file_name().to_string_lossy(), &text);
+        assert!(scenario.expect("it is valid").expects("unfinished-orders"));
+    }
+}
+
+#[test]
 fn a_bug_within_10_ms_is_found_shrunk_and_replayed_from_its_page() {
     if !has(REDIS_PY) {
         return;
