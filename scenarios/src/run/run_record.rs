@@ -106,9 +106,9 @@ impl RunRecord {
         };
         // A sample does not tell whether it was taken before or after an upgrade.
         self.digests.retain(|sample| kinds_on(&sample.node).min() == kinds_on(&sample.node).max());
-        let of_others = |sample: &&mut DatasetSample| kinds_on(&sample.node).last() != Some(SQUALL);
+        let of_others = |sample: &&mut DatasetSample| kinds_on(&sample.node).next_back() != Some(SQUALL);
         for sample in self.digests.iter_mut().chain(self.final_datasets.iter_mut().filter(of_others)) {
-            if let Some(kind) = kinds_on(&sample.node).last() {
+            if let Some(kind) = kinds_on(&sample.node).next_back() {
                 sample.replid = format!("{} ({kind})", sample.replid);
             }
         }
