@@ -1,5 +1,6 @@
 //! A key is rebuilt whenever the kind that it shows changes. An author who sets and deletes it in turns would have the
-//! concurrent elements of another kind rebuilt each time. So those stay shown until the end of the record.
+//! concurrent elements of another kind rebuilt each time. So those stay shown until the end of the record, and the
+//! key is rebuilt only if the other kind is left then.
 
 use super::key::Merge;
 use super::name::Name;
@@ -16,8 +17,34 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
+    /// At the end of a record.
+    pub fn pause_deferring(&mut self) {
+        if self.versions.has_several_kinds() {
+            self.end_deferring();
+        } else if let Some(survivors) = &mut self.versions.survivors {
+            (survivors.are_deferred, survivors.paused_in) = (false, Some(self.period));
+        }
+    }
+
+    fn resume_deferring(&mut self, change: Change<'_>) {
+        if let (Some(survivors), Change::Put { kind, .. }) = (&mut self.versions.survivors, change)
+            && kind != survivors.kind
+            && let Some(period) = survivors.paused_in.take()
+        {
+            // As after a rebuild, their versions stay until this change is stable.
+            if period != self.period {
+                self.versions.elements.values_mut().for_each(|element| element.period = self.period);
+            }
+            self.begin_deferring();
+        }
+    }
+
     /// Merges a change into the versions alone. False if it has yet to be merged.
     pub fn defer(&mut self, change: Change<'_>) -> bool {
+        if self.versions.survivors.is_none() {
+            return false;
+        }
+        self.resume_deferring(change);
         let Some(survivors) = self.versions.deferred() else { return false };
         let (shown, is_unknown) = (survivors.kind, survivors.are_unknown_to(self.author.knew));
         // A cache may have evicted the key.
@@ -43,7 +70,7 @@ impl<S: Store> Merge<'_, S> {
     }
 
     /// Shows the kind of the newest value.
-    pub fn end_deferring(&mut self) {
+    fn end_deferring(&mut self) {
         self.versions.survivors = None;
         if self.versions.has_several_kinds() && self.store.head(self.key).is_some() {
             self.take_out_sparing(|_| true);

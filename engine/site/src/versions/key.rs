@@ -76,6 +76,7 @@ impl KeyVersions {
 
     fn update_survivors(&mut self, change: Change<'_>) {
         let (Some(survivors), Some((kind, name))) = (&mut self.survivors, change.element()) else { return };
+        survivors.paused_in = None;
         if kind != survivors.kind || survivors.put_since.len() > self.elements.len() {
             self.survivors = None;
         } else if matches!(change, Change::Put { .. }) {
@@ -159,7 +160,8 @@ impl KeyVersions {
     pub fn drop_until(&mut self, period: u64) {
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
             self.elements.retain(|_, element| element.drop_until(period));
-            (self.summary, self.survivors) = (None, None);
+            self.summary = None;
+            self.survivors.take_if(|it| it.paused_in.is_none_or(|paused| paused <= period));
         }
         if self.times_period <= period {
             self.times.clear();

@@ -406,7 +406,7 @@ impl Versions {
             if versions.deferred().is_some() {
                 self.ordering_steps += versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
                 let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
-                self.merge_key(key, nobody, store, |merge| merge.end_deferring());
+                self.merge_key(key, nobody, store, |merge| merge.pause_deferring());
                 // The element itself may have late edits.
                 self.unordered.insert((db, name, place), is_ununited);
             } else if let Some(element) = Arc::make_mut(versions).elements.get_mut(&place) {

@@ -16,11 +16,19 @@ pub(super) struct Survivors {
     pub put_since: BTreeSet<Name>,
     /// They are shown until the end of the record, also beside a newer value of another kind.
     pub are_deferred: bool,
+    /// The period of the record that has deferred them last, as long as none of them has changed since.
+    pub paused_in: Option<u64>,
 }
 
 impl Survivors {
     pub fn new(kind: Kind) -> Survivors {
-        Survivors { kind, oldest: BTreeMap::new(), put_since: BTreeSet::new(), are_deferred: false }
+        Survivors {
+            kind,
+            oldest: BTreeMap::new(),
+            put_since: BTreeSet::new(),
+            are_deferred: false,
+            paused_in: None,
+        }
     }
 
     pub fn add(&mut self, element: &Element) {
