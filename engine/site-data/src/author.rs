@@ -1,7 +1,7 @@
 //! Writes effects of this site into the open batch. The keyspace shows them already.
 
 use squall_config::Config;
-use squall_dataset::Dataset;
+use squall_dataset::{Dataset, hyperloglog};
 use squall_site::{
     Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Operation, Protocol, Step, Writer,
 };
@@ -117,6 +117,17 @@ impl<'a> Author<'a> {
             key,
             Change::Put { kind, element, bytes: &content.bytes, expires: content.expires, merging },
         );
+    }
+
+    /// After PFADD or PFMERGE.
+    pub fn sketch_changed(&mut self, key: Key<'_>) -> Option<()> {
+        let (string, digits) = (self.entry(key)?.string()?, &mut itoa::Buffer::new());
+        let (Shared { state, beside, .. }, bytes) = (&mut *self.shared, string.as_bytes(digits));
+        beside.evictions.note(&Effect { key, change: Change::Set { bytes, expires: None } });
+        state.open(self.writer, &self.config.site_id, self.now_ms);
+        let saved = state.note_sketch(key, bytes, hyperloglog::empty);
+        *self.whole_bytes = (*self.whole_bytes + bytes.len() as u64).saturating_sub(saved as u64);
+        Some(())
     }
 
     /// False if the result has to be sent in its place.

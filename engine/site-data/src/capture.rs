@@ -401,7 +401,7 @@ impl Author<'_> {
                 self.value_begun(key, entry?, edits)
             }
             Part::Value => self.value_changed(key, Merging::Newest)?,
-            Part::Registers => self.value_changed(key, Merging::Sketch)?,
+            Part::Registers => self.sketch_changed(key)?,
             Part::Suffix | Part::Bytes | Part::Bit => self.patched(key, call.patch()?, before)?,
             Part::Number(_) | Part::Counter(..) => {
                 let (element, old) = before.named.first()?;

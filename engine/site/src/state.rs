@@ -1,15 +1,17 @@
 //! What belongs to the dataset of a site besides its keys, and the batch that its primary is writing.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
 
 use crate::changed_keys::ChangedKeys;
+use crate::codec::Reader;
 use crate::edit::Stamp;
-use crate::effect::{Change, Effect};
+use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
 use crate::record::Record;
-use crate::store::Store;
+use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
 use crate::versions::{Author, Versions};
 
@@ -33,6 +35,8 @@ pub struct State {
     /// The batch that is being written, without its bytes, and those.
     open: Option<Batch>,
     written: Vec<u8>,
+    /// The batch of the last HyperLogLog, and the place of its effect there.
+    last_sketch: Option<(Version, Range<usize>)>,
 }
 
 impl State {
@@ -49,6 +53,7 @@ impl State {
             periods,
             open: None,
             written: Vec::new(),
+            last_sketch: None,
         }
     }
 
@@ -72,6 +77,28 @@ impl State {
         effect.write(&mut self.written);
         self.clock.observe(effect);
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
+    }
+
+    /// Adds a HyperLogLog to the open batch. If the effect before it has put one under the same key, no site will show that
+    /// one. It becomes `empty`, and stays for its keyspace event. Returns the bytes that this saves.
+    pub fn note_sketch(&mut self, key: Key<'_>, sketch: &[u8], empty: impl FnOnce() -> Vec<u8>) -> usize {
+        let (kind, merging) = (Kind::String, Merging::Sketch);
+        let blank;
+        let put =
+            |bytes| Effect { key, change: Change::Put { kind, element: b"", bytes, expires: None, merging } };
+        let (version, end) = (self.open_version().expect("a batch is open"), self.written.len());
+        if let Some((batch, last)) = &self.last_sketch
+            && (*batch, last.end) == (version, end)
+            && Effect::read(&mut Reader(&self.written[last.start..])).is_some_and(|it| it.key == key)
+        {
+            self.written.truncate(last.start);
+            blank = empty();
+            put(&blank[..]).write(&mut self.written);
+        }
+        let start = self.written.len();
+        self.note(&put(sketch));
+        self.last_sketch = Some((version, start..self.written.len()));
+        end.saturating_sub(start)
     }
 
     /// The next batch of a writer that has seen all that is here. The store does not show it, so it has to be merged.

@@ -438,3 +438,17 @@ fn every_change_of_an_index_reaches_the_other_site() {
         assert_says(mesh, B, query, part);
     }
 }
+
+#[test]
+fn consecutive_changes_of_a_hyperloglog_send_it_once() {
+    let mesh = &mut sites(2);
+    mesh.isolate(A);
+    say(mesh, B, "PFADD p other");
+    let script = "for n = 1, 600 do redis.call('PFADD', n <= 300 and 'p' or 'q', n) end";
+    mesh.call(A, &["EVAL", script, "0"]);
+    assert!(mesh.info(A, "site_log_bytes").parse::<usize>().expect("a number") < 600 * 40);
+    let counts = ["PFADD r other; PFCOUNT p r", "PFCOUNT q"].map(|read| say(mesh, A, read));
+    heal(mesh);
+    assert_eq!(["PFCOUNT p", "PFCOUNT q"].map(|read| say(mesh, B, read)), counts);
+    assert_at_rest(mesh, &[A, B]);
+}
