@@ -11,7 +11,6 @@ use squall_store::rdb::{LoadOptions, Loader, Loading};
 use squall_store::{Entry, Slot, Stream};
 
 use crate::keys::Keys;
-use crate::late_writes::LateBatch;
 use crate::losses::Reconciled;
 use crate::records::{FindLocalCommand, UNREADABLE, merging_caller};
 use crate::recovery::{Changes, catch_up};
@@ -28,8 +27,6 @@ pub(crate) struct IncomingCopy {
     pub changes: Vec<Bytes>,
     /// In a cluster: the keys of the slots up to this one have replaced those that were here.
     pub installed_until: Option<Slot>,
-    /// Their late writes are repeated once the dataset has replaced this one.
-    pub late: Vec<LateBatch>,
     decoder: Option<Box<Decoder>>,
     received: Option<Box<Received>>,
 }
@@ -230,7 +227,7 @@ impl SiteRange {
             }
             received.put_in_order();
         }
-        self.shared.iter().for_each(|own| received.shared.beside.rewrites.inherit(&own.beside.rewrites));
+        received.shared.inherit_rewrites(self.shared.as_ref());
         if self.slots.is_all() {
             received.resume_groups(data, self.shared.as_ref(), self.slots);
             data.dirty += received.data.keyspace.len() as u64;

@@ -10,7 +10,8 @@
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
-//!   those that must; `rewrites`: what is remembered of them; `late_writes`: what they lack;
+//!   those that must; `rewrites`, `origins`, `rewrite_notes`: what is remembered of them; `late_writes`: what they
+//!   lack; `remedies`: how they get it;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES;
@@ -35,11 +36,14 @@ mod list_effects;
 mod list_ids;
 mod losses;
 mod numbers;
+mod origins;
 mod orphans;
 mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
+mod remedies;
+mod rewrite_notes;
 mod rewrites;
 mod site;
 mod sorted_ids;
@@ -51,6 +55,7 @@ pub use capture::SiteCommand;
 pub use check::{SlotScan, different_keys};
 pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
 pub use invariants::{Histories, ObservedKeys};
+pub use late_writes::{DueKey, Occasion};
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
 pub use recovery::RecoveryProgress;

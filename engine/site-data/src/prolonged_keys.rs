@@ -1,31 +1,36 @@
 //! Another site may delete a key as expired that this one has prolonged in time: to begin it anew, for want of memory, or on
 //! the word of a second primary of this site. This site then writes the key again, concurrently with that delete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_dataset::Dataset;
 use squall_site::{
-    Batch, Change, Content, Effect, Key, Kind, Merging, Protocol, SlotRange, State, Version, VersionVector,
-    Writer,
+    Batch, Change, Content, Effect, Key, Kind, Merging, Name, Protocol, SlotRange, State, Version,
+    VersionVector, Writer,
 };
 use squall_store::{List, Stream};
 
 use crate::author::Author;
 use crate::elements::{ENTRY, content_of, expiry_of, kind_of, len_of, try_each_name};
 use crate::expired_keys::Namesake;
-use crate::late_writes::LateBatch;
 use crate::recovery::SLICE_LOG_BYTES;
+use crate::rewrites::marker_of;
 use crate::site::{Shared, SiteData};
 
 /// How far a received dataset has been searched for such deletes, and then for late writes.
 #[derive(Default)]
 pub(crate) struct ExpirySearch {
     read: VersionVector,
-    /// What each writer had seen at its last batch that is read, at least.
-    knew: BTreeMap<Writer, VersionVector>,
+    /// What each writer had seen at its last batch that is read, at least. True if that is all.
+    knew: BTreeMap<Writer, (VersionVector, bool)>,
+    /// For each key that this site has written again, what the deletes had seen.
+    erased: BTreeMap<(usize, Name), VersionVector>,
+    /// The HyperLogLogs and short bitmaps that have been written so far. Each write replaces the value, so a delete may
+    /// have seen none of this site's.
+    united: BTreeSet<(usize, Name)>,
     phase: Phase,
-    /// The caller takes them after each slice.
-    pub late: Vec<LateBatch>,
+    /// The keys on whose rewrites nothing can be repeated after the full sync.
+    lost: BTreeSet<(usize, Name)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -88,14 +93,22 @@ impl SiteData<'_> {
         if batch.effects().any(is_expiry)
             && let Some(knew) = self.site.shared_of(slots).map(|it| it.state.ledger.knew_at(batch))
         {
-            self.undo_expiries(slots, batch, &knew);
+            self.undo_expiries(slots, batch, &knew, &BTreeSet::new());
         }
     }
 
-    fn undo_expiries(&mut self, slots: SlotRange, batch: &Batch, knew: &VersionVector) {
+    /// See [`ExpirySearch::united`].
+    fn undo_expiries(
+        &mut self,
+        slots: SlotRange,
+        batch: &Batch,
+        knew: &VersionVector,
+        united: &BTreeSet<(usize, Name)>,
+    ) {
         let mut effects = batch.effects();
         while let Some(Effect { key, change }) = effects.find(|effect| is_expiry(*effect)) {
-            if !self.has_prolonged(slots, key, (batch.version, knew)) {
+            let is_united = united.contains(&(key.db, key.name.into()));
+            if !self.has_prolonged(slots, key, (batch.version, knew), is_united) {
                 continue;
             }
             if let Some(namesake) = Namesake::read(change) {
@@ -155,22 +168,34 @@ impl SiteData<'_> {
         search.read.unite(&own.state.ledger.seen);
         search.read.unite(&ledger.dropped);
         let seen = own.state.ledger.seen.clone();
-        // The slots of a cluster are installed in several turns, which a failover may interrupt.
-        let may_wait = merges
-            && slots.is_all()
-            && !own.beside.rewrites.all().any(|(_, it)| own.has_made(it) && ledger.stable.has(it.version));
         for batch in ledger.batches_beyond(&search.read.clone()).into_iter().flatten() {
             let (Version { writer, number, .. }, own) = (batch.version, self.site.shared_of(slots));
-            let first = || own.map(|own| own.state.ledger.knew(writer)).unwrap_or_default();
-            let knew = search.knew.entry(writer).or_insert_with(first);
+            let first = || {
+                let mut knew = own.map(|own| own.state.ledger.knew(writer)).unwrap_or_default();
+                let learned =
+                    theirs.state.changed.learned(writer, ledger).filter(|_| seen.covers(&ledger.agreed));
+                learned.iter().for_each(|learned| knew.unite(learned));
+                (knew, learned.is_some() || seen.of(writer) >= ledger.dropped.of(writer))
+            };
+            let (knew, is_exact) = search.knew.entry(writer).or_insert_with(first);
             knew.unite(batch.learned());
             knew.raise(writer, number);
             if search.phase == Phase::Deletes {
-                self.undo_expiries(slots, &batch, knew);
+                let knew = knew.clone();
+                self.search_deletes(slots, (&batch, &knew), ledger.site_of_batch(&batch), search);
             } else {
-                let is_exact = seen.of(writer) >= ledger.dropped.of(writer);
-                let late = LateBatch { batch: batch.clone(), knew: knew.clone(), is_exact };
-                search.late.extend(self.postpone_or_keep(slots, late, may_wait));
+                for mut late in own.map(|own| own.late_writes(&batch, knew, *is_exact)).unwrap_or_default() {
+                    let key = (late.effect().key.db, late.effect().key.name.into());
+                    let is_old = |own: &Shared| {
+                        own.beside.rewrites.of(late.effect().key).all(|it| !knew.has(it.delete))
+                    };
+                    late.is_erased = search.erased.get(&key).is_some_and(|it| it.has(batch.version))
+                        && self.site.shared_of(slots).is_some_and(is_old);
+                    match merges && !search.lost.contains(&key) {
+                        true => self.expect_late_write(slots, &late),
+                        false => self.give_up(slots, &late),
+                    }
+                }
             }
             search.read.raise(writer, number);
             bytes += batch.bytes.len();
@@ -181,26 +206,49 @@ impl SiteData<'_> {
         let phase = if search.phase == Phase::Deletes {
             self.delete_expired_namesakes_beside(slots, theirs);
             self.undo_dropped_expiries(slots, theirs, their_keys);
+            search.lost.extend(self.keys_without_rewrites(slots, theirs));
+            self.give_up_queues(slots, |key, _| search.lost.contains(&(key.db, key.name.into())));
             let has_rewrites = self.site.shared_of(slots).is_some_and(|it| !it.beside.rewrites.is_empty());
             if has_rewrites { Phase::LateWrites } else { Phase::Complete }
         } else {
             self.count_dropped_late_writes(slots, theirs);
             Phase::Complete
         };
-        *search = ExpirySearch { phase, late: std::mem::take(&mut search.late), ..ExpirySearch::default() };
+        (search.phase, search.read, search.knew) = (phase, VersionVector::default(), BTreeMap::new());
         phase == Phase::Complete
     }
 
-    /// A full sync may break and be repeated, so late writes wait for its end. Returns the batch if it has any that do.
-    fn postpone_or_keep(&mut self, slots: SlotRange, late: LateBatch, may_wait: bool) -> Option<LateBatch> {
-        let writes = late.writes(self.site, slots);
-        if may_wait {
-            return (!writes.is_empty()).then_some(late);
+    /// Reads a batch of `site`, whose author `knew` these.
+    fn search_deletes(
+        &mut self,
+        slots: SlotRange,
+        (batch, knew): (&Batch, &VersionVector),
+        site: &str,
+        search: &mut ExpirySearch,
+    ) {
+        // A predecessor may have repeated the writes of this key.
+        let marker = marker_of(batch).filter(|_| site == self.data.config.site_id);
+        search.lost.extend(marker.map(|(key, _)| (key.db, key.name.into())));
+        self.undo_expiries(slots, batch, knew, &search.united);
+        let Some(own) = self.site.shared_of(slots) else { return };
+        for effect @ Effect { key, change } in batch.effects() {
+            let is_united = matches!(change, Change::Put { merging: Merging::Sketch | Merging::Bits, .. });
+            if is_united && own.state.versions.has(key) {
+                search.united.insert((key.db, key.name.into()));
+            } else if is_expiry(effect) && own.beside.rewrites.get(key).is_some() {
+                search.erased.entry((key.db, key.name.into())).or_default().unite(knew);
+            }
         }
-        for (db, name, change) in writes {
-            self.take_late_write(slots, &late, Effect { key: Key { db, name: &name }, change }, false);
-        }
-        None
+    }
+
+    /// The keys whose rewrites may have lost their versions in the dataset `theirs`.
+    fn keys_without_rewrites(&self, slots: SlotRange, theirs: &Shared) -> Vec<(usize, Name)> {
+        let (Some(own), State { ledger, versions, .. }) = (self.site.shared_of(slots), &theirs.state) else {
+            return Vec::new();
+        };
+        own.rewritten_keys(|key, rewrite| {
+            ledger.stable.has(rewrite.version) && !versions.keeps(key, rewrite.version)
+        })
     }
 
     /// Of batches that have left the log, only the changed keys tell.
@@ -209,8 +257,9 @@ impl SiteData<'_> {
         let (ledger, mut found) = (&own.state.ledger, Vec::new());
         let is_new = |version| !ledger.seen.has(version);
         for key in own.state.versions.keys() {
-            let is_early =
-                |by: &Version| is_new(*by) && self.has_prolonged(slots, key, (*by, &ledger.knew(by.writer)));
+            let is_early = |by: &Version| {
+                is_new(*by) && self.has_prolonged(slots, key, (*by, &ledger.knew(by.writer)), false)
+            };
             let renewal = changed.renewals(key).filter(is_early).min();
             let Some(by) = renewal.or_else(|| changed.expiries(key).filter(is_early).min()) else { continue };
             let exists = their_keys.keyspace.db(key.db).contains(key.name);
@@ -257,13 +306,19 @@ impl SiteData<'_> {
     }
 
     /// Whether this site has given the key of `delete` a time that still runs, and that the author of `delete` had not seen.
-    fn has_prolonged(&self, slots: SlotRange, key: Key<'_>, delete: (Version, &VersionVector)) -> bool {
+    fn has_prolonged(
+        &self,
+        slots: SlotRange,
+        key: Key<'_>,
+        delete: (Version, &VersionVector),
+        is_united: bool,
+    ) -> bool {
         let Some(own @ Shared { state, .. }) = self.site.shared_of(slots) else { return false };
         state.versions.is_prolonged(key, delete, |by| own.is_home_of(by))
             && key.db < self.data.keyspace.databases()
             && self.data.keyspace.db(key.db).contains(key.name)
             && !self.has_expired(key)
-            && (self.has_stable_elements(state, key) || {
+            && (is_united || self.has_stable_elements(state, key) || {
                 let mut is_same_key = false;
                 state.versions.for_each_element(key, |_, _, it| is_same_key |= it.is_partly_known(delete.1));
                 is_same_key

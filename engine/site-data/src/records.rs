@@ -247,7 +247,6 @@ impl Shared {
             home.clone_from(&data.config.site_id);
         }
         let is_own = state.ledger.site_of_batch(batch) == home;
-        beside.rewrites.note(batch);
         prefetch_keys(data, batch, state);
         let (mut dirty, mut defines) = (data.dirty, false);
         let keys = &mut Keys { data, beside, list_event: "rpush" };
@@ -265,6 +264,7 @@ impl Shared {
             dirty = keys.data.dirty;
         });
         keys.evict_incomplete(missing, batch, state);
+        self.follow_rewrites(batch);
         Ok(defines)
     }
 }

@@ -179,6 +179,9 @@ impl SiteData<'_> {
         }
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;
+        if !matches!(recovery, Recovery::Discard | Recovery::Merge) {
+            self.give_up_queues(slots, |_, _| true);
+        }
         let is_prepared = matches!(recovery, Recovery::Discard | Recovery::Reconcile)
             || self.keep_keys_prolonged_beside(
                 slots,
@@ -201,7 +204,6 @@ impl SiteData<'_> {
             copy.changes.push(record.to_words().1);
             propagate_record(self.data, slots, &record);
         }
-        copy.late.append(&mut progress.expiries.late);
         let range = self.site.range_mut(slots).expect("it was there above");
         range.copy = copy;
         Ok(is_complete?.then(|| range.next_installing_record(self.data)))

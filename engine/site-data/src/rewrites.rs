@@ -1,5 +1,5 @@
-//! What sites remember of a prolonged key that was written again, until that is stable. Late writes need it to find the
-//! values that have taken the place of theirs.
+//! What sites remember of a prolonged key that was written again, until that is stable. It follows from the batches, so
+//! all servers of a site have the same.
 //!
 //! Markers travel as [`Change::WithinSite`], which older releases ignore:
 //!
@@ -8,171 +8,214 @@
 //! again                      begins a batch that repeats a late write
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use squall_site::codec::{Put, Reader, piece};
-use squall_site::{Batch, Change, Effect, Key, Kind, Name, Version, VersionVector, Writer};
+use squall_site::{Batch, Change, Effect, Key, Name, Version, VersionVector, Writer};
 
 use crate::author::Author;
+use crate::late_writes::{LateWrite, WriteId};
+use crate::origins::{Origin, Origins};
+use crate::rewrite_notes::Note;
 use crate::site::Shared;
 
 const AGAIN: &str = "again";
 pub(crate) const REPETITION: Change<'static> = Change::WithinSite(AGAIN.as_bytes());
-
-/// The kind and the name of an element.
-pub(crate) type Place<'a> = (Kind, &'a [u8]);
-type Origins = BTreeMap<(Kind, Name), Origin>;
+/// In place of the delete, marks a stored row whose name holds all about a key. Older releases take it for the rewrite
+/// of a key that does not exist.
+const WHOLE_KEY: Version = Version::STABLE;
 
 #[derive(Clone)]
 pub(crate) struct Rewrite {
     pub version: Version,
     /// The batch that has deleted the key as expired.
     pub delete: Version,
-    /// Only the process that has made the rewrite knows them. An element that is missing here was stable.
-    origins: Option<Arc<Origins>>,
-    counted_at_ms: Option<u64>,
+    /// `None` if an older release has made it.
+    pub origins: Option<Origins>,
 }
 
-/// What an element of a rewrite stands for.
 #[derive(Clone, Default)]
-pub(crate) struct Origin {
-    /// The values that were not stable. True for one that the delete had not seen, and so has not removed.
-    pub values: Vec<(Version, bool)>,
-    /// The batches of the edits that it has, also by repetition.
-    pub edits: VersionVector,
-    /// The batches that have repeated edits, as long as it has had no others since the rewrite.
-    pub repetitions: VersionVector,
+pub(crate) struct RewrittenKey {
+    /// Those of all sites.
+    pub rewrites: BTreeMap<Version, Rewrite>,
+    /// The last one of each writer.
+    last: VersionVector,
+    /// The writes that have merged, and that this site may have to repeat.
+    pub queue: BTreeMap<WriteId, LateWrite>,
+    /// Those that join the queue if a full sync brings them, by batch and index.
+    expected: BTreeMap<(Version, u64), LateWrite>,
+    /// The batches in which this site has repeated writes.
+    pub repetitions: BTreeSet<Version>,
+    /// When this process has counted the first loss.
+    pub counted_at_ms: Option<u64>,
 }
 
-/// The rewrites of all sites that are not stable, by database and key.
+/// By database and key.
 #[derive(Clone, Default)]
-pub(crate) struct Rewrites(BTreeMap<(usize, Name), BTreeMap<Version, Rewrite>>);
-
-impl Origin {
-    pub fn of(value: Version) -> Origin {
-        Origin { values: vec![(value, true)], ..Origin::default() }
-    }
+pub(crate) struct Rewrites {
+    keys: BTreeMap<(usize, Name), Arc<RewrittenKey>>,
+    /// The keys whose queues have grown since the primary has looked at them.
+    pub grown: BTreeSet<(usize, Name)>,
 }
 
 impl Rewrite {
     pub fn marker(delete: Version) -> String {
         format!("{AGAIN} {} {}", delete.writer.0, delete.number)
     }
+}
 
-    /// `None` if it is unknown, or stable.
-    pub fn origin(&self, (kind, name): Place<'_>) -> Option<&Origin> {
-        self.origins.as_ref()?.get(&(kind, name.into()))
+impl RewrittenKey {
+    /// Merges a late edit into the histories of the rewrites that it has `passed`. `by` repeats it, and has `seen` these
+    /// batches. Returns the edit for the value of the last rewrite, unless it is void.
+    pub fn pass_edit(
+        &mut self,
+        late: &LateWrite,
+        passed: &[Version],
+        (by, seen): (Version, &VersionVector),
+    ) -> Option<Vec<u8>> {
+        let Change::Edit { kind, element, stamp, edit } = late.effect().change else { return None };
+        let ((first, later), mark) = (passed.split_first()?, (stamp, late.version()));
+        let mut edit = self.rewrites.get_mut(first)?.origin_mut((kind, element))?.edits.merge(
+            edit,
+            mark,
+            late.knew(),
+        )?;
+        for rewrite in later {
+            let history = &mut self.rewrites.get_mut(rewrite)?.origin_mut((kind, element))?.edits;
+            edit = history
+                .transform(&edit, mark, &|it| self.repetitions.contains(&it) || late.knew().has(it))?;
+            history.merge(&edit, (stamp, by), seen);
+            self.repetitions.insert(by);
+        }
+        Some(edit)
     }
 
-    pub fn has_origins(&self) -> bool {
-        self.origins.is_some()
+    fn find_last(&mut self) {
+        self.last = VersionVector::default();
+        self.rewrites.keys().for_each(|it| self.last.raise(it.writer, it.number));
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.list(self.rewrites.values(), |out, rewrite| {
+            rewrite.version.write(out);
+            rewrite.delete.write(out);
+            out.list(&rewrite.origins, |out, origins| origins.write(out));
+        });
+        out.list(self.queue.values(), |out, late| late.write(out));
+        out.list(self.expected.values(), |out, late| late.write(out));
+        out.list(&self.repetitions, |out, by| by.write(out));
+    }
+
+    fn read(from: &mut Reader<'_>) -> Option<RewrittenKey> {
+        let rewrite = |from: &mut Reader<'_>| {
+            let (version, delete) = (Version::read(from)?, Version::read(from)?);
+            Some((version, Rewrite { version, delete, origins: from.option(Origins::read)? }))
+        };
+        Some(RewrittenKey {
+            rewrites: from.list(rewrite)?,
+            queue: from.list(|from| LateWrite::read(from).map(|it| (it.id(), it)))?,
+            expected: from.list(|from| LateWrite::read(from).map(|it| ((it.version(), it.index), it)))?,
+            repetitions: from.list(Version::read)?,
+            ..RewrittenKey::default()
+        })
     }
 }
 
 impl Rewrites {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
+    }
+
+    pub fn get(&self, key: Key<'_>) -> Option<&RewrittenKey> {
+        self.keys.get(&(key.db, key.name.into())).map(Arc::as_ref)
+    }
+
+    pub fn get_mut(&mut self, key: Key<'_>) -> Option<&mut RewrittenKey> {
+        self.keys.get_mut(&(key.db, key.name.into())).map(Arc::make_mut)
+    }
+
+    fn entry(&mut self, key: Key<'_>) -> &mut RewrittenKey {
+        Arc::make_mut(self.keys.entry((key.db, key.name.into())).or_default())
     }
 
     pub fn of(&self, key: Key<'_>) -> impl Iterator<Item = &Rewrite> {
-        self.0.get(&(key.db, key.name.into())).into_iter().flat_map(BTreeMap::values)
-    }
-
-    pub fn get(&self, key: Key<'_>, version: Version) -> Option<&Rewrite> {
-        self.0.get(&(key.db, key.name.into()))?.get(&version)
+        self.get(key).into_iter().flat_map(|it| it.rewrites.values())
     }
 
     pub fn all(&self) -> impl Iterator<Item = (Key<'_>, &Rewrite)> {
-        self.0.iter().flat_map(|((db, name), all)| all.values().map(move |it| (Key { db: *db, name }, it)))
+        self.keys
+            .iter()
+            .flat_map(|((db, name), of)| of.rewrites.values().map(move |it| (Key { db: *db, name }, it)))
     }
 
-    pub fn insert(&mut self, key: Key<'_>, version: Version, delete: Version, origins: Option<Origins>) {
-        let rewrite = Rewrite { version, delete, origins: origins.map(Arc::new), counted_at_ms: None };
-        self.0.entry((key.db, key.name.into())).or_default().entry(version).or_insert(rewrite);
+    fn insert(&mut self, key: Key<'_>, version: Version, delete: Version) -> &mut Rewrite {
+        let entry = self.entry(key);
+        entry.last.raise(version.writer, version.number);
+        entry.rewrites.entry(version).or_insert(Rewrite { version, delete, origins: None })
     }
 
-    pub fn set_origin(&mut self, key: Key<'_>, version: Version, (kind, name): Place<'_>, origin: Origin) {
-        let rewrite = self.0.get_mut(&(key.db, key.name.into())).and_then(|all| all.get_mut(&version));
-        if let Some(origins) = rewrite.and_then(|it| it.origins.as_mut()) {
-            Arc::make_mut(origins).insert((kind, name.into()), origin);
+    pub fn expect(&mut self, late: LateWrite) {
+        if let Some(rewritten) = self.get_mut(late.effect().key) {
+            rewritten.expected.insert((late.version(), late.index), late);
         }
     }
 
-    /// Remembers a batch of any site, if it is a rewrite.
-    pub fn note(&mut self, batch: &Batch) -> Option<()> {
-        let (key, rest) = marker_of(batch)?;
-        self.insert(
-            key,
-            batch.version,
-            named_batch(&mut std::str::from_utf8(rest).ok()?.split_whitespace())?,
-            None,
-        );
-        Some(())
-    }
-
-    /// After a full sync: takes over what only this process has known of the same rewrites.
-    pub fn inherit(&mut self, old: &Rewrites) {
-        for (key, all) in &mut self.0 {
-            let known = old.0.get(key).into_iter().flatten();
-            known.for_each(|(version, old)| {
-                all.get_mut(version).into_iter().for_each(|it| it.clone_from(old))
-            });
-        }
-    }
-
-    /// Whether an author who `knew` these batches, but not the rewrite, had the values that an element of it stands for.
-    /// `None` if it had only some of them, or if that is unknown.
-    pub fn was_shown_to(
-        &self,
-        key: Key<'_>,
-        rewrite: &Rewrite,
-        place: Place<'_>,
-        knew: &VersionVector,
-    ) -> Option<bool> {
-        let is_old = !knew.has(rewrite.delete);
-        let Some(origin) = rewrite.origin(place).filter(|it| !it.values.is_empty()) else {
-            return (rewrite.has_origins() || !is_old).then_some(is_old);
-        };
-        let had = |&(version, has_stayed): &(Version, bool)| match self.get(key, version) {
-            Some(earlier) if !knew.has(version) => self.was_shown_to(key, earlier, place, knew),
-            _ => Some(knew.has(version) && (is_old || has_stayed)),
-        };
-        origin.values.iter().map(had).reduce(|one, other| one.filter(|_| one == other))?
-    }
-
-    /// When the first loss of the key was counted, and whether that is now.
-    pub fn count(&mut self, key: Key<'_>, now_ms: u64) -> Option<(u64, bool)> {
-        let all = self.0.get_mut(&(key.db, key.name.into()))?;
-        let earlier = all.values().find_map(|it| it.counted_at_ms);
-        all.values_mut().next()?.counted_at_ms = earlier.or(Some(now_ms));
-        Some((earlier.unwrap_or(now_ms), earlier.is_none()))
+    fn enqueue(&mut self, late: LateWrite) {
+        let key = late.effect().key;
+        self.grown.insert((key.db, key.name.into()));
+        self.entry(key).queue.insert(late.id(), late);
     }
 
     pub fn forget(&mut self, stable: &VersionVector) {
-        self.0.retain(|_, rewrites| {
-            rewrites.retain(|version, _| !stable.has(*version));
-            !rewrites.is_empty()
+        self.grown.clear();
+        self.keys.retain(|_, key| {
+            if key.rewrites.keys().any(|version| stable.has(*version)) {
+                let key = Arc::make_mut(key);
+                key.rewrites.retain(|version, _| !stable.has(*version));
+                key.find_last();
+            }
+            !key.rewrites.is_empty()
         });
     }
 
     pub fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
-        self.0.into_iter().flat_map(|((db, name), rewrites)| {
+        self.keys.into_iter().flat_map(|((db, name), key)| {
+            let mut whole = Vec::new();
+            whole.string(&name);
+            key.write(&mut whole);
+            let rows = key.rewrites.values().map(|it| (&name[..], it.version, it.delete));
+            let last = key.rewrites.keys().next().map(|version| (&whole[..], *version, WHOLE_KEY));
             piece(|out| {
-                for rewrite in rewrites.values() {
+                for (name, version, delete) in rows.chain(last) {
                     out.number(db as u64);
-                    out.string(&name);
-                    rewrite.version.write(out);
-                    rewrite.delete.write(out);
+                    out.string(name);
+                    version.write(out);
+                    delete.write(out);
                 }
             })
         })
     }
 
     pub fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
-        let key = Key { db: from.index()?, name: from.string()? };
-        self.insert(key, Version::read(from)?, Version::read(from)?, None);
+        let (db, name, version, delete) =
+            (from.index()?, from.string()?, Version::read(from)?, Version::read(from)?);
+        if delete == WHOLE_KEY {
+            let whole = &mut Reader(name);
+            self.overlay(Key { db, name: whole.string()? }, RewrittenKey::read(whole)?);
+        } else {
+            self.insert(Key { db, name }, version, delete);
+        }
         Some(())
+    }
+
+    /// Keeps only those rewrites of the key that `newer` lacks.
+    fn overlay(&mut self, key: Key<'_>, newer: RewrittenKey) {
+        let entry = self.entry(key);
+        for (version, rewrite) in std::mem::replace(entry, newer).rewrites {
+            entry.rewrites.entry(version).or_insert(rewrite);
+        }
+        entry.find_last();
     }
 }
 
@@ -185,36 +228,106 @@ pub(crate) fn named_batch<'a>(words: &mut impl Iterator<Item = &'a str>) -> Opti
     })
 }
 
-/// The key of a batch's marker, and what follows [`AGAIN`].
-fn marker_of(batch: &Batch) -> Option<(Key<'_>, &[u8])> {
+/// The key of a rewrite, with the delete that it undoes, or that of a repetition.
+pub(crate) fn marker_of(batch: &Batch) -> Option<(Key<'_>, Option<Version>)> {
     let Effect { key, change: Change::WithinSite(text) } = batch.effects().next()? else { return None };
-    Some((key, text.strip_prefix(AGAIN.as_bytes())?))
-}
-
-/// Whether the batch is a rewrite or a repetition.
-pub(crate) fn is_again(batch: &Batch) -> bool {
-    marker_of(batch).is_some()
+    let rest = std::str::from_utf8(text.strip_prefix(AGAIN.as_bytes())?).ok()?;
+    Some((key, named_batch(&mut rest.split_whitespace())))
 }
 
 impl Author<'_> {
-    /// The first effect of a batch that writes the key again. The author of `delete` `knew` these batches.
+    /// The first effects of a batch that writes the key again. The author of `delete` `knew` these batches.
     pub(crate) fn begin_rewrite(&mut self, key: Key<'_>, (delete, knew): (Version, &VersionVector)) {
-        self.note(key, Change::WithinSite(Rewrite::marker(delete).as_bytes()));
-        let (Shared { state, beside, .. }, mut origins) = (&mut *self.shared, Origins::new());
+        let state = &self.shared.state;
+        let mut origins = Origins { seen: state.ledger.seen.clone(), elements: BTreeMap::new() };
         state.versions.for_each_element(key, |kind, name, element| {
-            let values = element.shown_values().map(|it| (it.version, !knew.has(it.version))).collect();
-            origins.insert(
-                (kind, name.into()),
-                Origin { values, edits: element.edited_by(), ..Origin::default() },
-            );
+            origins.elements.insert((kind, name.into()), Origin::of(element, knew));
         });
-        let version = state.open_version().expect("an effect was written");
-        beside.rewrites.insert(key, version, delete, Some(origins));
+        self.note(key, Change::WithinSite(Rewrite::marker(delete).as_bytes()));
+        self.note(key, Change::WithinSite(&Note::Origins(origins.clone()).to_bytes()));
+        let version = self.shared.state.open_version().expect("an effect was written");
+        self.shared.beside.rewrites.insert(key, version, delete).origins = Some(origins);
     }
 }
 
 impl Shared {
     pub(crate) fn has_made(&self, rewrite: &Rewrite) -> bool {
         self.state.ledger.site_of(rewrite.version.writer) == Some(&self.home)
+    }
+
+    /// The writers of this site that have written the key again, each with the number of its last rewrite.
+    pub(crate) fn own_rewriters(&self, key: Key<'_>) -> impl Iterator<Item = (Writer, u64)> {
+        let all = self.beside.rewrites.get(key).into_iter().flat_map(|it| it.last.iter());
+        all.filter(|(writer, _)| self.state.ledger.site_of(*writer) == Some(&self.home))
+    }
+
+    pub(crate) fn knows_own_rewrites(&self, key: Key<'_>, knew: &VersionVector) -> bool {
+        self.own_rewriters(key).all(|(writer, number)| knew.of(writer) >= number)
+    }
+
+    /// After a batch of any site has merged.
+    pub(crate) fn follow_rewrites(&mut self, batch: &Batch) {
+        let marker = marker_of(batch);
+        if marker.is_none() && self.beside.rewrites.is_empty() {
+            return;
+        }
+        let knew = self.state.ledger.knew(batch.version.writer);
+        if let Some((key, delete)) = marker {
+            delete.into_iter().for_each(|delete| _ = self.beside.rewrites.insert(key, batch.version, delete));
+            self.follow_notes(key, batch, &knew);
+        }
+        self.late_writes(batch, &knew, true).into_iter().for_each(|late| self.beside.rewrites.enqueue(late));
+    }
+
+    fn follow_notes(&mut self, key: Key<'_>, batch: &Batch, knew: &VersionVector) -> Option<()> {
+        // What a predecessor has repeated on a value that is replaced has to be repeated again.
+        let counts = self.is_home_of(batch.version) && self.knows_own_rewrites(key, knew);
+        let (rewrites, mut edited) = (&mut self.beside.rewrites, None);
+        for Effect { change, .. } in batch.effects() {
+            let rewritten = rewrites.get_mut(key)?;
+            match Note::read(change) {
+                Some(Note::Origins(origins)) => {
+                    rewritten.rewrites.get_mut(&batch.version)?.origins = Some(origins)
+                }
+                _ if !counts => {}
+                Some(Note::Parts(rewrite, (kind, name), parts)) => {
+                    rewritten.rewrites.get_mut(&rewrite)?.origin_mut((kind, &name))?.parts = parts
+                }
+                Some(Note::Done(id, passed)) => {
+                    // The primary has done this when it made the batch.
+                    if let Some(late) = rewritten.queue.remove(&id) {
+                        rewritten.pass_edit(&late, &passed, (batch.version, knew));
+                    }
+                    edited = passed.last().copied();
+                }
+                Some(Note::Expected(late)) => rewrites.expect(late),
+                None if let Change::Step { kind, element, .. } | Change::Edit { kind, element, .. } =
+                    change =>
+                {
+                    rewritten.repetitions.insert(batch.version);
+                    rewritten.rewrites.get_mut(&edited?)?.origin_mut((kind, element))?.repeated_edits += 1;
+                }
+                None => {}
+            }
+        }
+        Some(())
+    }
+
+    /// This dataset of another site replaces `old`. The queues are each site's own.
+    pub(crate) fn inherit_rewrites(&mut self, old: Option<&Shared>) {
+        let (ledger, rewrites) = (&self.state.ledger, &mut self.beside.rewrites);
+        for key in rewrites.keys.values_mut().map(Arc::make_mut) {
+            *key = RewrittenKey { rewrites: std::mem::take(&mut key.rewrites), ..RewrittenKey::default() };
+            key.find_last();
+        }
+        let Some(old) = old.filter(|old| ledger.seen.covers(&old.state.ledger.seen)) else { return };
+        for ((db, name), key) in &old.beside.rewrites.keys {
+            let mut key = RewrittenKey::clone(key);
+            let expected = std::mem::take(&mut key.expected).into_values();
+            rewrites.overlay(Key { db: *db, name }, key);
+            let is_new =
+                |it: &LateWrite| ledger.seen.has(it.version()) && !old.state.ledger.seen.has(it.version());
+            expected.filter(is_new).for_each(|late| rewrites.enqueue(late));
+        }
     }
 }

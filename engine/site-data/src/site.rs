@@ -214,6 +214,10 @@ impl Site {
         self.range(slots)?.shared.as_ref()
     }
 
+    pub(crate) fn shared_mut(&mut self, slots: SlotRange) -> Option<&mut Shared> {
+        self.range_mut(slots)?.shared.as_mut()
+    }
+
     /// Whether it has a dataset, and every site reads what the first release of sites did not have.
     pub fn is_upgraded(&self) -> bool {
         self.all_shared().next().is_some()

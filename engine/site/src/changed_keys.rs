@@ -5,15 +5,17 @@
 //! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
 //! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a row for this,
 //! and one for its writer's last change before. A string that was appended to has a row for that, too.
+//!
+//! A batch names only what its author has learned since its last one. So each pair of writers has a row for that.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{Put, Reader};
 use crate::effect::Change;
-use crate::ledger::Batch;
+use crate::ledger::{Batch, Ledger};
 use crate::store::{Key, Store};
 use crate::table::Table;
-use crate::version_vector::Version;
+use crate::version_vector::{Version, VersionVector, Writer};
 
 /// Higher databases share this number.
 const DB_MAX: usize = 255;
@@ -56,6 +58,10 @@ fn before_renewal_id(id: u64) -> u64 {
 
 fn append_id(id: u64) -> u64 {
     id ^ 1 << 53
+}
+
+fn learning_id(writer: Writer, of: Writer) -> u64 {
+    (DB_MAX as u64) << 56 | xxh3_64_with_seed(&of.0.to_be_bytes(), writer.0) >> 8
 }
 
 /// Whether the change surely came first. A batch does not name all that its author had seen.
@@ -108,6 +114,14 @@ impl ChangedKeys {
         changes.any(|it| counts(it) && (it.writer != delete.writer || it.number < delete.number))
     }
 
+    /// What a writer has learned in the batches that have left the log. `None` if an older release has dropped them.
+    pub fn learned(&self, writer: Writer, ledger: &Ledger) -> Option<VersionVector> {
+        let mut learned = VersionVector::default();
+        let rows = ledger.seen.iter().flat_map(|(of, _)| self.versions(learning_id(writer, of)));
+        rows.for_each(|it| learned.raise(it.writer, it.number));
+        (learned.of(writer) == ledger.dropped.of(writer)).then_some(learned)
+    }
+
     fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
         self.0.candidates(id).filter(move |row| row.0 == id).map(|row| row.1)
     }
@@ -118,6 +132,12 @@ impl ChangedKeys {
     }
 
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
+        for (writer, number) in batch.learned.iter().chain([(batch.version.writer, batch.version.number)]) {
+            self.raise(
+                learning_id(batch.version.writer, writer),
+                Version { writer, number, ..batch.version },
+            );
+        }
         let mut effects = batch.effects().filter(|effect| store.owns(effect.key)).peekable();
         while let Some(effect) = effects.next() {
             let id = id_of(effect.key);

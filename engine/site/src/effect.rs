@@ -149,7 +149,7 @@ impl<'a> Change<'a> {
 }
 
 impl Kind {
-    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Kind> {
+    pub fn read(from: &mut Reader<'_>) -> Option<Kind> {
         Kind::numbered(from.index()?)
     }
 
@@ -173,7 +173,7 @@ impl Merging {
 
 impl<'a> Effect<'a> {
     #[inline]
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+    pub fn write(&self, out: &mut Vec<u8>) {
         out.number(self.key.db as u64);
         out.string(self.key.name);
         let mut begin = |number: u8, kind: Kind, element: &[u8]| {
@@ -278,6 +278,13 @@ impl<'a> Effect<'a> {
 /// The effects of a batch.
 #[derive(Clone, Debug)]
 pub struct Effects<'a>(pub(crate) Reader<'a>);
+
+impl Effects<'_> {
+    /// Reads what [`Effect::write`] has written.
+    pub fn of(bytes: &[u8]) -> Effects<'_> {
+        Effects(Reader(bytes))
+    }
+}
 
 impl<'a> Iterator for Effects<'a> {
     type Item = Effect<'a>;

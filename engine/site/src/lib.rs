@@ -60,4 +60,4 @@ pub use store::{Content, Key, Store};
 pub use stored::StateReader;
 pub use table::Table;
 pub use version_vector::{Version, VersionVector, Writer};
-pub use versions::{Element, Name, Value, Versions};
+pub use versions::{EditHistory, Element, Name, Value, Versions};

@@ -3,8 +3,8 @@
 use squall_clock::UnixMs;
 use squall_dataset::table::{DataHandler, Footprint};
 use squall_resp::{Args, Output};
-use squall_site::{Effect, Key, Record, Recovery, SlotRange};
-use squall_site_data::{RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
+use squall_site::{Record, Recovery, SlotRange};
+use squall_site_data::{DueKey, RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
 
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
@@ -76,17 +76,13 @@ impl Engine {
             own.delete_expired_namesakes(slots, batch);
         }
         own.seal_batch();
-        let (orphans, late) = (own.find_orphans(slots, record), own.late_batches(slots, record));
-        self.apply_site_record(slots, record, &self.config.clone().site_id)?;
-        propagate_record(&mut self.data, slots, record);
-        for late in &late {
-            for (db, name, change) in late.writes(self.own_site().site, slots) {
-                let effect = Effect { key: Key { db, name: &name }, change };
-                if let Some(batch) = self.own_site().take_late_write(slots, late, effect, true) {
-                    self.write_site_record(slots, &Record::Batch(batch))?;
-                }
-            }
-        }
+        let due = own.keys_due_before(slots, record);
+        repeat_late_writes(self, slots, &due)?;
+        let orphans = self.own_site().find_orphans(slots, record);
+        apply_and_propagate(self, slots, record)?;
+        // The record may have made this a plain server.
+        let due = self.site_data().map(|mut own| own.keys_due_now(slots)).unwrap_or_default();
+        repeat_late_writes(self, slots, &due)?;
         if !orphans.is_empty()
             && let Some(adoption) = self.own_site().adopt(slots, orphans)
         {
@@ -142,6 +138,21 @@ impl Engine {
         propagation.replace_for_replicas(&[b"PUBLISH", channel, message]);
         propagation.finish_request();
     }
+}
+
+fn apply_and_propagate(engine: &mut Engine, slots: SlotRange, record: &Record) -> Result<(), String> {
+    engine.apply_site_record(slots, record, &engine.config.clone().site_id)?;
+    propagate_record(&mut engine.data, slots, record);
+    Ok(())
+}
+
+fn repeat_late_writes(engine: &mut Engine, slots: SlotRange, keys: &[DueKey]) -> Result<(), String> {
+    for key in keys {
+        while let Some(batch) = engine.own_site().next_repetition(slots, key) {
+            apply_and_propagate(engine, slots, &Record::Batch(batch))?;
+        }
+    }
+    Ok(())
 }
 
 fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {

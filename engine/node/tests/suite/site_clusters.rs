@@ -308,3 +308,21 @@ fn a_snapshot_a_migration_and_a_merge_take_turns() {
     }
     assert!(slices.iter().all(|count| *count >= 2), "each of them advances: {slices:?}");
 }
+
+#[test]
+fn late_increments_of_a_prolonged_key_come_with_a_full_sync() {
+    let mesh = &mut sites(&["--site-log-max-size", "1mb"]);
+    ask(mesh, FRA, "SET b 1 EX 9");
+    mesh.run(seconds(1));
+    mesh.divide(Some(NYC));
+    ask(mesh, FRA, "EXPIRE b 600");
+    (0..15).for_each(|_| _ = ask(mesh, NYC, &format!("SET {{b}}filler {}", "x".repeat(100_000))));
+    assert_eq!(ask(mesh, NYC, "INCRBY b 10"), "11");
+    mesh.run(seconds(9));
+    assert_eq!(ask(mesh, NYC, "INCRBY b 100"), "100");
+    mesh.divide(None);
+    mesh.run(seconds(10));
+    assert_eq!(["site_copies", "site_reconciled_keys"].map(|field| mesh.info(FRA, field)), ["1", "0"]);
+    assert_eq!(ask(mesh, NYC, "GET b"), "111");
+    assert_at_rest(mesh);
+}

@@ -304,19 +304,51 @@ fn two_sites_that_find_a_prolonged_key_expired_lose_none_of_its_items() {
     }
 }
 
-/// The index of the late edit counts other items than those of the value that was written again.
-fn rewrite_without_an_item() -> Mesh {
-    rewrite_with(
-        r#"JSON.SET k $ {"n":[1]}"#,
-        "JSON.NUMINCRBY k $.n[0] 2",
-        "JSON.ARRAPPEND k $.n 5",
-        "JSON.SET k $ {}",
-    )
+#[test]
+fn a_late_edit_finds_its_item_among_those_from_before_and_after_the_rewrite() {
+    for first_to_meet in [A, B] {
+        let mesh = &mut rewrite_with(
+            r#"JSON.SET k $ {"n":[1,2,3]}"#,
+            "JSON.ARRINSERT k $.n 1 10; JSON.NUMINCRBY k $.n[1] 1; JSON.SET k $.n[0] 0; JSON.ARRPOP k $.n",
+            "JSON.ARRAPPEND k $.n 4",
+            "JSON.SET k $ {}",
+        );
+        say(mesh, A, "JSON.ARRAPPEND k $.n 5 6");
+        say(mesh, B, "JSON.ARRPOP k $.n 2");
+        assert_eq!(merged(mesh, first_to_meet, "JSON.GET k"), r#"{"n":[0,11,2,4,5,6]}"#);
+    }
+}
+
+/// `B` begins `k` anew twice, so the second rewrite of `A` holds the old value and the first new one.
+fn rewrite_twice(before: &str, late: &str, anew: [&str; 2]) -> Mesh {
+    let mut mesh = rewrite_without(before, late, anew[0]);
+    say(&mut mesh, A, "EXPIRE k 4");
+    mesh.isolate(A);
+    say(&mut mesh, A, "EXPIRE k 600");
+    mesh.run(seconds(5));
+    say(&mut mesh, B, anew[1]);
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(2));
+    mesh
 }
 
 #[test]
-fn a_late_edit_that_cannot_be_repeated_is_counted_and_kept() {
-    assert_eq!(late_writes(&mut rewrite_without_an_item()), "late:k add .n[-1] 2");
+fn late_writes_reach_a_key_that_was_written_again_twice() {
+    let mesh = &mut rewrite_twice("SET k 1", "INCRBY k 10; DEL k", ["INCRBY k 100", "INCRBY k 1000"]);
+    assert_eq!(merged(mesh, A, "GET k"), "1100");
+    let late = "JSON.ARRINSERT k $.n 1 10; JSON.NUMINCRBY k $.n[1] 1; JSON.ARRPOP k $.n 0";
+    let mesh = &mut rewrite_twice(r#"JSON.SET k $ {"n":[1,2]}"#, late, ["JSON.SET k $ {}"; 2]);
+    assert_eq!(merged(mesh, A, "JSON.GET k"), r#"{"n":[11,2]}"#);
+}
+
+/// The delete has seen one of two values that are now one.
+fn rewrite_without_a_delete() -> Mesh {
+    rewrite_twice("PFADD k a", "DEL k", ["PFADD k b", "PFADD k c"])
+}
+
+#[test]
+fn a_late_delete_that_cannot_be_repeated_is_counted_and_kept() {
+    assert_eq!(late_writes(&mut rewrite_without_a_delete()), "late:k delete  ");
 }
 
 #[test]
@@ -335,13 +367,13 @@ fn a_key_that_was_made_persistent_does_not_take_the_time_of_the_new_one() {
 }
 
 #[test]
-fn late_increments_are_kept_after_a_restart() {
+fn late_increments_are_added_after_a_restart() {
     for command in ["PING", "BGREWRITEAOF"] {
         let mesh = &mut rewrite_without("SET k 1", "INCRBY k 10", "INCR k");
         say(mesh, A, command);
         mesh.run(seconds(1));
         start(mesh, A, 3);
-        assert_eq!(late_writes(mesh), "late:k add  10");
+        assert_eq!(merged(mesh, A, "GET k"), "12");
     }
 }
 
@@ -388,7 +420,7 @@ fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
 
 #[test]
 fn a_value_that_leaves_the_file_leaves_its_name() {
-    let mesh = &mut rewrite_without_an_item();
+    let mesh = &mut rewrite_without_a_delete();
     let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
     mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
     reconcile(mesh);

@@ -23,7 +23,7 @@ const HAS_ORPHANS: u64 = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Edits {
-    root: Place,
+    pub root: Place,
     pub patches: Patches,
     /// Some do not commute with steps. So this site sends its steps as edits, which have a stamp.
     pub are_ordered: bool,
@@ -79,7 +79,7 @@ impl<S: Store> Target for Shown<'_, '_, S> {
 }
 
 /// The store of an edit's author, which shows it already.
-struct Done;
+pub(super) struct Done;
 
 impl Target for Done {
     fn edit(&mut self, _: &Edit<'_>) -> bool {
@@ -98,9 +98,20 @@ fn knows_any<'v>(knew: &VersionVector, mut values: impl Iterator<Item = &'v Valu
 }
 
 impl Element {
-    /// The batches of its edits that are not stable, and maybe of earlier ones.
-    pub fn edited_by(&self) -> VersionVector {
-        self.edits.as_ref().map(|edits| edits.seen.clone()).unwrap_or_default()
+    /// How many edits its values have that are not stable.
+    pub fn edits_len(&self) -> usize {
+        self.edits.as_ref().map_or(0, |edits| edits.log.len())
+    }
+
+    /// Shows a copy of an element in an empty store. `keeps` gets the batch of each edit, and what its author had seen.
+    pub fn show_in(
+        &mut self,
+        store: &mut impl Store,
+        (key, (kind, name)): (Key<'_>, (Kind, &[u8])),
+        keeps: impl Fn(Version, &VersionVector) -> bool,
+    ) {
+        self.edits.iter_mut().for_each(|edits| edits.log.retain(|it| keeps(it.mark.version, &it.knew)));
+        self.show(&mut Stored { store, key, kind, name });
     }
 
     /// An edit of this site, which has seen everything here.

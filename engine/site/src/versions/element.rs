@@ -55,7 +55,7 @@ impl Element {
     }
 
     /// The value that is shown, and on which steps count: the newest that was put, or else the newest counter.
-    pub(super) fn main(&self) -> Option<&Value> {
+    pub fn main(&self) -> Option<&Value> {
         self.values.iter().max_by_key(|value| (value.merging != Merging::Counter, value.version))
     }
 
@@ -110,7 +110,7 @@ impl Element {
     }
 
     /// Takes the content that the store has, before the store shows something else.
-    pub(super) fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
+    pub fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
         if let [Value { content: content @ None, .. }] = &mut self.values[..] {
             *content = stored().map(Box::new);
             self.edits

@@ -10,6 +10,7 @@
 mod deferred;
 mod edits;
 mod element;
+mod history;
 mod items;
 mod key;
 mod kinds;
@@ -31,6 +32,7 @@ use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_byte
 
 use self::edits::Stored;
 pub use self::element::{Element, Value};
+pub use self::history::EditHistory;
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
 use crate::codec::{Put, Reader, piece};
@@ -309,6 +311,15 @@ impl Versions {
     pub fn for_each_element(&self, key: Key<'_>, mut look: impl FnMut(Kind, &[u8], &Element)) {
         let versions = self.find(key).cloned().map(Form::into_general).unwrap_or_default();
         versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
+    }
+
+    /// Whether the key has a value of this version, which no sweep drops before more batches are stable.
+    pub fn keeps(&self, key: Key<'_>, version: Version) -> bool {
+        let mut is_kept = false;
+        self.for_each_element(key, |_, _, it| {
+            is_kept |= it.period > self.sweep.until.stable && it.values.iter().any(|it| it.version == version)
+        });
+        is_kept
     }
 
     /// Whether an author has seen any value of an element that the store has.
