@@ -452,3 +452,19 @@ fn consecutive_changes_of_a_hyperloglog_send_it_once() {
     assert_eq!(["PFCOUNT p", "PFCOUNT q"].map(|read| say(mesh, B, read)), counts);
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_collection_outlasts_sets_and_deletes_in_many_batches() {
+    for (last, expected) in [("DEL k", ["set", "a b"]), ("SET k 3", ["string", "3"])] {
+        let mesh = &mut sites(2);
+        mesh.isolate(A);
+        say(mesh, A, "SADD k a b");
+        mesh.run(seconds(1));
+        (0..3).for_each(|_| _ = say(mesh, B, "MULTI; SET k 1; DEL k; HSET k f 2; DEL k; EXEC"));
+        say(mesh, B, &format!("SET k 2; {last}"));
+        heal(mesh);
+        let read = if last == "DEL k" { "SORT k ALPHA" } else { "GET k" };
+        assert_eq!(["TYPE k", read].map(|read| say(mesh, A, read)), expected);
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
