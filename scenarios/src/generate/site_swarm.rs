@@ -75,18 +75,12 @@ impl Story {
         )
     }
 
-    /// Whether a site may lack versions or batches that it needs, or delete a key that another one has prolonged.
+    /// Whether a site may lack versions or batches that it needs.
     fn may_reconcile(self) -> bool {
-        use Story::{AllLogsFull, Backup, LongAbsence, ManyEdits, ManyKeys, Sentinels, TwoPrimaries};
+        use Story::{AllLogsFull, Backup, ManyEdits, ManyKeys, Sentinels, TwoPrimaries};
         matches!(
             self,
-            TwoPrimaries
-                | Sentinels
-                | Backup
-                | LongAbsence
-                | AllLogsFull
-                | ManyEdits
-                | ManyKeys { at_first: true, .. }
+            TwoPrimaries | Sentinels | Backup | AllLogsFull | ManyEdits | ManyKeys { at_first: true, .. }
         )
     }
 }
@@ -168,8 +162,7 @@ pub fn draw(seed: u64) -> Scenario {
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(shape.keeps_writes.then_some("lost-writes"));
     zeros.extend((shape.refuses || !story.may_reconcile()).then_some("reconciled-keys"));
-    let may_copy = story.may_reconcile() && story != Story::LongAbsence
-        || matches!(story, Story::FullLog | Story::ManyKeys { .. });
+    let may_copy = story.may_reconcile() || matches!(story, Story::FullLog | Story::ManyKeys { .. });
     zeros.extend((!may_copy).then_some("site-copies"));
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | Story::FullLog) && !shape.has_clusters {

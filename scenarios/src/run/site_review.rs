@@ -1,6 +1,6 @@
 //! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
-//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a late write of a prolonged key, or a
-//! write that is there too often.
+//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a prolonged key that is missing
+//! or lacks a late write, or a write that is there too often.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
     }
 }
 
-/// False for a key of which only late writes are recorded.
+/// False for a key that no reconciliation has recorded.
 fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) -> BTreeMap<String, bool> {
     let mut keys = BTreeMap::new();
     let machines =
@@ -42,8 +42,8 @@ fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) ->
         let mut rest = &file[..];
         while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
-            if let [_, _, _, loser, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
-                *keys.entry(key.to_owned()).or_default() |= loser != "late";
+            if let [_, _, _, cause, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
+                *keys.entry(key.to_owned()).or_default() |= matches!(cause, "here" | "there");
             }
             rest = &rest[used..];
         }
