@@ -325,6 +325,9 @@ impl SiteData<'_> {
                 emptying: live.and_then(edits::emptying),
             };
             call.check_counter(&before)?;
+            if before.has_expired && may_begin_key(command, &found) {
+                self.hold_if_unconfirmed(Key { db, name });
+            }
             befores.push(before);
         }
         Ok(befores)

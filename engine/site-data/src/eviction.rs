@@ -216,6 +216,7 @@ impl SiteData<'_> {
     /// Makes room by an expired key, which another site may have prolonged.
     pub(crate) fn evict_expired_key(&mut self, key: Key<'_>) {
         if !self.evict_within_site(key, Removal::Expired) {
+            self.hold_if_unconfirmed(key);
             self.delete_expired(key, Change::DELETE_EXPIRED);
         }
     }

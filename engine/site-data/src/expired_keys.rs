@@ -130,6 +130,7 @@ impl SiteData<'_> {
         {
             let marker = Namesake { batch, merging, expired_at_ms }.to_marker();
             author.note(key, Change::WithinSite(marker.as_bytes()));
+            self.hold_expired_value(key);
         }
         self.delete_expired(key, Change::DELETE);
         self.data.observer.changes.clear();

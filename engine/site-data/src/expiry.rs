@@ -1,6 +1,8 @@
 //! Expiry at a site. A key is hidden when its time has come here. It is deleted when no site can have prolonged it: all
 //! have its newest time, and a clock beyond it. The deletion is an effect, so no clock can make two sites differ.
 
+use std::collections::BTreeMap;
+
 use squall_clock::UnixMs;
 use squall_dataset::Dataset;
 use squall_dataset::removal::Removal;
@@ -13,12 +15,16 @@ use crate::eviction::is_cache;
 use crate::site::{Site, SiteData, SiteRange, site_slot};
 
 const EVICTION_SWEEP_ENTRIES: usize = 64;
+/// The keys to delete early are chosen among so many expired ones, or among those that so many steps of a sweep find.
+const EVICTION_CANDIDATES: usize = 256;
+const EVICTION_SWEEP_STEPS: usize = 32;
 pub const EXPIRY_AT_RISK: &str = "MASTERDOWN This key has expired here, but another site may have prolonged it, and this site has site-refuse-writes-at-risk.";
 
 impl SiteData<'_> {
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
         self.site.expiry_horizon_ms = horizon.0;
+        self.site.ranges.iter_mut().for_each(SiteRange::release_expired_values);
         if !self.data.active_expire || !self.site.ranges.iter().any(SiteRange::may_write) {
             return;
         }
@@ -57,16 +63,8 @@ impl SiteData<'_> {
             return false;
         }
         self.send_changes();
-        let (now, mut expired) = (self.data.now.unix_ms(), Vec::new());
         for db in 0..self.data.keyspace.databases() {
-            // A sweep that began earlier may end before it has seen any.
-            let mut ends = 0;
-            while expired.is_empty() && ends < 2 {
-                let found = |entry: &Entry| expired.push(entry.key().to_vec());
-                let progress =
-                    self.data.keyspace.db_mut(db).sweep_expired_step(now, EVICTION_SWEEP_ENTRIES, found);
-                ends += usize::from(progress == SweepProgress::Complete);
-            }
+            let expired = self.large_expired_keys(db);
             expired.iter().for_each(|name| self.evict_expired_key(Key { db, name }));
             if !expired.is_empty() {
                 self.data.observer.changes.clear();
@@ -74,6 +72,26 @@ impl SiteData<'_> {
             }
         }
         false
+    }
+
+    /// Each early delete is a risk, so keys that would free little stay while there are larger ones. A cache evicts for
+    /// itself, and takes the first that it finds.
+    fn large_expired_keys(&mut self, db: usize) -> Vec<Vec<u8>> {
+        let (now, mut sizes) = (self.data.now.unix_ms(), BTreeMap::new());
+        let wanted = if is_cache(self.data) { 1 } else { EVICTION_CANDIDATES };
+        // A sweep that began earlier may end before it has seen any.
+        let (mut ends, mut steps) = (0, 0);
+        while ends < 2 && sizes.len() < wanted && steps < EVICTION_SWEEP_STEPS {
+            let found = |entry: &Entry| _ = sizes.insert(entry.key().to_vec(), entry.memory_bytes());
+            let progress =
+                self.data.keyspace.db_mut(db).sweep_expired_step(now, EVICTION_SWEEP_ENTRIES, found);
+            ends += usize::from(progress == SweepProgress::Complete);
+            steps += usize::from(!sizes.is_empty());
+        }
+        let least =
+            if is_cache(self.data) { 0 } else { sizes.values().max().map_or(0, |largest| largest / 4) };
+        let large = sizes.into_iter().filter(|(_, bytes)| *bytes >= least);
+        large.map(|(name, _)| name).take(EVICTION_SWEEP_ENTRIES).collect()
     }
 
     pub(crate) fn delete_expired(&mut self, key: Key<'_>, delete: Change<'_>) {

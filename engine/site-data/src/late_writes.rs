@@ -6,9 +6,12 @@
 
 use bytes::Bytes;
 use squall_site::codec::{Put, Reader};
-use squall_site::{Batch, Change, Effect, Key, Merging, Name, Record, SlotRange, Version, VersionVector};
+use squall_site::{
+    Batch, Change, Effect, Key, Kind, Merging, Name, Record, SlotRange, Version, VersionVector,
+};
 
 use crate::expired_keys::Namesake;
+use crate::losses::Cause;
 use crate::remedies::{Plan, plan_for};
 use crate::rewrite_notes::Note;
 use crate::rewrites::{REPETITION, Rewrite, marker_of};
@@ -27,6 +30,8 @@ pub(crate) struct LateWrite {
     pub is_exact: bool,
     /// A full sync has brought it together with a delete of the expired key, which has removed what it had put.
     pub is_erased: bool,
+    /// This site cannot tell what is left to repeat of it.
+    pub is_in_doubt: bool,
     pub source: Source,
 }
 
@@ -75,6 +80,7 @@ impl LateWrite {
         out.number(self.index);
         out.flag(self.is_exact);
         out.flag(self.is_erased);
+        out.flag(self.is_in_doubt);
         out.push(self.source as u8);
     }
 
@@ -85,6 +91,7 @@ impl LateWrite {
             index: from.number()?,
             is_exact: from.flag()?,
             is_erased: from.flag()?,
+            is_in_doubt: from.flag()?,
             source: *[Source::Client, Source::Rewriter, Source::OlderRewriter].get(from.index()?)?,
         })
     }
@@ -93,24 +100,38 @@ impl LateWrite {
 impl Shared {
     /// Those of a batch whose author `knew` these.
     pub(crate) fn late_writes(&self, batch: &Batch, knew: &VersionVector, is_exact: bool) -> Vec<LateWrite> {
-        let source = match marker_of(batch) {
+        let note = marker_of(batch).map(|_| batch.effects().nth(1).and_then(|it| Note::read(it.change)));
+        let source = match note {
             None => Source::Client,
-            Some(_) if batch.effects().nth(1).and_then(|it| Note::read(it.change)).is_some() => {
-                Source::Rewriter
-            }
-            Some(_) => Source::OlderRewriter,
+            Some(Some(_)) => Source::Rewriter,
+            Some(None) => Source::OlderRewriter,
+        };
+        let folds_counters = |kind: Kind, name: &[u8]| {
+            let Some(Some(Note::Origins(origins))) = &note else { return false };
+            origins
+                .elements
+                .get(&(kind, name.into()))
+                .is_some_and(|it| it.parts.iter().any(|it| it.is_counter))
         };
         let (mut writes, mut effects) = (Vec::new(), batch.effects().zip(0..));
         let is_unseen = |it: &Rewrite| self.has_made(it) && !knew.has(it.version);
         while let Some((Effect { key, change }, index)) = effects.next() {
             let mut add = |effect: Effect<'_>| {
                 let batch = Batch::new(batch.version, "", knew, [effect].into_iter());
-                writes.push(LateWrite { batch, index, is_exact, is_erased: false, source });
+                writes.push(LateWrite {
+                    batch,
+                    index,
+                    is_exact,
+                    is_erased: false,
+                    is_in_doubt: false,
+                    source,
+                });
             };
             let may_be_late = match change {
                 Change::Step { .. } | Change::Edit { .. } | Change::Put { merging: Merging::First, .. } => {
                     true
                 }
+                Change::Put { kind, element, .. } if folds_counters(kind, element) => true,
                 // The other effects of a rewriter follow from writes that arrive here, too.
                 Change::Set { .. } | Change::Put { .. } | Change::Remove { .. } => source == Source::Client,
                 Change::Delete { has_expired, .. } => source == Source::Client && !has_expired,
@@ -141,7 +162,7 @@ impl Shared {
     /// Whether a second primary of this site repeats a write that this one has repeated, too.
     fn is_doubled_by(&self, key: Key<'_>, batch: &Batch, knew: &VersionVector) -> bool {
         let Some(rewritten) = self.beside.rewrites.get(key) else { return false };
-        let is_done = |it: Effect<'_>| matches!(Note::read(it.change), Some(Note::Done(id, _)) if !rewritten.queue.contains_key(&id));
+        let is_done = |it: Effect<'_>| matches!(Note::read(it.change), Some(Note::Done(id, _)) if !rewritten.queue.contains_key(&rewritten.own_id(id)));
         batch.effects().any(is_done)
             && batch.effects().any(|it| matches!(it.change, Change::Step { .. } | Change::Edit { .. }))
             && rewritten.repetitions.iter().any(|it| !knew.has(*it))
@@ -169,7 +190,9 @@ impl SiteData<'_> {
             let is_own = ledger.site_of_batch(batch) == own.home;
             let is_replaced = |it: &Rewrite| own.has_made(it) && knew.has(it.version);
             match marker_of(batch) {
-                Some((key, None)) if is_own && own.is_doubled_by(key, batch, &knew) => doubled.push(key),
+                Some((key, None)) if is_own && own.is_doubled_by(key, batch, &knew) => {
+                    doubled.extend(batch.effects())
+                }
                 Some((key, Some(delete))) if !is_own && own.beside.rewrites.of(key).any(is_replaced) => {
                     // With the same delete, that site has the same late writes.
                     let is_rival = |it: &Rewrite| it.delete == delete && !own.has_made(it);
@@ -180,7 +203,11 @@ impl SiteData<'_> {
                 _ => {}
             }
         }
-        doubled.into_iter().for_each(|key| self.keep_late_write(slots, key, None));
+        for Effect { key, change } in doubled {
+            if matches!(change, Change::Step { .. } | Change::Edit { .. }) {
+                self.keep_late_write(slots, key, Some(change), Cause::Twice);
+            }
+        }
         keys.into_iter().map(|(db, name)| (db, name, occasion)).collect()
     }
 
@@ -217,7 +244,7 @@ impl SiteData<'_> {
             }
             notes.push(Note::Done(late.id(), plan.passed.clone()));
             if plan.is_lost {
-                self.keep_late_write(slots, key, Some(late.effect().change));
+                self.keep_lost(slots, &late, &plan);
             }
         }
         if notes.is_empty() {
@@ -258,9 +285,14 @@ impl SiteData<'_> {
     /// Keeps the write if it would have to be repeated.
     pub(crate) fn give_up(&mut self, slots: SlotRange, late: &LateWrite) {
         let plan = self.site.shared_of(slots).and_then(|own| plan_for(self.data, own, late, Occasion::Loss));
-        if plan.is_some_and(|plan| plan.is_lost) {
-            self.keep_late_write(slots, late.effect().key, Some(late.effect().change));
-        }
+        plan.iter().filter(|plan| plan.is_lost).for_each(|plan| self.keep_lost(slots, late, plan));
+    }
+
+    fn keep_lost(&mut self, slots: SlotRange, late: &LateWrite, plan: &Plan) {
+        let Effect { key, change } = late.effect();
+        let (kind, element) = change.element().unwrap_or((Kind::String, b""));
+        let hidden = plan.lost_step.map(|step| Change::Step { kind, element, on: late.version(), step });
+        self.keep_late_write(slots, key, hidden.or(Some(change)), Cause::Late);
     }
 
     fn write_notes(&mut self, slots: SlotRange, key: Key<'_>, notes: impl IntoIterator<Item = Note>) {
@@ -278,11 +310,30 @@ impl SiteData<'_> {
         let Some(own) = self.site.shared_of(slots) else { return };
         let (changed, is_new) = (&theirs.state.changed, |version| !own.state.ledger.seen.has(version));
         for (db, name) in own.rewritten_keys(|key, it| changed.may_precede(key, it.delete, is_new)) {
-            self.keep_late_write(slots, Key { db, name: &name }, None);
+            self.keep_late_write(slots, Key { db, name: &name }, None, Cause::Late);
+            self.write_notes(slots, Key { db, name: &name }, [Note::Missed]);
         }
     }
 
-    fn keep_late_write(&mut self, slots: SlotRange, key: Key<'_>, change: Option<Change<'_>>) {
+    /// The same before this site gets back a rewrite that it has lost, with the dataset `theirs` or alone. Its author `knew`
+    /// these batches.
+    pub(crate) fn count_writes_dropped_before(
+        &mut self,
+        slots: SlotRange,
+        (batch, knew): (&Batch, &VersionVector),
+        theirs: Option<&Shared>,
+    ) -> Option<()> {
+        let ((key, delete), state) = (marker_of(batch)?, &theirs.or(self.site.shared_of(slots))?.state);
+        if state.ledger.site_of_batch(batch) == self.data.config.site_id
+            && state.changed.may_precede(key, delete?, |it| !knew.has(it))
+        {
+            self.count_value(key, Cause::Expired);
+            self.write_notes(slots, key, [Note::Missed]);
+        }
+        Some(())
+    }
+
+    fn keep_late_write(&mut self, slots: SlotRange, key: Key<'_>, change: Option<Change<'_>>, cause: Cause) {
         let Some(rewritten) = self.site.shared_mut(slots).and_then(|own| own.beside.rewrites.get_mut(key))
         else {
             return;
@@ -290,6 +341,6 @@ impl SiteData<'_> {
         let is_first = rewritten.counted_at_ms.is_none();
         let unix_ms = *rewritten.counted_at_ms.get_or_insert(self.data.now.unix_ms().0);
         self.site.losses.keys += u64::from(is_first);
-        self.site.losses.keep_change(key, change, unix_ms);
+        self.site.losses.keep_change(key, change, cause, unix_ms);
     }
 }

@@ -10,8 +10,9 @@
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
 //! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
-//!   those that must; `rewrites`, `origins`, `rewrite_notes`: what is remembered of them; `late_writes`: what they
-//!   lack; `remedies`: how they get it;
+//!   those that must; `rewrites`, `origins`, `rewrite_notes`: what is remembered of them; `late_writes`,
+//!   `regained_rewrites`: what they lack; `remedies`, `folded_counters`: how they get it; `expired_values`: what is kept
+//!   in case they do not;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES;
@@ -28,7 +29,9 @@ mod edits;
 mod elements;
 mod eviction;
 mod expired_keys;
+mod expired_values;
 mod expiry;
+mod folded_counters;
 mod invariants;
 mod keys;
 mod late_writes;
@@ -42,6 +45,7 @@ mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
+mod regained_rewrites;
 mod remedies;
 mod rewrite_notes;
 mod rewrites;

@@ -2,9 +2,9 @@
 //! other names. The node keeps those in a file.
 //!
 //! ```text
-//! RESTORE lost:<unix ms>:<database>:<here|there>:<key> 0 <what DUMP returns> REPLACE
-//! ECHO lost:<unix ms>:<database>:<here|there>:<key>          for a delete, a definition, or a value without room
-//! RPUSH lost:<unix ms>:<database>:late:<key> <what> <place> <content>      for a late write of a prolonged key
+//! RESTORE lost:<unix ms>:<database>:<cause>:<key> 0 <what DUMP returns> REPLACE
+//! ECHO lost:<unix ms>:<database>:<cause>:<key>          for a delete, a definition, or a value without room
+//! RPUSH lost:<unix ms>:<database>:<cause>:<key> <what> <place> <content>      for a late write of a prolonged key
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,30 @@ pub const LOST_VALUES_BYTES_MAX: usize = 32 << 20;
 pub const LOST_NAMES_BYTES: usize = 4 << 20;
 /// What a command takes besides its name and its value.
 const COMMAND_BYTES: usize = 80;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Cause {
+    /// A reconciliation has given up the value of this site, or that of the other one.
+    Here,
+    There,
+    /// One site has deleted the key as expired, and another one has prolonged it.
+    Expired,
+    /// A late write is not repeated, or two primaries have repeated it.
+    Late,
+    Twice,
+}
+
+impl Cause {
+    fn name(self) -> &'static str {
+        match self {
+            Cause::Here => "here",
+            Cause::There => "there",
+            Cause::Expired => "expired",
+            Cause::Late => "late",
+            Cause::Twice => "twice",
+        }
+    }
+}
 
 #[derive(Default)]
 pub struct Losses {
@@ -60,10 +84,10 @@ impl Losses {
     }
 
     /// Keeps the value that the key has in `data`, which is this site's or the other one's.
-    pub(crate) fn keep(&mut self, data: &Dataset, key: Key<'_>, is_here: bool, unix_ms: u64) {
+    pub(crate) fn keep(&mut self, data: &Dataset, key: Key<'_>, cause: Cause, unix_ms: u64) {
         let is_definition = key.db >= data.keyspace.databases();
         let place = if is_definition { "definition".to_owned() } else { key.db.to_string() };
-        let head = format!("lost:{unix_ms}:{place}:{}:", if is_here { "here" } else { "there" });
+        let head = format!("lost:{unix_ms}:{place}:{}:", cause.name());
         let name = [head.as_bytes(), key.name].concat();
         let Some(room) = self.room_beside(&name) else { return };
         let entry = (!is_definition && room > 0).then(|| data.keyspace.db(key.db).lookup(key.name)).flatten();
@@ -77,8 +101,14 @@ impl Losses {
     }
 
     /// Keeps a write whose result no site has any more. `None` if not even the write is left.
-    pub(crate) fn keep_change(&mut self, key: Key<'_>, change: Option<Change<'_>>, unix_ms: u64) {
-        let name = [format!("lost:{unix_ms}:{}:late:", key.db).as_bytes(), key.name].concat();
+    pub(crate) fn keep_change(
+        &mut self,
+        key: Key<'_>,
+        change: Option<Change<'_>>,
+        cause: Cause,
+        unix_ms: u64,
+    ) {
+        let name = [format!("lost:{unix_ms}:{}:{}:", key.db, cause.name()).as_bytes(), key.name].concat();
         let Some(room) = self.room_beside(&name) else { return };
         match change.and_then(describe).filter(|(_, place, content)| place.len() + content.len() < room) {
             Some((what, place, content)) => {
@@ -167,7 +197,8 @@ impl Reconciled {
         let (id, is_here) = (xxh3_64_with_seed(key.name, key.db as u64), loser == Loser::ThisSite);
         if self.noted.insert((id, is_here)) {
             self.losses.keys += u64::from(!self.noted.contains(&(id, !is_here)));
-            self.losses.keep(if is_here { own } else { theirs }, key, is_here, own.now.unix_ms().0);
+            let (data, cause) = if is_here { (own, Cause::Here) } else { (theirs, Cause::There) };
+            self.losses.keep(data, key, cause, own.now.unix_ms().0);
         }
     }
 }

@@ -33,6 +33,7 @@ pub(crate) struct Part {
     pub version: Version,
     /// The delete had not seen it, and so has not removed it.
     pub has_stayed: bool,
+    pub is_counter: bool,
     /// What a counter adds to the main value, as [`squall_site::Content::decimal`] returns it.
     pub amount: Option<i128>,
 }
@@ -42,20 +43,26 @@ pub(crate) type SeenPart = (Part, Version, bool);
 
 impl Part {
     pub fn of(version: Version) -> Part {
-        Part { version, has_stayed: true, amount: None }
+        Part { version, has_stayed: true, is_counter: false, amount: None }
     }
 
     pub fn write_all(parts: &[Part], out: &mut Vec<u8>) {
         out.list(parts, |out, part| {
             part.version.write(out);
             out.flag(part.has_stayed);
+            out.flag(part.is_counter);
             out.list(part.amount, |out, amount| out.string(&amount.to_be_bytes()));
         });
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<Part> {
         let amount = |from: &mut Reader<'_>| from.string()?.try_into().ok().map(i128::from_be_bytes);
-        Some(Part { version: Version::read(from)?, has_stayed: from.flag()?, amount: from.option(amount)? })
+        Some(Part {
+            version: Version::read(from)?,
+            has_stayed: from.flag()?,
+            is_counter: from.flag()?,
+            amount: from.option(amount)?,
+        })
     }
 }
 
@@ -63,9 +70,10 @@ impl Origin {
     /// The delete has `removed` the values of these batches.
     pub fn of(element: &Element, removed: &VersionVector) -> Origin {
         let part = |value: &Value| {
-            let is_added = value.merging == Merging::Counter && element.main() != Some(value);
+            let is_counter = value.merging == Merging::Counter;
+            let is_added = is_counter && element.main() != Some(value);
             let amount = value.content.as_ref().filter(|_| is_added).and_then(|it| it.decimal());
-            Part { version: value.version, has_stayed: !removed.has(value.version), amount }
+            Part { version: value.version, has_stayed: !removed.has(value.version), is_counter, amount }
         };
         Origin {
             parts: element.shown_values().map(part).collect(),
@@ -114,6 +122,13 @@ impl Rewrite {
         self.origin(place).map_or(&[], |origin| &origin.parts)
     }
 
+    /// With a part that stands for a stable value.
+    pub fn parts_or_stable(&self, place: Place<'_>) -> &[Part] {
+        const STABLE: &[Part] =
+            &[Part { version: Version::STABLE, has_stayed: false, is_counter: false, amount: None }];
+        Some(self.parts(place)).filter(|it| !it.is_empty()).unwrap_or(STABLE)
+    }
+
     /// Whether the write had merged before. It may still be late for an earlier rewrite.
     pub fn follows(&self, late: &LateWrite) -> bool {
         !late.is_erased && self.has_seen(late)
@@ -128,7 +143,6 @@ impl RewrittenKey {
     /// The parts of an element. An earlier rewrite that the author of `late` had not seen is replaced by its own parts.
     /// `None` if they are unknown.
     pub fn parts_for(&self, rewrite: &Rewrite, place: Place<'_>, late: &LateWrite) -> Option<Vec<SeenPart>> {
-        const STABLE: &[Part] = &[Part { version: Version::STABLE, has_stayed: false, amount: None }];
         let (knew, mut found, mut left) = (late.knew(), Vec::new(), vec![rewrite]);
         for _ in 0..self.rewrites.len() {
             let Some(rewrite) = left.pop() else { break };
@@ -136,7 +150,7 @@ impl RewrittenKey {
             if is_old && rewrite.origins.is_none() {
                 return None;
             }
-            for part in Some(rewrite.parts(place)).filter(|it| !it.is_empty()).unwrap_or(STABLE) {
+            for part in rewrite.parts_or_stable(place) {
                 let had = knew.has(part.version) && (is_old || part.has_stayed) && !rewrite.follows(late);
                 match self.rewrites.get(&part.version) {
                     Some(earlier) if !knew.has(part.version) => left.push(earlier),

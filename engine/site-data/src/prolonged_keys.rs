@@ -13,9 +13,13 @@ use squall_store::{List, Stream};
 use crate::author::Author;
 use crate::elements::{ENTRY, content_of, expiry_of, kind_of, len_of, try_each_name};
 use crate::expired_keys::Namesake;
+use crate::losses::Cause;
 use crate::recovery::SLICE_LOG_BYTES;
 use crate::rewrites::marker_of;
 use crate::site::{Shared, SiteData};
+
+/// With an older horizon, a delete of an expired key is taken for an early one.
+const HORIZON_LAG_MS_MAX: u64 = 1_000;
 
 /// How far a received dataset has been searched for such deletes, and then for late writes.
 #[derive(Default)]
@@ -90,20 +94,42 @@ fn is_expiry(effect: Effect<'_>) -> bool {
 impl SiteData<'_> {
     /// Before a batch of another site merges.
     pub fn keep_prolonged_keys(&mut self, slots: SlotRange, batch: &Batch) {
-        if batch.effects().any(is_expiry)
+        if (marker_of(batch).is_some() || batch.effects().any(is_expiry))
             && let Some(knew) = self.site.shared_of(slots).map(|it| it.state.ledger.knew_at(batch))
         {
-            self.undo_expiries(slots, batch, &knew, &BTreeSet::new());
+            self.follow_rewriter(slots, batch);
+            self.count_writes_dropped_before(slots, (batch, &knew), None);
+            let lags =
+                self.data.now.unix_ms().0.saturating_sub(self.site.expiry_horizon_ms) > HORIZON_LAG_MS_MAX;
+            let mut effects = batch.effects().peekable();
+            while let Some(Effect { key, .. }) = effects.find(|it| is_expiry(*it)) {
+                if lags || effects.peek().is_some_and(|next| next.key == key) {
+                    self.hold_expired_value(key);
+                }
+            }
+            self.undo_expiries(slots, (batch, &knew), &BTreeSet::new(), Cause::Expired);
         }
+    }
+
+    /// A rewrite needs all that its delete had seen. So a run is split before each batch that may cause one.
+    pub fn split_run<'b>(&self, slots: SlotRange, run: &'b [Batch]) -> Vec<&'b [Batch]> {
+        let Some(Shared { state, .. }) = self.site.shared_of(slots) else { return vec![run] };
+        let causes_rewrite = |batch: &Batch| {
+            let mut expiries = batch.effects().filter(|it| is_expiry(*it));
+            expiries.any(|it| {
+                self.has_prolonged(slots, it.key, (batch.version, &state.ledger.knew_at(batch)), true)
+            })
+        };
+        run.chunk_by(|_, next| !causes_rewrite(next)).collect()
     }
 
     /// See [`ExpirySearch::united`].
     fn undo_expiries(
         &mut self,
         slots: SlotRange,
-        batch: &Batch,
-        knew: &VersionVector,
+        (batch, knew): (&Batch, &VersionVector),
         united: &BTreeSet<(usize, Name)>,
+        cause: Cause,
     ) {
         let mut effects = batch.effects();
         while let Some(Effect { key, change }) = effects.find(|effect| is_expiry(*effect)) {
@@ -123,7 +149,7 @@ impl SiteData<'_> {
                 .filter(|next| next.key == key)
                 .map(|next| next.change);
             if next.is_none() {
-                self.count_absence(key);
+                self.count_absence(key, cause);
             }
             let merging = if let Some(Change::Put { merging, .. }) = next { Some(merging) } else { None };
             self.write_before(key, (batch.version, knew), uniting(merging));
@@ -167,7 +193,8 @@ impl SiteData<'_> {
         let (ledger, mut bytes) = (&theirs.state.ledger, 0);
         search.read.unite(&own.state.ledger.seen);
         search.read.unite(&ledger.dropped);
-        let seen = own.state.ledger.seen.clone();
+        let (seen, cause) =
+            (own.state.ledger.seen.clone(), if merges { Cause::Expired } else { Cause::Here });
         for batch in ledger.batches_beyond(&search.read.clone()).into_iter().flatten() {
             let (Version { writer, number, .. }, own) = (batch.version, self.site.shared_of(slots));
             let first = || {
@@ -182,7 +209,8 @@ impl SiteData<'_> {
             knew.raise(writer, number);
             if search.phase == Phase::Deletes {
                 let knew = knew.clone();
-                self.search_deletes(slots, (&batch, &knew), ledger.site_of_batch(&batch), search);
+                self.search_deletes(slots, (&batch, &knew), ledger.site_of_batch(&batch), search, cause);
+                self.count_writes_dropped_before(slots, (&batch, &knew), Some(theirs));
             } else {
                 for mut late in own.map(|own| own.late_writes(&batch, knew, *is_exact)).unwrap_or_default() {
                     let key = (late.effect().key.db, late.effect().key.name.into());
@@ -205,7 +233,7 @@ impl SiteData<'_> {
         }
         let phase = if search.phase == Phase::Deletes {
             self.delete_expired_namesakes_beside(slots, theirs);
-            self.undo_dropped_expiries(slots, theirs, their_keys);
+            self.undo_dropped_expiries(slots, theirs, their_keys, cause);
             search.lost.extend(self.keys_without_rewrites(slots, theirs));
             self.give_up_queues(slots, |key, _| search.lost.contains(&(key.db, key.name.into())));
             let has_rewrites = self.site.shared_of(slots).is_some_and(|it| !it.beside.rewrites.is_empty());
@@ -225,11 +253,12 @@ impl SiteData<'_> {
         (batch, knew): (&Batch, &VersionVector),
         site: &str,
         search: &mut ExpirySearch,
+        cause: Cause,
     ) {
         // A predecessor may have repeated the writes of this key.
         let marker = marker_of(batch).filter(|_| site == self.data.config.site_id);
         search.lost.extend(marker.map(|(key, _)| (key.db, key.name.into())));
-        self.undo_expiries(slots, batch, knew, &search.united);
+        self.undo_expiries(slots, (batch, knew), &search.united, cause);
         let Some(own) = self.site.shared_of(slots) else { return };
         for effect @ Effect { key, change } in batch.effects() {
             let is_united = matches!(change, Change::Put { merging: Merging::Sketch | Merging::Bits, .. });
@@ -252,7 +281,13 @@ impl SiteData<'_> {
     }
 
     /// Of batches that have left the log, only the changed keys tell.
-    fn undo_dropped_expiries(&mut self, slots: SlotRange, theirs: &Shared, their_keys: &Dataset) {
+    fn undo_dropped_expiries(
+        &mut self,
+        slots: SlotRange,
+        theirs: &Shared,
+        their_keys: &Dataset,
+        cause: Cause,
+    ) {
         let (Some(own), changed) = (self.site.shared_of(slots), &theirs.state.changed) else { return };
         let (ledger, mut found) = (&own.state.ledger, Vec::new());
         let is_new = |version| !ledger.seen.has(version);
@@ -272,7 +307,7 @@ impl SiteData<'_> {
         for (db, name, by, is_renewed, is_certain) in found {
             let key = Key { db, name: &name };
             if !is_renewed {
-                self.count_absence(key);
+                self.count_absence(key, cause);
             }
             if is_certain {
                 let merging = theirs.state.versions.values(key).first().map(|(.., value)| value.merging);
@@ -284,11 +319,15 @@ impl SiteData<'_> {
     }
 
     /// Unless this site is outdated, the others show its other writes while they lack the key.
-    fn count_absence(&mut self, key: Key<'_>) {
+    fn count_absence(&mut self, key: Key<'_>, cause: Cause) {
         if self.select_range_of(key) {
-            self.site.losses.keys += 1;
-            self.site.losses.keep(self.data, key, true, self.data.now.unix_ms().0);
+            self.count_value(key, cause);
         }
+    }
+
+    pub(crate) fn count_value(&mut self, key: Key<'_>, cause: Cause) {
+        self.site.losses.keys += 1;
+        self.site.losses.keep(self.data, key, cause, self.data.now.unix_ms().0);
     }
 
     /// The write gets the time of the newest value that it repeats, and one before that of the delete. So later values win.

@@ -9,6 +9,7 @@ use squall_site::{
 };
 
 use crate::elements::{content_of, kind_of};
+use crate::folded_counters::{Carry, Folded, step_of};
 use crate::keys::Keys;
 use crate::late_writes::{LateWrite, Occasion, Source};
 use crate::origins::{Origin, Origins, Part, Place};
@@ -27,6 +28,8 @@ pub(crate) struct Plan {
     /// If the batch is a rewrite itself: the delete that it undoes, and its time.
     pub rewrites: Option<(Version, u64)>,
     pub is_lost: bool,
+    /// What is lost in place of the write: the counters that it hides.
+    pub lost_step: Option<Step>,
 }
 
 /// What brings a late write into one element.
@@ -88,13 +91,29 @@ pub(crate) fn plan_for(data: &Dataset, own: &Shared, late: &LateWrite, occasion:
                 // A key that has lost to a newer one comes back if that is deleted in time.
                 let is_hidden = found.is_some()
                     || place.1.is_empty() && element.values.iter().any(|it| unseen(it).is_some());
-                return is_hidden && occasion == Occasion::Arrival;
+                let rewrites =
+                    element.values.iter().filter(|it| rewritten.rewrites.contains_key(&it.version));
+                let newest =
+                    rewrites.max_by_key(|it| it.version).filter(|it| found.is_none() && unseen(it).is_some());
+                let carry = newest.and_then(|hidden| rewritten.carry((element, hidden), place, late));
+                let waits = (is_hidden || carry.is_some()) && occasion == Occasion::Arrival;
+                let is_able = occasion != Occasion::Loss && late.is_exact && !late.is_in_doubt;
+                match carry.filter(|_| shown == Some(place.0)) {
+                    Some(Carry::Step(step)) if is_able => {
+                        plan.push(Change::Step { kind: place.0, element: place.1, on: late.version(), step })
+                    }
+                    Some(Carry::Step(step)) => (plan.is_lost, plan.lost_step) = (true, Some(step)),
+                    Some(Carry::Lost) => plan.is_lost = true,
+                    None => {}
+                }
+                return waits;
             };
             let had_origin = rewritten.was_shown_to(rewrite, place, late).filter(|had| *had || late.is_exact);
             let meeting =
                 Meeting { data, own, late, occasion, rewritten, place, element, rewrite, again, had_origin };
             let is_known = late.is_exact || late.version().writer == rewrite.delete.writer;
-            let is_able = occasion != Occasion::Loss && rewrite.origins.is_some() && is_known;
+            let is_able =
+                occasion != Occasion::Loss && rewrite.origins.is_some() && is_known && !late.is_in_doubt;
             let Some(remedy) = meeting.remedy(part_of(change, place)) else { return false };
             removals += usize::from(is_able && matches!(remedy, Remedy::Remove));
             !plan.add(&meeting, if is_able { remedy } else { Remedy::Lost })
@@ -143,8 +162,12 @@ impl Plan {
             Remedy::Remove => self.push(Change::Remove { kind, element }),
             Remedy::Value(Content { bytes, expires }, merging, origins, unix_ms) => {
                 self.push(Change::Put { kind, element, bytes: &bytes, expires, merging });
-                self.notes.push(Note::Origins(origins));
-                self.rewrites = Some((meeting.rewrite.delete, unix_ms));
+                match self.notes.first_mut() {
+                    Some(Note::Origins(others)) => others.elements.extend(origins.elements),
+                    _ => self.notes.insert(0, Note::Origins(origins)),
+                }
+                self.rewrites =
+                    Some((meeting.rewrite.delete, unix_ms.max(self.rewrites.map_or(0, |it| it.1))));
             }
             Remedy::Wait => return false,
             Remedy::Lost => self.is_lost = true,
@@ -279,6 +302,12 @@ impl Meeting<'_> {
             {
                 None
             }
+            // Text hides a concurrent counter in any merge.
+            Change::Put { merging: Merging::Counter, kind: Kind::String | Kind::Hash, .. }
+                if self.content().is_some_and(|it| it.decimal().is_none()) =>
+            {
+                None
+            }
             Change::Put { merging: Merging::Counter, bytes, kind, .. } => {
                 let amount = Content::of(bytes).number().filter(|_| kind == Kind::SortedSet);
                 amount.map_or(Some(Remedy::Lost), |amount| self.step(Step::Add(amount), Vec::new()))
@@ -302,9 +331,12 @@ impl Meeting<'_> {
         matches!(self.again.merging, Merging::Bits | Merging::Sketch | Merging::First)
     }
 
-    /// Each site that has written a key again gets all late writes, and needs nothing from the others.
+    /// Each site that has written a key again gets all late writes, and needs only the others' counters.
     fn meet_rewriter(&self, change: Change<'_>) -> Option<Remedy> {
-        if let Change::Put { .. } = change {
+        if let Change::Put { bytes, merging, .. } = change {
+            if merging != Merging::First {
+                return self.take_counters(&Content::of(bytes));
+            }
             // The rival would bring back what this site had removed.
             let is_delete = |it: &LateWrite| {
                 matches!(it.effect().change, Change::Delete { .. }) && !it.knew().has(self.rewrite.delete)
@@ -321,6 +353,24 @@ impl Meeting<'_> {
             _ => self.has_foreign_part(),
         };
         is_lost.then_some(Remedy::Lost)
+    }
+
+    /// Adds the counters that only a hidden rewrite has, whose value is `content`.
+    fn take_counters(&self, content: &Content) -> Option<Remedy> {
+        let Some(rival) = self.rewritten.rewrites.get(&self.late.version()) else {
+            return Some(Remedy::Lost);
+        };
+        let is_new = |part: &Part| {
+            let first = self.lineage().last().and_then(|it| it.origins.as_ref());
+            first.is_none_or(|it| !it.seen.has(part.version))
+                && self.lineage().flat_map(|it| it.parts(self.place)).all(|it| it.version != part.version)
+        };
+        let folded = Folded::among(rival.parts(self.place), content.decimal(), is_new)?;
+        let parts = self.rewrite.parts_or_stable(self.place).iter().chain(&folded.counters).copied();
+        self.change_share(
+            |old| old.checked_add(folded.sum()?),
+            vec![self.note_parts(self.rewrite.version, parts)],
+        )
     }
 
     fn note_parts(&self, rewrite: Version, parts: impl Iterator<Item = Part>) -> Note {
@@ -372,21 +422,28 @@ impl Meeting<'_> {
         let old = self.number().and_then(|it| it.decimal());
         match old.and_then(|old| share(old)?.checked_sub(old)) {
             None => Some(Remedy::Lost),
-            Some(amount) if amount % Content::ONE == 0 => {
-                self.step(Step::Add((amount / Content::ONE) as i64), notes)
-            }
-            Some(amount) => self.step(Step::AddDecimal(amount), notes),
+            Some(amount) => self.step(step_of(amount), notes),
         }
     }
 
     /// A rewrite has the time of its newest element, so it may hide a value that would have won.
     fn put(&self, content: Content, merging: Merging) -> Option<Remedy> {
         let version = self.late.version();
-        let is_newer = self.rewrite.parts(self.place).iter().all(|part| part.version < version);
+        let old = self.content();
+        let folded = self.rewritten.unseen_counters((self.rewrite, old.as_ref()), self.place, self.late);
+        if let Some(folded) = folded.filter(|_| content.number().is_some()) {
+            let parts = self.rewritten.parts_for(self.rewrite, self.place, self.late)?;
+            parts.iter().all(|(it, _, had)| *had || it.is_counter || it.version < version).then_some(())?;
+            let parts = folded.counters.iter().copied().chain([Part::of(version)]);
+            let note = self.note_parts(self.rewrite.version, parts);
+            return self.change_share(|_| content.decimal()?.checked_add(folded.sum()?), vec![note]);
+        }
+        let is_newer =
+            self.rewrite.parts(self.place).iter().all(|part| part.is_counter || part.version < version);
         let wins = self.had_origin != Some(false) || is_newer && self.is_old();
         let is_shown =
             version > self.again.version && !self.rewrite.follows(self.late) && !self.late.is_erased;
-        if !wins || is_shown || self.content().is_some_and(|it| it.bytes == content.bytes) {
+        if !wins || is_shown || old.is_some_and(|it| it.bytes == content.bytes) {
             return None;
         }
         let parts = vec![Part::of(version)];
@@ -424,6 +481,7 @@ impl Meeting<'_> {
             Some(true) if self.element.values.iter().all(|it| self.is_rewrite(it.version)) => {
                 Some(Remedy::Remove)
             }
+            Some(true) if self.place.0 != Kind::Stream => Some(self.without(&gone)),
             Some(true) => Some(Remedy::Lost),
         }
     }

@@ -18,6 +18,8 @@ pub(crate) enum Note {
     Done(WriteId, Vec<Version>),
     /// The write comes with a full sync.
     Expected(LateWrite),
+    /// Late writes of the key have left the log.
+    Missed,
 }
 
 impl Note {
@@ -46,6 +48,7 @@ impl Note {
                 out.push(3);
                 late.write(out);
             }
+            Note::Missed => out.push(4),
         }
         [format!("{HEAD}{}\r\n", out.len()).as_bytes(), out, b"\r\n"].concat()
     }
@@ -64,6 +67,7 @@ impl Note {
                 Note::Done((from.number()?, Version::read(from)?, from.number()?), from.list(Version::read)?)
             }
             3 => Note::Expected(LateWrite::read(from)?),
+            4 => Note::Missed,
             _ => return None,
         })
     }

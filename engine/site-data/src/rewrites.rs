@@ -17,6 +17,7 @@ use squall_site::{Batch, Change, Effect, Key, Name, Version, VersionVector, Writ
 use crate::author::Author;
 use crate::late_writes::{LateWrite, WriteId};
 use crate::origins::{Origin, Origins};
+use crate::regained_rewrites::LogIndex;
 use crate::rewrite_notes::Note;
 use crate::site::Shared;
 
@@ -43,6 +44,8 @@ pub(crate) struct RewrittenKey {
     last: VersionVector,
     /// The writes that have merged, and that this site may have to repeat.
     pub queue: BTreeMap<WriteId, LateWrite>,
+    /// The first part of their ids, by batch. Another primary may have counted it otherwise.
+    depths: BTreeMap<Version, u64>,
     /// Those that join the queue if a full sync brings them, by batch and index.
     expected: BTreeMap<(Version, u64), LateWrite>,
     /// The batches in which this site has repeated writes.
@@ -57,6 +60,9 @@ pub(crate) struct Rewrites {
     keys: BTreeMap<(usize, Name), Arc<RewrittenKey>>,
     /// The keys whose queues have grown since the primary has looked at them.
     pub grown: BTreeSet<(usize, Name)>,
+    pub log: Arc<LogIndex>,
+    /// They belong to a dataset that has yet to replace this site's.
+    pub are_received: bool,
 }
 
 impl Rewrite {
@@ -91,6 +97,16 @@ impl RewrittenKey {
         Some(edit)
     }
 
+    fn enqueue(&mut self, late: LateWrite) {
+        self.depths.entry(late.version()).or_insert(late.id().0);
+        self.queue.entry(self.own_id(late.id())).or_insert(late);
+    }
+
+    /// The id that a write has in this queue.
+    pub fn own_id(&self, (depth, version, index): WriteId) -> WriteId {
+        (self.depths.get(&version).copied().unwrap_or(depth), version, index)
+    }
+
     fn find_last(&mut self) {
         self.last = VersionVector::default();
         self.rewrites.keys().for_each(|it| self.last.raise(it.writer, it.number));
@@ -112,13 +128,15 @@ impl RewrittenKey {
             let (version, delete) = (Version::read(from)?, Version::read(from)?);
             Some((version, Rewrite { version, delete, origins: from.option(Origins::read)? }))
         };
-        Some(RewrittenKey {
-            rewrites: from.list(rewrite)?,
-            queue: from.list(|from| LateWrite::read(from).map(|it| (it.id(), it)))?,
+        let (rewrites, queue): (_, Vec<_>) = (from.list(rewrite)?, from.list(LateWrite::read)?);
+        let mut key = RewrittenKey {
+            rewrites,
             expected: from.list(|from| LateWrite::read(from).map(|it| ((it.version(), it.index), it)))?,
             repetitions: from.list(Version::read)?,
             ..RewrittenKey::default()
-        })
+        };
+        queue.into_iter().for_each(|late| key.enqueue(late));
+        Some(key)
     }
 }
 
@@ -161,14 +179,15 @@ impl Rewrites {
         }
     }
 
-    fn enqueue(&mut self, late: LateWrite) {
+    pub fn enqueue(&mut self, late: LateWrite) {
         let key = late.effect().key;
         self.grown.insert((key.db, key.name.into()));
-        self.entry(key).queue.insert(late.id(), late);
+        self.entry(key).enqueue(late);
     }
 
     pub fn forget(&mut self, stable: &VersionVector) {
         self.grown.clear();
+        self.log = Arc::default();
         self.keys.retain(|_, key| {
             if key.rewrites.keys().any(|version| stable.has(*version)) {
                 let key = Arc::make_mut(key);
@@ -275,6 +294,11 @@ impl Shared {
         if let Some((key, delete)) = marker {
             delete.into_iter().for_each(|delete| _ = self.beside.rewrites.insert(key, batch.version, delete));
             self.follow_notes(key, batch, &knew);
+            let is_own =
+                delete.is_some() && self.is_home_of(batch.version) && !self.beside.rewrites.are_received;
+            if is_own && !knew.covers(&self.state.ledger.seen) {
+                self.regain_rewrite(key, batch.version, &knew);
+            }
         }
         self.late_writes(batch, &knew, true).into_iter().for_each(|late| self.beside.rewrites.enqueue(late));
     }
@@ -295,7 +319,7 @@ impl Shared {
                 }
                 Some(Note::Done(id, passed)) => {
                     // The primary has done this when it made the batch.
-                    if let Some(late) = rewritten.queue.remove(&id) {
+                    if let Some(late) = rewritten.queue.remove(&rewritten.own_id(id)) {
                         rewritten.pass_edit(&late, &passed, (batch.version, knew));
                     }
                     edited = passed.last().copied();
@@ -307,7 +331,7 @@ impl Shared {
                     rewritten.repetitions.insert(batch.version);
                     rewritten.rewrites.get_mut(&edited?)?.origin_mut((kind, element))?.repeated_edits += 1;
                 }
-                None => {}
+                Some(Note::Missed) | None => {}
             }
         }
         Some(())
@@ -316,6 +340,7 @@ impl Shared {
     /// This dataset of another site replaces `old`. The queues are each site's own.
     pub(crate) fn inherit_rewrites(&mut self, old: Option<&Shared>) {
         let (ledger, rewrites) = (&self.state.ledger, &mut self.beside.rewrites);
+        rewrites.are_received = false;
         for key in rewrites.keys.values_mut().map(Arc::make_mut) {
             *key = RewrittenKey { rewrites: std::mem::take(&mut key.rewrites), ..RewrittenKey::default() };
             key.find_last();

@@ -10,6 +10,7 @@ use squall_store::Slot;
 use crate::copy::IncomingCopy;
 use crate::definitions::Definitions;
 use crate::eviction::Evictions;
+use crate::expired_values::ExpiredValues;
 use crate::list_ids::ListIds;
 use crate::losses::Losses;
 use crate::rewrites::Rewrites;
@@ -54,6 +55,7 @@ pub struct SiteRange {
     /// `None` until the site has founded a dataset or taken one.
     pub(crate) shared: Option<Shared>,
     pub(crate) copy: IncomingCopy,
+    pub(crate) expired_values: ExpiredValues,
     /// Set by the node while this server is the primary of these slots.
     pub(crate) writer: Option<Writer>,
     /// Set by the node: the error for writes, while the range must take none.
@@ -104,6 +106,7 @@ impl SiteRange {
             slots,
             shared: None,
             copy: IncomingCopy::default(),
+            expired_values: ExpiredValues::default(),
             writer: None,
             refusal: None,
             holds_writes: false,

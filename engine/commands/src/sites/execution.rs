@@ -68,9 +68,16 @@ impl Engine {
         self.deliver_notifications();
     }
 
-    /// Applies a record at the site's primary, and propagates it. After an error the keys are as they were.
+    /// Applies a record at the site's primary, and propagates it. A batch with an error changes no key.
     pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
         let mut own = self.own_site();
+        if let Record::Run(run) = record
+            && let parts @ [_, _, ..] = &own.split_run(slots, run)[..]
+        {
+            return parts
+                .iter()
+                .try_for_each(|part| self.write_site_record(slots, &Record::Run(part.to_vec())));
+        }
         for batch in record.batches() {
             own.keep_prolonged_keys(slots, batch);
             own.delete_expired_namesakes(slots, batch);

@@ -74,7 +74,21 @@ fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
             ["v", "1"],
             "{full:?}"
         );
+        assert_eq!(lost_values(mesh, A, |_| "GET @"), ["expired:session v"]);
     }
+}
+
+#[test]
+fn a_full_site_deletes_large_expired_keys_before_small_ones() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "SET session v EX 2");
+    mesh.isolate(A);
+    say(mesh, A, "PERSIST session");
+    say(mesh, B, "SETRANGE large 2000000 x; EXPIRE large 1");
+    mesh.run(seconds(3));
+    assert_eq!(say(mesh, B, "CONFIG SET maxmemory 1mb; SET other 1"), "OK");
+    heal(mesh);
+    assert_eq!([say(mesh, B, "GET session"), mesh.info(A, "site_reconciled_keys")], ["v", "0"]);
 }
 
 #[test]
@@ -341,6 +355,114 @@ fn late_writes_reach_a_key_that_was_written_again_twice() {
     assert_eq!(merged(mesh, A, "JSON.GET k"), r#"{"n":[11,2]}"#);
 }
 
+#[test]
+fn a_late_value_keeps_the_counters_that_were_folded_into_a_rewrite() {
+    let mesh = &mut rewrite_twice("SET k 1", "SET k 20 KEEPTTL", ["INCRBY k 100", "INCRBY k 1000"]);
+    assert_eq!(merged(mesh, A, "GET k"), "1120");
+    let mesh = &mut rewrite_with("HSET k a 1", "HSET k n 20", "HINCRBY k n 100", "HSET k b 1");
+    assert_eq!(merged(mesh, A, "HGET k n"), "120");
+}
+
+#[test]
+fn a_late_value_that_hides_a_rewrite_gets_its_folded_counters() {
+    for late in ["SET k 20", "SET k 5; MSET k 10; MULTI; SET k 15; SET k 19; EXEC; INCR k"] {
+        let mesh = &mut rewrite_twice("SET k 1", "", ["INCRBY k 100", "INCRBY k 1000"]);
+        say(mesh, C, late);
+        assert_eq!(merged(mesh, A, "GET k"), "1120", "{late}");
+    }
+}
+
+#[test]
+fn two_rewrites_add_up_their_folded_counters() {
+    let late = "HINCRBY k n 10; HINCRBY k n 10; EXPIRE k 600";
+    for first_to_meet in [A, B] {
+        let mesh = &mut sites(3);
+        say(mesh, A, "HSET k a 1; EXPIRE k 4");
+        heal(mesh);
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, C, late);
+        say(mesh, A, "HINCRBY k n 100; EXPIRE k 600");
+        mesh.run(seconds(4));
+        say(mesh, B, "HSET k b 1");
+        // `B` sends its delete to both, and passes nothing on.
+        say(mesh, B, "CLIENT PAUSE 4000 WRITE");
+        for at in [A, C] {
+            mesh.servers[at].isolated = false;
+            mesh.run(seconds(2));
+            mesh.isolate(at);
+        }
+        assert_eq!([A, C].map(|at| say(mesh, at, "HMGET k b n")), ["1 100", "1 20"]);
+        mesh.servers[A].isolated = false;
+        assert_eq!(merged(mesh, first_to_meet, "HMGET k a b n"), "1 1 120");
+    }
+}
+
+#[test]
+fn a_site_that_regains_a_lost_rewrite_repeats_the_writes_that_came_before_it() {
+    for loses_disk in [false, true] {
+        let mesh = &mut sites(3);
+        say(mesh, A, "HSET k n 1 gone 1; EXPIRE k 4");
+        heal(mesh);
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, C, "HINCRBY k n 10; HDEL k gone");
+        let files = if loses_disk { Default::default() } else { mesh.servers[A].disk.files.clone() };
+        say(mesh, A, "EXPIRE k 600");
+        mesh.run(seconds(4));
+        say(mesh, B, "HINCRBY k n 100");
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        mesh.isolate(A);
+        mesh.servers[A].disk.files = files;
+        start(mesh, A, 3);
+        mesh.servers[A].isolated = false;
+        assert_eq!(merged(mesh, if loses_disk { B } else { A }, "HMGET k n gone"), "111 nil", "{loses_disk}");
+    }
+}
+
+#[test]
+fn a_rewrite_has_the_writes_that_come_in_one_run_with_the_delete() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "HSET k a 1; EXPIRE k 6; ZADD z 0 m");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, A, "EXPIRE k 600");
+    // Batches merge in runs after many edits that come late.
+    [(B, 1), (A, 2_000)]
+        .into_iter()
+        .for_each(|(at, count)| repeat(mesh, at, count, "'ZINCRBY', 'z', 0.5, 'm'"));
+    say(mesh, B, "HSET k late 1");
+    mesh.run(seconds(5));
+    say(mesh, B, "HSET k new 1");
+    reconcile(mesh);
+    assert_eq!(say(mesh, B, "HMGET k a late new"), "1 1 1");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_late_delete_uncovers_the_fields_that_a_rewrite_hides() {
+    const D: usize = 3;
+    for delete in ["HDEL k a f g", "DEL k"] {
+        let mesh = &mut sites(4);
+        say(mesh, A, "HSET k a 1; EXPIRE k 4");
+        heal(mesh);
+        mesh.isolate(D);
+        say(mesh, D, "HSET k f hidden g too");
+        mesh.run(Nanos::from_millis(10));
+        say(mesh, A, "HSET k f shown g shown");
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, C, delete);
+        say(mesh, A, "EXPIRE k 600");
+        mesh.run(seconds(4));
+        say(mesh, B, "HSET k b 1");
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        mesh.isolate(B);
+        mesh.servers[D].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(merged(mesh, A, "HMGET k a b f g"), "nil 1 hidden too", "{delete}");
+    }
+}
+
 /// The delete has seen one of two values that are now one.
 fn rewrite_without_a_delete() -> Mesh {
     rewrite_twice("PFADD k a", "DEL k", ["PFADD k b", "PFADD k c"])
@@ -397,6 +519,9 @@ fn late_increments_that_come_with_a_full_sync_are_added_unless_they_have_left_th
         let result = [say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")];
         assert_eq!(result, if is_logged { ["12", "0"] } else { ["2", "1"] });
         assert_at_rest(mesh, &[A, B]);
+        if !is_logged {
+            assert_eq!(lost_values(mesh, B, |_| "GET @"), ["expired:k 11"]);
+        }
     }
 }
 

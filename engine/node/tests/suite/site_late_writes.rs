@@ -13,7 +13,7 @@ use crate::sites::{assert_at_rest, say, start, start_as};
 const REPLICA: usize = 3;
 
 /// The old value, the new one, the read, and the writes of the old value. `@` is the key, and `#` a new number.
-const TYPES: [[&str; 4]; 15] = [
+const TYPES: [[&str; 4]; 18] = [
     ["SET @ 1", "INCRBY @ #", "GET @", "INCRBY @ #|DECRBY @ #"],
     ["SET @ 1", "SADD @ #", "SMEMBERS @", "INCRBY @ #"],
     ["HSET @ a 1 b 1", "SADD @ #; DEL @", "HMGET @ a b", "HINCRBY @ a #|HDEL @ b"],
@@ -49,6 +49,9 @@ const TYPES: [[&str; 4]; 15] = [
     ],
     ["PFADD @ a", "PFADD @ #", "PFCOUNT @", "PFADD @ #"],
     ["SETBIT @ 9000 1; SETBIT @ 1 1", "SETBIT @ # 1", "BITCOUNT @", "SETBIT @ # 1|SETBIT @ 1 0"],
+    ["HSET @ a 1", "HSET @ b #", "HMGET @ a b n", "HINCRBY @ a #|HINCRBY @ n #|HINCRBY @ n 1"],
+    ["ZADD @ 1 a", "ZADD @ # b", "ZMSCORE @ a b n", "ZINCRBY @ # a|ZINCRBY @ # n|ZINCRBY @ 1 n"],
+    ["HSET @ a 1 t text", "HINCRBY @ t #", "HMGET @ a t", "HINCRBY @ a #|HDEL @ t"],
 ];
 
 /// What happens to `A` after it has written the keys again.
