@@ -1,5 +1,7 @@
 //! What holds for the primary of a site between two turns.
 
+use std::collections::BTreeMap;
+
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_commands::Engine;
@@ -62,8 +64,10 @@ pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Obs
             let is_safe = match group_state.running() {
                 Some(state) => state.group.committed() >= offset,
                 None => {
+                    // A replica that has lost power leaves a dead connection behind. Its newest one counts.
+                    let replicas = BTreeMap::from_iter(replication.acknowledgements(now));
                     persistence.log.durable().is_none_or(|durable| durable.0 >= log)
-                        && replication.acknowledgements(now).all(|(_, acknowledged)| acknowledged >= offset)
+                        && replicas.into_values().all(|acknowledged| acknowledged >= offset)
                 }
             };
             ensure(is_safe, "a site reports only what no failover and no restart can take")?;
