@@ -1,8 +1,6 @@
 //! System V semaphores. The kernel keeps their values, and undoes what `SEM_UNDO` asks for. The tracer keeps the queue of
 //! waiting threads, and tries their operations without blocking.
 
-use std::mem::offset_of;
-
 use rustix::io::Errno;
 use syscalls::Sysno;
 
@@ -15,6 +13,8 @@ use crate::linux::vdso::SCRATCH_AT;
 /// Linux's `SEMOPM`.
 const OPERATIONS_MAX: u32 = 500;
 const NO_WAIT: i16 = libc::IPC_NOWAIT as i16;
+/// In a `struct semid_ds`, which the bindings for musl lack, the times follow the permissions.
+const TIMES_OFFSET: u64 = size_of::<libc::ipc_perm>() as u64;
 
 /// A `struct sembuf`: the number of the semaphore, the change, and flags.
 type Operation = [i16; 3];
@@ -147,10 +147,7 @@ impl Caller<'_> {
             libc::IPC_STAT | libc::SEM_STAT | libc::SEM_STAT_ANY => {
                 let set = if command == libc::IPC_STAT { set } else { result as u32 };
                 let SemaphoreTimes { used, changed } = all_times.get(&set).copied().unwrap_or_default();
-                self.thread.tracee.write_words(
-                    address + offset_of!(libc::semid_ds, sem_otime) as u64,
-                    &[used, 0, changed],
-                )?;
+                self.thread.tracee.write_words(address + TIMES_OFFSET, &[used, 0, changed])?;
             }
             libc::SETVAL | libc::SETALL | libc::IPC_SET | libc::IPC_RMID => {
                 all_times.entry(set).or_default().changed = self.timestamp()[0];
