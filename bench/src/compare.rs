@@ -34,8 +34,11 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
         let other = part.other_program()?;
         let tables = part.measure(&comparison)?;
         let text = |with_goals| {
-            header(part.servers(&comparison).iter().chain(&other), options.rounds, part.clients(options))
-                + &report::markdown(&tables, &part.columns(&comparison), with_goals)
+            header(
+                part.servers(&comparison).iter().chain(&other),
+                part.rounds(options),
+                part.clients(options),
+            ) + &report::markdown(&tables, &part.columns(&comparison), with_goals)
         };
         if !options.json {
             println!("{}", text(true));
@@ -64,6 +67,9 @@ fn pin_to_core(core: usize) -> Result<(), Failure> {
 
 fn header<'a>(servers: impl Iterator<Item = &'a ServerProgram>, rounds: usize, clients: u32) -> String {
     let servers: String = servers.map(|one| format!("- {}: {}\n", one.name, one.version)).collect();
+    if rounds == 1 {
+        return format!("{servers}\nOne round, {clients} clients.\n");
+    }
     format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the median of the rounds' ratios.\n")
 }
 

@@ -134,6 +134,10 @@ impl Part {
         }
     }
 
+    pub fn rounds(self, options: &CompareOptions) -> usize {
+        if matches!(self, Part::Maxmemory | Part::Soak) { 1 } else { options.rounds }
+    }
+
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {

@@ -10,7 +10,7 @@
 //!   until the group has given it a new number.
 //!
 //! The calling contract: after any call, poll events until there are none, then wait for input or for `poll_timeout`.
-//! Messages may be lost, doubled or late. `docs/groups.md` states the guarantee and the rules behind it.
+//! Messages may be lost, doubled or late. `docs/groups-reference.md` states the guarantee and the rules behind it.
 #![forbid(unsafe_code)]
 
 mod election;
