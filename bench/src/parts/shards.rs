@@ -14,8 +14,8 @@ const GET: &[&str] = &["GET", "key:__rand_few____rand_few__"];
 const SCRIPT: &str = "for field = 1, 50 do redis.call('HINCRBY', KEYS[1], field, 1) end";
 /// Of one ZADD, to one of a hundred sets of up to 10,000.
 const MEMBERS: usize = 50;
-/// A run has so many times fewer of the heavy requests.
-const HEAVY_DIVISOR: u64 = 10;
+/// Enough for several seconds, and to fill the sorted sets.
+const HEAVY_REQUESTS: u64 = 50_000;
 const IDLE_TIME: Duration = Duration::from_secs(3);
 
 pub fn columns(comparison: &Comparison<'_>) -> Vec<String> {
@@ -38,7 +38,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         ("script with 50 writes", &["EVAL", SCRIPT, "1", "hash:__rand_few__"][..]),
         ("zadd of 50 members", &zadd),
     ];
-    let mut cases = Vec::from(heavy.map(|test| (test, 4, options.requests.div_ceil(HEAVY_DIVISOR))));
+    let mut cases = Vec::from(heavy.map(|test| (test, 4, HEAVY_REQUESTS)));
     for &pipeline in &options.pipelines {
         cases.extend(
             [("set", SET), ("get", GET)]
