@@ -36,9 +36,9 @@ try_testbed() {
     "$1" --version | grep "+$commit"
     "$1" run primary-partition --quiet
     if [ "$(uname -m)" = x86_64 ]; then
-        # The program fails if it reaches no simulated server.
-        "$1" run primary-partition --quiet --exec "python3 -c \"import socket; s = socket.create_connection(('a', 6379)); \
-s.sendall(b'PING' + bytes([10])); assert s.recv(5) == b'+PONG'\""
+        # The program fails if it reaches no simulated server. It has to outlast the faults.
+        "$1" run primary-partition --quiet --exec "python3 -c \"import socket, time; s = socket.create_connection(('a', 6379)); \
+s.sendall(b'PING' + bytes([10])); assert s.recv(5) == b'+PONG'; time.sleep(30)\""
     fi
 }
 
