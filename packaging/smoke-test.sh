@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks the files of a release outside the checkout, and runs the server, a scenario and a program from each.
+# Unpacks the files of a release outside the checkout, and runs the server, Sentinel, a scenario and a program from each.
 #
 #   packaging/smoke-test.sh FOLDER      the files of release.sh, or the programs of `cargo install`
 #
@@ -32,6 +32,17 @@ try_server() (
     "$1" --check-rdb "$data/dump.rdb" > /dev/null
 )
 
+try_sentinel() (
+    port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    printf 'bind 127.0.0.1\nport %s\n' "$port" > sentinel.conf
+    coproc { exec timeout 60 "$1" sentinel.conf --sentinel; }
+    trap 'kill $!; wait' EXIT
+    grep -q 'Ready to accept' <&"${COPROC[0]}"
+    exec 3<> "/dev/tcp/127.0.0.1/$port"
+    printf 'INFO server\r\nQUIT\r\n' >&3
+    grep -q "^redis_git_sha1:$commit" <&3
+)
+
 try_testbed() {
     "$1" --version | grep "+$commit"
     "$1" run primary-partition --quiet
@@ -45,6 +56,7 @@ s.sendall(b'PING' + bytes([10])); assert s.recv(5) == b'+PONG'; time.sleep(30)\"
 try_programs() {
     server=$(find "$1" -type f -name squall-server)
     try_server "$server"
+    try_sentinel "$server"
     testbed=$(find "$1" -type f -name squall)
     [ -z "$testbed" ] || try_testbed "$testbed"
 }

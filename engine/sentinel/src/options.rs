@@ -19,6 +19,8 @@ pub struct Options {
     /// Path of the configuration file, for INFO.
     pub config_file: String,
     pub process_id: u32,
+    /// The commit of the build, for INFO. None in simulation.
+    pub commit: Option<&'static str>,
     /// Seed of everything random.
     pub seed: [u8; 32],
 }
@@ -34,6 +36,7 @@ impl Default for Options {
             clients_max: 10_000,
             config_file: String::new(),
             process_id: 0,
+            commit: None,
             seed: [0; 32],
         }
     }

@@ -190,6 +190,10 @@ impl Sentinel {
         self.end_turn();
     }
 
+    pub fn set_commit(&mut self, commit: Option<&'static str>) {
+        self.core.options.commit = commit;
+    }
+
     pub fn poll_timeout(&self) -> Option<Mono> {
         soonest([Some(self.next_tick), self.core.write_retry_at()])
     }

@@ -62,6 +62,7 @@ pub fn start_sentinel<H: Host>(host: H, options: SentinelOptions) -> Result<Runn
         clients_max: config.maxclients as usize,
         config_file: file.clone(),
         process_id,
+        commit: None,
         seed,
     };
     let sentinel = Sentinel::new(options, sentinel, host.now())?;
@@ -84,6 +85,11 @@ impl<H: Host> RunningSentinel<H> {
     /// Ends the sentinel, as SIGTERM does. Everything that matters is on disk already.
     pub fn terminate(&self) {
         self.driver.exit(0);
+    }
+
+    /// Sets the commit of the build, which INFO shows.
+    pub fn set_commit(&self, commit: Option<&'static str>) {
+        self.driver.turn(|sentinel, _| sentinel.set_commit(commit));
     }
 
     /// Reads the state between two turns.

@@ -34,9 +34,10 @@ impl Sentinel {
         let uptime = core.now.mono.since(core.started_at).as_secs();
         format!(
             "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:sentinel\r\nserver_name:squall\r\n\
-             squall_version:{}\r\nprocess_id:{}\r\nrun_id:{}\r\ntcp_port:{}\r\nserver_time_usec:{}\r\n\
-             uptime_in_seconds:{uptime}\r\nuptime_in_days:{}\r\nconfig_file:{}\r\n",
+             squall_version:{}\r\nredis_git_sha1:{}\r\nprocess_id:{}\r\nrun_id:{}\r\ntcp_port:{}\r\n\
+             server_time_usec:{}\r\nuptime_in_seconds:{uptime}\r\nuptime_in_days:{}\r\nconfig_file:{}\r\n",
             env!("CARGO_PKG_VERSION"),
+            options.commit.unwrap_or("00000000"),
             options.process_id,
             core.my_id,
             options.port,

@@ -78,7 +78,7 @@ fn start(
         run_script: Box::new(|path, arguments| Box::pin(run_script(path, arguments))),
         log: Box::new(log::write),
     };
-    start_sentinel(host.clone(), options)
+    start_sentinel(host.clone(), options).inspect(|running| running.set_commit(squall_version::COMMIT))
 }
 
 /// Dropping the future kills the program.
