@@ -5,7 +5,7 @@ use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
 use squall_commands::proxy::scan::slot_of_cursor;
 use squall_commands::proxy::{Merge, Placement, is_paused};
-use squall_commands::table::{BeginSearch, FindKeys, KeySpec, Row, Scope};
+use squall_commands::table::{BeginSearch, FindKeys, KeyFlag, KeySpec, Row, Scope};
 use squall_commands::{
     BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, Hold, ReplyMode, Session,
 };
@@ -340,12 +340,15 @@ impl<N: Surroundings> Request<'_, N> {
                 _,
                 [
                     KeySpec {
-                        begin: BeginSearch::Index(index), find: FindKeys::Range { last: 0, .. }, ..
+                        begin: BeginSearch::Index(index),
+                        find: FindKeys::Range { last: 0, .. },
+                        flags,
+                        ..
                     },
                 ],
                 finder,
-                // For a first argument, a finder only refines the flags.
-            ) if finder.is_none() || *index == 1 => {
+                // Such a finder only refines the flags.
+            ) if finder.is_none() || flags.has(KeyFlag::VariableFlags) => {
                 return Ok(args.get(*index).map(slot_of));
             }
             (Placement::Split(split), ..) => keys_of(split, args).collect(),
