@@ -14,10 +14,6 @@ case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-if [ "$architecture" = "$(uname -m)" ]; then
-    "${programs[0]}" run primary-partition --quiet
-fi
-
 name=squall-testbed-$version-$architecture-linux
 install -D -t "$work/$name" "${programs[@]}"
 install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE docs/testing/scenario.schema.json

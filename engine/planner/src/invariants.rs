@@ -31,11 +31,12 @@ impl Plan {
             self.steps.is_empty() || !zones.values().any(is_dark),
             "nothing changes while a zone is silent",
         )?;
-        self.steps.iter().try_for_each(|step| check_step(step, view))
+        let layout = Layout::new(view);
+        self.steps.iter().try_for_each(|step| check_step(step, view, &layout))
     }
 }
 
-fn check_step(step: &Step, view: &View) -> Checked {
+fn check_step(step: &Step, view: &View, layout: &Layout<'_>) -> Checked {
     let View { nodes, shards, policy, .. } = view;
     let copies = |shard: &Shard| shard.members.iter().filter(|node| nodes[**node].is_current_copy()).count();
     match step {
@@ -57,7 +58,6 @@ fn check_step(step: &Step, view: &View) -> Checked {
             ensure(view.founder.is_some() || policy.discards_lost_slots, "lost slots stay unserved")
         }
         Step::Move { from, to, slots, bytes } => {
-            let layout = Layout::new(view);
             let is_surplus = shards.len() > layout.separable_shards() && layout.leaving.contains(from);
             let (from, to) = (&shards[*from], &shards[*to]);
             let has_drain = nodes.iter().any(|node| node.is_draining);

@@ -11,7 +11,7 @@ use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
 use super::correlated::{LOST_WINDOW_MAX, delay_returns, loss_limit, lost_window_limit, power_cut};
 use super::group_swarm::breaks_promise;
-use super::swarm::{expect_zero, family_of, links, pick, unspanned};
+use super::swarm::{cache_clients, expect_zero, family_of, links, pick, unspanned};
 use super::templates::ClusterDraft;
 use crate::format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, Condition, OperatorStep, Order, Scenario, Setting, Zone,
@@ -308,9 +308,7 @@ fn full_cache(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft) {
     for (name, value) in [("maxmemory", "400kb"), ("maxmemory-policy", policy)] {
         draft.server.insert(name.to_owned(), Setting::Text(value.to_owned()));
     }
-    let on_nodes = Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 2_000);
-    let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_nodes };
-    draft.clients = vec![ClientGroup { name: "cache".to_owned(), count: 2, work }];
+    draft.clients = vec![cache_clients(Vec::new(), 2_000)];
     // An evicted key looks like a lost write.
     draft.expectations.clear();
 }

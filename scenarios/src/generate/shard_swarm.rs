@@ -73,14 +73,11 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     }
 }
 
-/// Clients write several times `maxmemory`.
 fn full_cache(mut scenario: Scenario, rng: &mut ChaCha8Rng) -> Scenario {
     let policy =
         *pick(rng, &["allkeys-lru", "allkeys-lfu", "allkeys-random", "allkeys-adaptive", "noeviction"]);
     scenario.server.extend(settings([("maxmemory", "1mb"), ("maxmemory-policy", policy)]));
-    let on_node = Workload::on_nodes(WorkloadKind::Registers, vec!["a".to_owned()], 500);
-    let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_node };
-    scenario.clients = vec![unspanned(ClientGroup { name: "cache".to_owned(), count: 2, work })];
+    scenario.clients = vec![unspanned(swarm::cache_clients(vec!["a".to_owned()], 500))];
     if policy == "noeviction" {
         // Then all shards have to take writes again.
         let order = Order::Send { node: "a".to_owned(), words: vec!["FLUSHALL".to_owned()] };

@@ -299,6 +299,13 @@ pub(super) fn mixed_command_clients(rng: &mut ChaCha8Rng, names: &[String]) -> O
     wanted.then(|| ClientGroup { name: "y".to_owned(), count, work })
 }
 
+/// Clients that write several times a small `maxmemory`.
+pub(super) fn cache_clients(nodes: Vec<String>, timeout_ms: u64) -> ClientGroup {
+    let on_nodes = Workload::on_nodes(WorkloadKind::Registers, nodes, timeout_ms);
+    let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_nodes };
+    ClientGroup { name: "cache".to_owned(), count: 2, work }
+}
+
 /// In half of the families, clients use other databases than the first.
 pub(super) fn spread_over_databases(rng: &mut ChaCha8Rng, clients: &mut [ClientGroup]) {
     let is_wanted = chance(rng, 0.5);
