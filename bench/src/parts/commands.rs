@@ -29,10 +29,9 @@ impl Test {
 
     /// The maximum ratio of CPU time.
     fn goal(&self, pipeline: u32) -> Option<f64> {
-        match (pipeline, self.name) {
-            (1, _) => Some(0.95),
-            (16, "incr" | "hset" | "sadd" | "mset") => Some(0.7),
-            (16, _) => Some(0.8),
+        match pipeline {
+            1 => Some(0.97),
+            16 => Some(0.65),
             _ => None,
         }
     }
