@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -31,7 +31,10 @@ impl ServerProgram {
             .next()
             .unwrap_or_default()
             .to_owned();
-        Ok(ServerProgram { name, program: program.to_owned(), version, is_instrumented: false })
+        // Servers run in a directory of their own. A bare name is looked up on the PATH.
+        let program =
+            if program.components().count() > 1 { path::absolute(program)? } else { program.into() };
+        Ok(ServerProgram { name, program, version, is_instrumented: false })
     }
 
     /// Squall's server at the given path, or beside this program, where Cargo puts both.
