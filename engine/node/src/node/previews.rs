@@ -34,10 +34,11 @@ impl Preview {
             let config = node.config();
             config.shards != Some(1) && (config.has_cluster_bus() || config.replicaof.is_some())
         }),
-        Preview::new("reconciliation of sites", is_site),
-        Preview::new("keys that expire at one site while another prolongs them", |node| {
-            is_site(node) && !node.config().site_refuse_writes
+        Preview::new("reconciliation of sites", |node| {
+            // Another site may take such writes.
+            takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
         }),
+        Preview::new("keys that expire at one site while another prolongs them", takes_writes_at_risk),
         Preview::new("module types between sites", |node| is_site(node) && has_run(node, writes_module_type)),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
         Preview::new("the commands of Redis 8.12", |node| {
@@ -62,6 +63,10 @@ fn has_run(Node { engine, .. }: &Node, is_wanted: fn(&Row) -> bool) -> bool {
 
 fn is_site(node: &Node) -> bool {
     !node.config().site_id.is_empty()
+}
+
+fn takes_writes_at_risk(node: &Node) -> bool {
+    is_site(node) && !node.config().site_refuse_writes
 }
 
 fn writes_module_type(Row { command, .. }: &Row) -> bool {

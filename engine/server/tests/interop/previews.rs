@@ -2,7 +2,7 @@
 
 use squall_node::Preview;
 
-use crate::harness::{Server, eventually};
+use crate::harness::{Server, eventually, free_port};
 
 /// The previews in the log, sorted, once this one is among them.
 fn announced_with(server: &Server, name: &str) -> Vec<String> {
@@ -27,6 +27,18 @@ fn a_preview_is_announced_once_when_it_is_configured_or_used() {
         }
         assert_eq!(announced_with(&server, expected[1]), expected);
     }
+}
+
+#[test]
+fn a_site_that_refuses_writes_at_risk_is_no_preview() {
+    let peers = format!("b=127.0.0.1:{}", free_port());
+    let site = ["--appendonly", "yes", "--site-id", "a", "--site-peers", &peers];
+    let server = Server::squall(&[&site[..], &["--site-refuse-writes-at-risk", "yes"]].concat());
+    let mut client = server.client();
+    client.done(&["CONFIG", "SET", "proxy-split-transactions", "yes"]);
+    assert_eq!(announced_with(&server, "split transactions"), ["split transactions"]);
+    client.done(&["CONFIG", "SET", "site-refuse-writes-at-risk", "no"]);
+    announced_with(&server, "reconciliation of sites");
 }
 
 #[test]
