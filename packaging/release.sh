@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Makes everything that a release consists of: the server and the testbed as static programs, Debian packages and container images;
-# all sources, a bill of materials and checksums. Then it tries the files for this machine.
+# all sources, bills of materials and checksums. Then it tries the files for this machine.
 #
 #   packaging/release.sh [FOLDER]       all of it; the default folder is target/release-files
 #   TARGETS=x86_64 packaging/release.sh one architecture (x86_64, aarch64)
 #
 # Needs rustup's targets for musl, and from PyPI `ziglang` and `cargo-zigbuild`. Images are made where
-# `buildah` is installed, the bill of materials where `cargo cyclonedx` is.
+# `buildah` is installed, bills of materials where `cargo cyclonedx` is.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -35,9 +35,12 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     (cd "$sources" && cargo zigbuild --release --target "$target" --bin squall --bin squall-server)
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
+    licences=$work/THIRD-PARTY-LICENSES
+    packaging/licences.sh "$target" squall-server > "$licences"
+
     name=squall-$version-$architecture-linux
     install -D -t "$work/$name" "$binaries/squall-server"
-    install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE packaging/squall.conf packaging/squall.service
+    install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE "$licences" packaging/squall.conf packaging/squall.service
     tar -C "$work" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
 
     root=$work/deb-$debian
@@ -45,7 +48,7 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     ln -s squall-server "$root/usr/bin/squall-sentinel"
     install -D -m 644 -t "$root/etc/squall" packaging/squall.conf
     install -D -m 644 -t "$root/lib/systemd/system" packaging/squall.service
-    install -D -m 644 -t "$root/usr/share/doc/squall" packaging/debian/copyright
+    install -D -m 644 -t "$root/usr/share/doc/squall" packaging/debian/copyright "$licences"
     install -m 644 packaging/prometheus/squall.rules.yml packaging/grafana/squall.json "$root/usr/share/doc/squall"
     install -D -m 755 -t "$root/DEBIAN" packaging/debian/postinst packaging/debian/prerm packaging/debian/postrm
     install -m 644 -t "$root/DEBIAN" packaging/debian/conffiles
@@ -55,6 +58,7 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     if command -v buildah > /dev/null; then
         context=$work/image-$debian
         install -D -t "$context/root/usr/local/bin" "$binaries/squall-server"
+        install -D -m 644 -t "$context/root/usr/share/doc/squall" LICENSE-MIT LICENSE-APACHE "$licences"
         install -d -m 1777 "$context/root/data"
         buildah build --quiet --format docker --platform "linux/$debian" --tag "squall:$version-$debian" \
             --file "$packaging/Containerfile" "$context"
@@ -63,16 +67,17 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
         rm -f "$image"
         buildah push --quiet "squall:$version-$debian" "docker-archive:$image:squall:$version"
     fi
+
+    if cargo cyclonedx --version > /dev/null 2>&1; then
+        (cd "$sources" && cargo cyclonedx --quiet --format json --target "$target" --override-filename bom)
+        # It names each local crate by its absolute path.
+        sed "s|$CARGO_TARGET_DIR||g" "$sources/engine/server/bom.json" > "$out/$name.bom.json"
+        sed "s|$CARGO_TARGET_DIR||g" "$sources/scenarios/bom.json" > "$out/${name/squall/squall-testbed}.bom.json"
+    fi
 done
 
 packaging/crates.sh "$out"
 
-if cargo cyclonedx --version > /dev/null 2>&1; then
-    cargo cyclonedx --quiet --format json --manifest-path engine/server/Cargo.toml --override-filename squall-bom
-    mv engine/server/squall-bom.json "$out/squall-$version-bom.json"
-    # It writes one for every crate of the workspace.
-    find . -name squall-bom.json -not -path './target/*' -delete
-fi
 (cd "$out" && sha256sum -- *[!S] > SHA256SUMS)
 if [ -e "$out/squall-$version-$(uname -m)-linux.tar.gz" ]; then
     packaging/smoke-test.sh "$out"

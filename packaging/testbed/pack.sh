@@ -14,21 +14,25 @@ case $architecture in x86_64) debian=amd64 ;; aarch64) debian=arm64 ;; esac
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+licences=$work/THIRD-PARTY-LICENSES
+packaging/licences.sh "$architecture-unknown-linux-musl" squall-scenarios squall-server > "$licences"
+
 name=squall-testbed-$version-$architecture-linux
 install -D -t "$work/$name" "${programs[@]}"
-install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE docs/testing/scenario.schema.json
+install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE "$licences" docs/testing/scenario.schema.json
 tar -C "$work" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
 
 # /usr/bin/squall-server belongs to the server's package, which starts a service.
 install -D -t "$work/deb/usr/lib/squall-testbed" "${programs[@]}"
 install -d "$work/deb/usr/bin" "$work/deb/DEBIAN"
 ln -s ../lib/squall-testbed/squall "$work/deb/usr/bin/squall"
-install -D -m 644 -t "$work/deb/usr/share/doc/squall-testbed" packaging/debian/copyright docs/testing/*
+install -D -m 644 -t "$work/deb/usr/share/doc/squall-testbed" packaging/debian/copyright "$licences" docs/testing/*
 sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$debian/" packaging/testbed/control > "$work/deb/DEBIAN/control"
 dpkg-deb --root-owner-group -Zgzip --build "$work/deb" "$out/squall-testbed_${version}_$debian.deb"
 
 if command -v buildah > /dev/null; then
     install -D -t "$work/image/root/usr/local/bin" "${programs[@]}"
+    install -D -m 644 -t "$work/image/root/usr/share/doc/squall-testbed" LICENSE-MIT LICENSE-APACHE "$licences"
     install -d -m 1777 "$work/image/root/"{tmp,work}
     buildah build --quiet --format docker --platform "linux/$debian" --tag "squall-testbed:$version-$debian" \
         --file "$PWD/packaging/testbed/Containerfile" "$work/image"
