@@ -22,8 +22,6 @@ pub enum Hold {
     Site,
     /// This site has no room for more writes until the connected ones have answered.
     Backpressure,
-    /// The other sites have yet to confirm that a key has expired.
-    Expiry,
     /// A script waits for its next time slice.
     Script,
     /// MIGRATE has sent keys and not deleted them yet.
@@ -83,8 +81,6 @@ pub struct WriteHolds {
     pub by_group: bool,
     /// A shutdown waits for the replicas, at most until then.
     pub by_shutdown: Option<Mono>,
-    /// Requests that wait for [`Hold::Expiry`] are tried again then.
-    pub by_expiry: Option<Mono>,
 }
 
 /// `CLIENT PAUSE`: its end, and whether it holds back reads as well as writes.
@@ -110,7 +106,6 @@ impl Dataset {
             Hold::Group => holds.by_group,
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
-            Hold::Expiry => holds.by_expiry.is_some_and(|until| self.now.mono < until),
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
             Hold::Site | Hold::Backpressure => false,

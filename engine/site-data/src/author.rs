@@ -97,6 +97,10 @@ impl<'a> Author<'a> {
         state.note(&Effect { key, change });
     }
 
+    pub fn open_batch(&mut self) {
+        self.shared.state.open(self.writer, &self.config.site_id, self.now_ms);
+    }
+
     /// Says that the key begins. False unless every site reads that.
     pub fn begin(&mut self, key: Key<'_>) -> bool {
         let is_read = self.shared.state.ledger.protocol >= Protocol::Third;

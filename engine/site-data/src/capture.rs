@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use squall_dataset::table::{Command, Footprint, Group, Handler, Part};
 use squall_dataset::{CommandError, CommandResult, ElementChange, KeyChange};
 use squall_resp::{Args, encode_command};
-use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Step, Undo};
+use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Saved, Step, Undo};
 use squall_store::{Entry, Stream, parse_i64, rdb};
 
 use crate::author::Author;
@@ -15,7 +15,6 @@ use crate::definitions::{Definitions, in_force};
 use crate::deletes::Named;
 use crate::edits;
 use crate::elements::{content_of, expiry_of, kind_of, len_of};
-use crate::expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
 use crate::numbers::COUNTER_MAX;
 use crate::site::{SiteData, site_slot};
 
@@ -34,7 +33,7 @@ struct Before<'a> {
     name: &'a [u8],
     /// `None` if it was missing or had expired.
     kind: Option<Kind>,
-    has_expired: bool,
+    expired: Option<Saved>,
     expires: Option<u64>,
     /// The number of elements; for a string that of bytes.
     len: usize,
@@ -196,6 +195,7 @@ impl SiteData<'_> {
                 }
                 Footprint::Flush if is_ok => self.send_flush(db..db + 1),
                 Footprint::FlushAll if is_ok => self.send_flush(0..self.data.keyspace.databases()),
+                Footprint::WholeKeys => self.send_taken_elements(),
                 _ => {}
             },
         }
@@ -274,6 +274,14 @@ impl SiteData<'_> {
         self.replace_minus_zeros();
     }
 
+    fn send_taken_elements(&mut self) {
+        let mut changes = std::mem::take(&mut self.data.observer.changes);
+        if let Some(mut author) = self.author() {
+            changes.retain(|it| !author.remove_taken_elements(Key { db: it.db, name: &it.key }));
+        }
+        self.data.observer.changes = changes;
+    }
+
     fn send_flush(&mut self, databases: Range<usize>) {
         self.site.has_flushed = true;
         self.in_each_range(|data| {
@@ -292,13 +300,6 @@ impl SiteData<'_> {
         let (now, mut befores) = (self.data.now.unix_ms(), Vec::with_capacity(1));
         for found in command.find_keys(call.args).unwrap_or_default() {
             let name = call.args.at(found.index);
-            // Admission does not know all keys of a script.
-            if guards_expired_keys(self.data)
-                && may_begin_key(command, &found)
-                && self.site.unconfirmed_expiry(self.data, db, name).is_some()
-            {
-                return Err(CommandError::line(EXPIRY_AT_RISK));
-            }
             if matches!(command.group, Group::Hash | Group::Set) {
                 self.expire_shared_fields(Key { db, name }, now, usize::MAX);
             }
@@ -307,10 +308,11 @@ impl SiteData<'_> {
             let content = |name| {
                 live.filter(|entry| kind_of(entry) != Kind::Whole).and_then(|entry| content_of(entry, name))
             };
-            let before = Before {
+            let has_expired = stored.is_some() && live.is_none();
+            let mut before = Before {
                 name,
                 kind: live.map(kind_of),
-                has_expired: stored.is_some() && live.is_none(),
+                expired: None,
                 expires: live.and_then(expiry_of),
                 len: live
                     .map_or(0, |entry| entry.string().map_or_else(|| len_of(entry), |string| string.len())),
@@ -325,8 +327,8 @@ impl SiteData<'_> {
                 emptying: live.and_then(edits::emptying),
             };
             call.check_counter(&before)?;
-            if before.has_expired && may_begin_key(command, &found) {
-                self.hold_if_unconfirmed(Key { db, name });
+            if has_expired {
+                before.expired = self.author().map(|author| author.save(Key { db, name }));
             }
             befores.push(before);
         }
@@ -366,7 +368,7 @@ impl SiteData<'_> {
                 }
                 (None, _) => false,
             };
-            if !is_sent {
+            if !is_sent && (call.part == Part::Expiry || !author.remove_taken_elements(key)) {
                 author.replace(key);
             }
             // Effects do not tell this site's replicas which entry a message has become.
@@ -392,10 +394,10 @@ impl Author<'_> {
             .kind
             .or(entry.map(kind_of))
             .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
-        if before.has_expired {
-            self.note(key, Change::DELETE_EXPIRED);
+        if let Some(value) = &before.expired {
+            self.expire(key, value.clone());
         }
-        if before.kind.is_none() && !self.begin(key) && !before.has_expired {
+        if before.kind.is_none() && !self.begin(key) && before.expired.is_none() {
             self.note(key, Change::DropExpiry);
         }
         match call.part {
@@ -451,20 +453,25 @@ impl Author<'_> {
         }
         match entry.map(expiry_of) {
             None => self.note(key, Change::DropExpiry),
-            Some(expires) if expires != before.expires || call.part == Part::Expiry => {
-                self.note(key, Change::Expire(expires))
-            }
+            Some(expires) if expires != before.expires || call.part == Part::Expiry => match before.kind {
+                Some(_) => self.prolong(key, expires),
+                None => self.note(key, Change::Expire(expires)),
+            },
             Some(_) => {}
         }
         Some(())
     }
 
-    /// A short string is sent whole, since it may be a number.
+    /// A short string is sent whole, since it may be a number. But a replay may unite it with an expired one, which
+    /// would set a cleared bit again.
     fn patched(&mut self, key: Key<'_>, patch: Patch<'_>, before: &Before<'_>) -> Option<()> {
         let is_long = before.len > Step::NUMBER_BYTES_MAX;
+        let clears_beside_expired = matches!(patch, Patch::Bit(_, false))
+            && before.kind.is_some()
+            && self.shared.state.versions.has_tentative_expiry(key);
         match patch {
             Patch::Bit(bit, true) if is_long && self.step(key, Kind::String, b"", Step::SetBit(bit)) => {}
-            _ if is_long && self.is_upgraded() => {
+            _ if is_long && self.is_upgraded() || clears_beside_expired => {
                 let undo = Undo { len: before.len, overwritten: &before.overwritten };
                 self.edit_element(key, Kind::String, b"", Operation::Patch(patch, undo));
             }

@@ -104,8 +104,7 @@ impl IncomingCopy {
                 return Ok(());
             }
             let Decoder { data, range, loader, .. } = *self.decoder.take().expect("it was just used");
-            let mut shared = range.finish().and_then(|range| range.shared).ok_or(UNREADABLE)?;
-            shared.beside.rewrites.are_received = true;
+            let shared = range.finish().and_then(|range| range.shared).ok_or(UNREADABLE)?;
             let streams_with_groups = loader.streams_with_groups;
             self.received = Some(Box::new(Received { data, shared, changes: 0, streams_with_groups }));
         }
@@ -228,8 +227,6 @@ impl SiteRange {
             }
             received.put_in_order();
         }
-        received.shared.inherit_rewrites(self.shared.as_ref());
-        received.shared.regain_rewrites_beside(self.shared.as_ref());
         if self.slots.is_all() {
             received.resume_groups(data, self.shared.as_ref(), self.slots);
             data.dirty += received.data.keyspace.len() as u64;

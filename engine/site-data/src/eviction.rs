@@ -10,7 +10,7 @@
 //!
 //! Evictions are effects within the site. Its replicas and its append-only file therefore decide alike.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_config::EvictionPolicy;
 use squall_dataset::Dataset;
@@ -67,6 +67,8 @@ pub(crate) struct Evictions {
     old: Generation,
     /// `old` goes when this is stable.
     old_until: VersionVector,
+    /// While a batch merges: its keys that may have been evicted before.
+    merging: BTreeSet<u64>,
 }
 
 /// The keys of a batch that may have been evicted here, and whether the batch begins each anew.
@@ -78,7 +80,10 @@ pub(crate) fn id(key: Key<'_>) -> u64 {
 
 /// Whether nothing is left of what the author had seen of the key.
 pub(crate) fn begins_anew(change: Change<'_>) -> bool {
-    matches!(change, Change::Set { .. } | Change::Delete { .. } | Change::DropExpiry | Change::Begin)
+    matches!(
+        change,
+        Change::Set { .. } | Change::Delete { .. } | Change::Expired(_) | Change::DropExpiry | Change::Begin
+    )
 }
 
 impl Evictions {
@@ -216,8 +221,7 @@ impl SiteData<'_> {
     /// Makes room by an expired key, which another site may have prolonged.
     pub(crate) fn evict_expired_key(&mut self, key: Key<'_>) {
         if !self.evict_within_site(key, Removal::Expired) {
-            self.hold_if_unconfirmed(key);
-            self.delete_expired(key, Change::DELETE_EXPIRED);
+            self.delete_expired(key);
         }
     }
 
@@ -261,7 +265,7 @@ impl SiteData<'_> {
 
 impl Keys<'_> {
     /// Before a batch merges.
-    pub fn find_missing<'a>(&self, batch: &'a Batch) -> Missing<'a> {
+    pub fn find_missing<'a>(&mut self, batch: &'a Batch) -> Missing<'a> {
         let (evictions, mut missing) = (&self.beside.evictions, Missing::new());
         if evictions.phase != Phase::HasEvicted {
             return missing;
@@ -276,7 +280,16 @@ impl Keys<'_> {
                 *missing.entry((key.db, key.name)).or_default() |= begins_anew(change);
             }
         }
+        self.beside.evictions.merging.extend(missing.keys().map(|&(db, name)| id(Key { db, name })));
         missing
+    }
+
+    /// Whether this site may lack the key, or a part of it.
+    pub fn may_lack(&self, key: Key<'_>) -> bool {
+        let evictions = &self.beside.evictions;
+        evictions.has_evicted()
+            && (evictions.merging.contains(&id(key))
+                || self.head(key).is_none() && evictions.may_have_evicted(key))
     }
 
     /// After an effect has merged. True if it concerns nothing but eviction.
@@ -317,6 +330,7 @@ impl Keys<'_> {
         }
         for ((db, name), is_new) in missing {
             let key = Key { db, name };
+            self.beside.evictions.merging.remove(&id(key));
             if !is_new || state.versions.values(key).iter().any(|(.., value)| value.version != batch.version)
             {
                 self.evict(key);
@@ -324,7 +338,7 @@ impl Keys<'_> {
         }
     }
 
-    fn evict(&mut self, key: Key<'_>) {
+    pub fn evict(&mut self, key: Key<'_>) {
         self.data.remove(key.db, key.name, Removal::Evicted);
         self.beside.note_evicted(key);
     }

@@ -1,30 +1,28 @@
 //! Expiry at a site. A key is hidden when its time has come here. It is deleted when no site can have prolonged it: all
 //! have its newest time, and a clock beyond it. The deletion is an effect, so no clock can make two sites differ.
+//! A site that needs the name or the memory deletes it earlier. Either way the expiry is tentative until it is stable.
 
 use std::collections::BTreeMap;
 
 use squall_clock::UnixMs;
-use squall_dataset::Dataset;
 use squall_dataset::removal::Removal;
-use squall_dataset::table::{Command, Flag, FoundKey, KeyFlag};
-use squall_site::{Change, Key};
+use squall_site::{Change, Key, Kind, Protocol, Saved};
 use squall_store::{Entry, SweepProgress};
 
+use crate::author::Author;
 use crate::elements::kind_of;
 use crate::eviction::is_cache;
-use crate::site::{Site, SiteData, SiteRange, site_slot};
+use crate::site::{SiteData, SiteRange};
 
 const EVICTION_SWEEP_ENTRIES: usize = 64;
 /// The keys to delete early are chosen among so many expired ones, or among those that so many steps of a sweep find.
 const EVICTION_CANDIDATES: usize = 256;
 const EVICTION_SWEEP_STEPS: usize = 32;
-pub const EXPIRY_AT_RISK: &str = "MASTERDOWN This key has expired here, but another site may have prolonged it, and this site has site-refuse-writes-at-risk.";
 
 impl SiteData<'_> {
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
         self.site.expiry_horizon_ms = horizon.0;
-        self.site.ranges.iter_mut().for_each(SiteRange::release_expired_values);
         if !self.data.active_expire || !self.site.ranges.iter().any(SiteRange::may_write) {
             return;
         }
@@ -41,7 +39,7 @@ impl SiteData<'_> {
                 if self.select_range_of(key)
                     && self.author().is_some_and(|it| !it.shared.state.versions.has(key))
                 {
-                    self.delete_expired(key, Change::DELETE_EXPIRED);
+                    self.delete_expired(key);
                 }
             }
             self.data.observer.changes.clear();
@@ -56,10 +54,10 @@ impl SiteData<'_> {
         }
     }
 
-    /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. False if
-    /// there are none, or if the site refuses writes in place of losing them.
+    /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. Their
+    /// checkpoints count for `site-log-max-size`. False if there are none.
     pub fn evict_expired(&mut self) -> bool {
-        if guards_expired_keys(self.data) || !self.site.may_write_everywhere() {
+        if !self.site.may_write_everywhere() {
             return false;
         }
         self.send_changes();
@@ -74,7 +72,7 @@ impl SiteData<'_> {
         false
     }
 
-    /// Each early delete is a risk, so keys that would free little stay while there are larger ones. A cache evicts for
+    /// A checkpoint takes more than a small key, so keys that would free little stay while there are larger ones. A cache evicts for
     /// itself, and takes the first that it finds.
     fn large_expired_keys(&mut self, db: usize) -> Vec<Vec<u8>> {
         let (now, mut sizes) = (self.data.now.unix_ms(), BTreeMap::new());
@@ -94,9 +92,13 @@ impl SiteData<'_> {
         large.map(|(name, _)| name).take(EVICTION_SWEEP_ENTRIES).collect()
     }
 
-    pub(crate) fn delete_expired(&mut self, key: Key<'_>, delete: Change<'_>) {
+    pub(crate) fn delete_expired(&mut self, key: Key<'_>) {
         self.select_range_of(key);
-        self.author().into_iter().for_each(|mut author| author.note(key, delete));
+        self.author().into_iter().for_each(|mut author| author.expire(key, author.save(key)));
+        self.remove_expired(key);
+    }
+
+    pub(crate) fn remove_expired(&mut self, key: Key<'_>) {
         self.data.remove(key.db, key.name, Removal::Expired);
         self.data.stats.expired_keys_active += 1;
     }
@@ -126,24 +128,45 @@ impl SiteData<'_> {
     }
 }
 
-/// A cache may lose any key.
-#[inline]
-pub fn guards_expired_keys(data: &Dataset) -> bool {
-    data.config.site_refuse_writes && !is_cache(data)
-}
+impl Author<'_> {
+    /// Whether every site knows tentative expiries.
+    pub fn expires_tentatively(&self) -> bool {
+        self.shared.state.ledger.protocol >= Protocol::Fifth
+    }
 
-/// Whether a command that changes a part of this key creates it if it is missing. SMOVE does, and needs no memory for it.
-pub fn may_begin_key<H>(command: &Command<H>, key: &FoundKey) -> bool {
-    command.flags.has(Flag::DenyOom) || key.flags.has(KeyFlag::Insert)
-}
+    /// Deletes a key that has expired with this value.
+    pub fn expire(&mut self, key: Key<'_>, value: Saved) {
+        if !self.expires_tentatively() {
+            return self.note(key, Change::DELETE_EXPIRED);
+        }
+        self.open_batch();
+        self.shared.state.checkpoint(key, value);
+        self.note(key, Change::Expired(self.shared.state.clock.next(self.now_ms)));
+    }
 
-impl Site {
-    /// When the key has expired, if another site may have prolonged it. Beginning it anew would drop the value that the
-    /// writes of that site need.
-    pub fn unconfirmed_expiry(&self, data: &Dataset, db: usize, name: &[u8]) -> Option<UnixMs> {
-        let entry = data.keyspace.db(db).lookup(name).filter(|it| it.is_expired(data.now.unix_ms()))?;
-        let range = site_slot(data, db, name).map_or(self.ranges.first(), |slot| self.range_with(slot));
-        let is_stable = !range.filter(|it| it.may_write())?.state()?.versions.has(Key { db, name });
-        entry.expire_at().filter(|at| !is_stable || at.0 >= self.expiry_horizon_ms)
+    /// Gives a key that existed another time.
+    pub fn prolong(&mut self, key: Key<'_>, expires: Option<u64>) {
+        if !self.expires_tentatively() {
+            return self.note(key, Change::Expire(expires));
+        }
+        let (state, origins) = (&self.shared.state, &mut Vec::new());
+        state.versions.origins(key, self.now_ms, &state.ledger.stable).write(origins);
+        self.note(key, Change::Prolong { expires, origins });
+    }
+
+    /// A command has taken all elements of a collection, as RENAME and SPOP do. If an expired value of the key may come back,
+    /// this removes them one by one, so that its elements stay. Otherwise false, and nothing is done.
+    pub fn remove_taken_elements(&mut self, key: Key<'_>) -> bool {
+        let versions = &self.shared.state.versions;
+        if !versions.hides_a_value(key) || self.entry(key).is_some() {
+            return false;
+        }
+        let values = versions.values(key);
+        if values.iter().any(|(kind, ..)| matches!(kind, Kind::String | Kind::Whole | Kind::Stream)) {
+            return false;
+        }
+        values.iter().for_each(|(kind, element, _)| self.note(key, Change::Remove { kind: *kind, element }));
+        self.note(key, Change::DropExpiry);
+        true
     }
 }

@@ -14,7 +14,6 @@ use crate::check::digest;
 use crate::definitions::DEFINITIONS_DB;
 use crate::elements::expiry_of;
 use crate::eviction::id;
-use crate::expiry::guards_expired_keys;
 use crate::site::{Shared, Site, is_in};
 
 /// A history with more keys begins anew.
@@ -69,23 +68,20 @@ struct Shown {
     expires: Option<u64>,
 }
 
-/// Which expired keys a site may delete: those up to the horizon, and later ones for two reasons.
+/// Which expired keys a site may delete: those up to the horizon, and later ones for their memory or their name.
 #[derive(Clone, Copy, Default)]
 struct ExpiryRule {
     horizon_ms: u64,
     for_memory: bool,
-    for_name: bool,
 }
 
 impl ExpiryRule {
     fn of(data: &Dataset, site: &Site) -> ExpiryRule {
-        let takes_risks = !guards_expired_keys(data);
-        let for_memory = takes_risks && data.config.maxmemory_bytes > 0;
-        ExpiryRule { horizon_ms: site.expiry_horizon_ms, for_memory, for_name: takes_risks }
+        ExpiryRule { horizon_ms: site.expiry_horizon_ms, for_memory: data.config.maxmemory_bytes > 0 }
     }
 
     fn allows(&self, expires: u64, is_renewed: bool) -> bool {
-        expires <= self.horizon_ms || self.for_memory || self.for_name && is_renewed
+        expires <= self.horizon_ms || self.for_memory || is_renewed
     }
 }
 
@@ -171,7 +167,7 @@ impl History {
                 self.unread.push_back(id);
             }
             let expires = written.shown.take().and_then(|shown| shown.expires);
-            if let (Change::DELETE_EXPIRED, Some(expires), Some(rules)) = (change, expires, rules) {
+            if let (true, Some(expires), Some(rules)) = (change.is_expiry(), expires, rules) {
                 let is_renewed = effects.clone().next().is_some_and(|next| next.key == key);
                 if !rules.iter().any(|rule| rule.allows(expires, is_renewed)) {
                     return Err("an expired key stays while another site may have prolonged it");

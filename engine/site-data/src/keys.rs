@@ -6,7 +6,7 @@ use squall_dataset::removal::Removal;
 use squall_dataset::{Dataset, hyperloglog};
 use squall_site::codec::Reader;
 use squall_site::{
-    Change, Content, Edit, Effect, Key, Kind, Merging, Number, Operation, Segment, Step, Store,
+    Change, Content, Edit, Effect, Key, Kind, Merging, Number, Operation, Saved, Segment, Step, Store,
 };
 use squall_store::document::Document;
 use squall_store::stream::{Group, References};
@@ -14,6 +14,7 @@ use squall_store::{
     Collection, EncodingLimits, End, Entry, FIELD_EXPIRY_MAX, Hash, List, Set, Stream, ZSet, rdb,
 };
 
+use crate::checkpoints::Checkpoint;
 use crate::definitions::{DEFINITIONS_DB, library_name};
 use crate::edits;
 use crate::elements::{ENTRY, content_of, expiry_of, kind_of, stream_id};
@@ -110,13 +111,17 @@ impl Keys<'_> {
             }
             Change::Step { kind, element, .. } => (kind, element, 1),
             Change::Remove { kind, element } => (kind, element, 2),
-            Change::Expire(Some(_)) => return self.data.notify(EventClass::Generic, "expire", db, name),
-            Change::Expire(None) => return self.data.notify(EventClass::Generic, "persist", db, name),
-            Change::Delete { .. } if self.entry(effect.key).is_some() => return,
+            Change::Expire(Some(_)) | Change::Prolong { expires: Some(_), .. } => {
+                return self.data.notify(EventClass::Generic, "expire", db, name);
+            }
+            Change::Expire(None) | Change::Prolong { .. } => {
+                return self.data.notify(EventClass::Generic, "persist", db, name);
+            }
+            Change::Delete { .. } | Change::Expired(_) if self.entry(effect.key).is_some() => return,
             Change::Delete { has_expired: false, .. } => {
                 return self.data.notify(EventClass::Generic, "del", db, name);
             }
-            Change::Delete { has_expired: true, .. } => {
+            Change::Delete { has_expired: true, .. } | Change::Expired(_) => {
                 self.data.stats.expired_keys += 1;
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }
@@ -348,6 +353,30 @@ impl Store for Keys<'_> {
         self.data.invalidate_everything();
         if db == 0 {
             self.data.rebuild_indexes();
+        }
+    }
+
+    fn save(&self, key: Key<'_>) -> Saved {
+        Checkpoint::of(self.entry(key), self.beside.lists.shared_ids(key), self.may_lack(key))
+    }
+
+    fn restore(&mut self, key: Key<'_>, checkpoint: Option<&Saved>) {
+        self.delete(key);
+        let checkpoint = checkpoint.and_then(|it| Checkpoint::open(it, self.data.keyspace.limits()));
+        if let Some(Checkpoint { value: Some(value), expires, ids, .. }) = checkpoint {
+            self.data.insert(key.db, key.name, value, expires.map(UnixMs));
+            ids.into_iter().for_each(|ids| self.beside.lists.edit(key).clone_from(&ids));
+        }
+    }
+
+    fn finish_replay(&mut self, key: Key<'_>, checkpoint: Option<&Saved>, shown: &Saved) {
+        if key.db == DEFINITIONS_DB {
+            return;
+        }
+        if checkpoint.into_iter().chain([shown]).any(Checkpoint::is_incomplete) {
+            self.evict(key);
+        } else if let Some(before) = Checkpoint::stream_in(shown) {
+            _ = self.data.edit(key.db, key.name, |stream: &mut Stream, _| stream.resume_groups(before));
         }
     }
 

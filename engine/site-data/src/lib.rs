@@ -9,10 +9,8 @@
 //!   search indexes;
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
-//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `prolonged_keys`:
-//!   those that must; `rewrites`, `origins`, `rewrite_notes`: what is remembered of them; `late_writes`,
-//!   `regained_rewrites`: what they lack; `remedies`, `folded_counters`: how they get it; `expired_values`: what is kept
-//!   in case they do not;
+//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `checkpoints`:
+//!   those that may; `prolonged_keys`: those that an older release loses;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES;
@@ -22,6 +20,7 @@
 mod author;
 mod capture;
 mod check;
+mod checkpoints;
 mod copy;
 mod definitions;
 mod deletes;
@@ -29,26 +28,18 @@ mod edits;
 mod elements;
 mod eviction;
 mod expired_keys;
-mod expired_values;
 mod expiry;
-mod folded_counters;
 mod invariants;
 mod keys;
-mod late_writes;
 mod list_effects;
 mod list_ids;
 mod losses;
 mod numbers;
-mod origins;
 mod orphans;
 mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
-mod regained_rewrites;
-mod remedies;
-mod rewrite_notes;
-mod rewrites;
 mod site;
 mod sorted_ids;
 mod stored;
@@ -57,9 +48,7 @@ mod values;
 
 pub use capture::SiteCommand;
 pub use check::{SlotScan, different_keys};
-pub use expiry::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key};
 pub use invariants::{Histories, ObservedKeys};
-pub use late_writes::{DueKey, Occasion};
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
 pub use recovery::RecoveryProgress;

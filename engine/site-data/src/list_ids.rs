@@ -124,6 +124,10 @@ impl ListIds {
         self.lists.get(self.hash(key), |row| row.key() == key).map(|row| &*row.ids)
     }
 
+    pub fn shared_ids(&self, key: Key<'_>) -> Option<Arc<SortedIds>> {
+        self.lists.get(self.hash(key), |row| row.key() == key).map(|row| Arc::clone(&row.ids))
+    }
+
     pub fn index(&self, key: Key<'_>, id: &[u8]) -> Option<usize> {
         self.ids(key)?.search(id).ok()
     }

@@ -4,7 +4,6 @@
 //! ```text
 //! RESTORE lost:<unix ms>:<database>:<cause>:<key> 0 <what DUMP returns> REPLACE
 //! ECHO lost:<unix ms>:<database>:<cause>:<key>          for a delete, a definition, or a value without room
-//! RPUSH lost:<unix ms>:<database>:<cause>:<key> <what> <place> <content>      for a late write of a prolonged key
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::BytesMut;
 use squall_dataset::Dataset;
 use squall_resp::encode_command;
-use squall_site::{
-    Change, Content, Edit, Key, Kind, Loser, Merging, Number, Operation, Patch, Segment, Step,
-};
+use squall_site::{Key, Loser};
 use squall_store::rdb;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -30,11 +27,8 @@ pub(crate) enum Cause {
     /// A reconciliation has given up the value of this site, or that of the other one.
     Here,
     There,
-    /// One site has deleted the key as expired, and another one has prolonged it.
+    /// This site has prolonged the key, and one with an older protocol has deleted it as expired.
     Expired,
-    /// A late write is not repeated, or two primaries have repeated it.
-    Late,
-    Twice,
 }
 
 impl Cause {
@@ -43,8 +37,6 @@ impl Cause {
             Cause::Here => "here",
             Cause::There => "there",
             Cause::Expired => "expired",
-            Cause::Late => "late",
-            Cause::Twice => "twice",
         }
     }
 }
@@ -100,25 +92,6 @@ impl Losses {
         }
     }
 
-    /// Keeps a write whose result no site has any more. `None` if not even the write is left.
-    pub(crate) fn keep_change(
-        &mut self,
-        key: Key<'_>,
-        change: Option<Change<'_>>,
-        cause: Cause,
-        unix_ms: u64,
-    ) {
-        let name = [format!("lost:{unix_ms}:{}:{}:", key.db, cause.name()).as_bytes(), key.name].concat();
-        let Some(room) = self.room_beside(&name) else { return };
-        match change.and_then(describe).filter(|(_, place, content)| place.len() + content.len() < room) {
-            Some((what, place, content)) => {
-                let words = [b"RPUSH", &name[..], what.as_bytes(), &place, &content];
-                encode_command(&mut self.commands, words.into_iter());
-            }
-            None => encode_command(&mut self.commands, [&b"ECHO"[..], &name].into_iter()),
-        }
-    }
-
     /// The room for a value. `None`, which is counted, if there is none for its name.
     fn room_beside(&mut self, name: &[u8]) -> Option<usize> {
         let room = LOST_VALUES_BYTES_MAX.checked_sub(self.commands.len() + name.len() + COMMAND_BYTES);
@@ -131,52 +104,6 @@ impl Losses {
         self.keys += std::mem::take(&mut other.keys);
         self.unnamed += std::mem::take(&mut other.unnamed);
         self.commands.unsplit(std::mem::take(&mut other.commands));
-    }
-}
-
-/// What a write does, to which place, and with which content.
-type Description = (&'static str, Vec<u8>, Vec<u8>);
-
-fn text(value: impl ToString) -> Vec<u8> {
-    value.to_string().into_bytes()
-}
-
-fn describe(change: Change<'_>) -> Option<Description> {
-    let place = change.element().map_or(Vec::new(), |(_, name)| name.to_vec());
-    Some(match change {
-        Change::Put { merging: Merging::Counter, bytes, .. } => ("add", place, bytes.to_vec()),
-        Change::Put { kind: Kind::SortedSet, bytes, .. } => ("set", place, text(Content::of(bytes).score()?)),
-        Change::Set { bytes, .. } | Change::Put { bytes, .. } => ("set", place, bytes.to_vec()),
-        Change::Step { step: Step::SetBit(bit), .. } => ("setbit", text(bit), text(1)),
-        Change::Step { step, .. } => {
-            let mut amount = Content::of("0");
-            amount.take_step(step);
-            ("add", place, amount.bytes)
-        }
-        Change::Edit { edit, .. } => describe_edit(place, &Edit::read(edit)?),
-        _ => ("delete", place, Vec::new()),
-    })
-}
-
-fn describe_edit(mut place: Vec<u8>, edit: &Edit<'_>) -> Description {
-    // A path begins with the type.
-    for segment in edit.path.iter().skip(1) {
-        match segment {
-            Segment::Name(name) => place.extend([b".", *name].concat()),
-            Segment::FromEnd(behind) => place.extend(format!("[-{}]", behind + 1).bytes()),
-        }
-    }
-    match edit.operation {
-        Operation::Put(bytes) | Operation::Add(bytes, _) | Operation::Set(bytes) => {
-            ("set", place, bytes.to_vec())
-        }
-        Operation::Insert(bytes) | Operation::Commuting(bytes) => ("insert", place, bytes.to_vec()),
-        Operation::Remove | Operation::Emptied(_) => ("delete", place, Vec::new()),
-        Operation::Increment { by: Number::Int(by), .. } => ("add", place, text(by)),
-        Operation::Increment { by: Number::Float(by), .. } => ("add", place, text(by)),
-        Operation::Patch(Patch::Append(bytes), _) => ("append", place, bytes.to_vec()),
-        Operation::Patch(Patch::Range(at, bytes), _) => ("setrange", text(at), bytes.to_vec()),
-        Operation::Patch(Patch::Bit(at, is_set), _) => ("setbit", text(at), text(u8::from(is_set))),
     }
 }
 

@@ -62,7 +62,9 @@ fn is_creation(change: Change<'_>) -> bool {
 fn is_first_replacement(key: Key<'_>, batches: &[Batch]) -> bool {
     let ends_value = |effect: &Effect<'_>| match effect.change {
         Change::Flush => effect.key.db == key.db,
-        Change::Set { .. } | Change::Put { .. } | Change::Delete { .. } => effect.key == key,
+        Change::Set { .. } | Change::Put { .. } | Change::Delete { .. } | Change::Expired(_) => {
+            effect.key == key
+        }
         _ => false,
     };
     let first = batches.iter().enumerate().find_map(|(at, it)| Some((at, it.effects().find(ends_value)?)));

@@ -215,7 +215,6 @@ impl Shared {
         }
         self.put_edits_in_order(data);
         let Shared { state, beside, .. } = self;
-        let was_stable = state.ledger.stable.clone();
         if !state.settle(record, &Keys { data, beside, list_event: "" }) {
             return Err("batches are missing that every site should have".to_owned());
         }
@@ -223,9 +222,6 @@ impl Shared {
             state.versions.sweep();
         }
         beside.evictions.forget_stable(&state.ledger);
-        if state.ledger.stable != was_stable {
-            beside.rewrites.forget(&state.ledger.stable);
-        }
         Ok(false)
     }
 
@@ -264,7 +260,6 @@ impl Shared {
             dirty = keys.data.dirty;
         });
         keys.evict_incomplete(missing, batch, state);
-        self.follow_rewrites(batch);
         Ok(defines)
     }
 }

@@ -11,7 +11,6 @@ use squall_site::{
 use crate::copy::Received;
 use crate::losses::Reconciled;
 use crate::orphans::{adopt_as, find_orphans_beside};
-use crate::prolonged_keys::ExpirySearch;
 use crate::reconciliation::Reconciler;
 use crate::records::{FindLocalCommand, NO_DATASET, propagate_record};
 use crate::site::{Shared, SiteData};
@@ -24,7 +23,7 @@ pub(crate) const SLICE_LOG_BYTES: usize = 32 << 10;
 /// How far a [`Recovery`] has come.
 #[derive(Default)]
 pub struct RecoveryProgress {
-    expiries: ExpirySearch,
+    has_begun: bool,
     stage: Stage,
     reconciled: Reconciled,
     /// How long the next slice has to be, after one with late edits.
@@ -179,21 +178,16 @@ impl SiteData<'_> {
         }
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;
-        if !matches!(recovery, Recovery::Discard | Recovery::Merge) {
-            self.give_up_queues(slots, |_, _| true);
+        if !std::mem::replace(&mut progress.has_begun, true)
+            && !matches!(recovery, Recovery::Discard | Recovery::Reconcile)
+        {
+            self.delete_expired_namesakes_beside(slots, &received.shared);
         }
-        let is_prepared = matches!(recovery, Recovery::Discard | Recovery::Reconcile)
-            || self.keep_keys_prolonged_beside(
-                slots,
-                (&received.shared, &received.data),
-                (&mut progress.expiries, *recovery == Recovery::Merge),
-            ) && self.site.losses.are_kept();
         let mut changes = Changes::to(received, &mut progress.reconciled, find);
         changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);
         let token = Writer::new(0, self.data.rng.next_u64());
         let is_complete = match self.site.shared_of(slots).filter(|_| *recovery != Recovery::Discard) {
             None => Ok(true),
-            Some(_) if !is_prepared => Ok(false),
             Some(own) => progress.stage.step(self.data, own, (rebase, recovery.forks(), token), &mut changes),
         };
         progress.run_bytes = run_bytes(changes.received.put_in_order());

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 
 use squall_dataset::Dataset;
 use squall_dataset::error::READONLY;
-use squall_site::{Key, Ledger, SlotRange, State, Writer, version_share_bytes};
-use squall_store::Slot;
+use squall_site::{Key, Ledger, SlotRange, State, Version, Writer, version_share_bytes};
+use squall_store::{LazyFreeQueue, Slot};
 
+use crate::checkpoints;
 use crate::copy::IncomingCopy;
 use crate::definitions::Definitions;
 use crate::eviction::Evictions;
-use crate::expired_values::ExpiredValues;
 use crate::list_ids::ListIds;
 use crate::losses::Losses;
-use crate::rewrites::Rewrites;
 
 /// About what is freed of a replaced dataset in one slice.
 const FREED_BYTES: usize = 256 << 10;
+/// The same for expired values, in entries.
+const FREED_ENTRIES: usize = 4_096;
 
 #[derive(Default)]
 pub struct Site {
@@ -41,6 +42,7 @@ pub struct Site {
     pub(crate) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// What has been replaced. It is freed piece by piece.
     garbage: Vec<Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>>,
+    expired_values: LazyFreeQueue,
 }
 
 /// A dataset together with its site.
@@ -55,7 +57,6 @@ pub struct SiteRange {
     /// `None` until the site has founded a dataset or taken one.
     pub(crate) shared: Option<Shared>,
     pub(crate) copy: IncomingCopy,
-    pub(crate) expired_values: ExpiredValues,
     /// Set by the node while this server is the primary of these slots.
     pub(crate) writer: Option<Writer>,
     /// Set by the node: the error for writes, while the range must take none.
@@ -84,7 +85,13 @@ pub(crate) struct BesideKeys {
     /// The libraries among them that the record being applied has changed.
     pub changed_libraries: Vec<Vec<u8>>,
     pub evictions: Evictions,
-    pub rewrites: Rewrites,
+}
+
+impl Shared {
+    /// Whether this site has written the batch, which may still be open.
+    pub fn is_home_of(&self, batch: Version) -> bool {
+        self.state.ledger.site_of(batch.writer).is_none_or(|site| site == self.home)
+    }
 }
 
 impl BesideKeys {
@@ -95,7 +102,6 @@ impl BesideKeys {
             definitions: BTreeMap::new(),
             changed_libraries: Vec::new(),
             evictions: Evictions::default(),
-            rewrites: Rewrites::default(),
         }
     }
 }
@@ -106,7 +112,6 @@ impl SiteRange {
             slots,
             shared: None,
             copy: IncomingCopy::default(),
-            expired_values: ExpiredValues::default(),
             writer: None,
             refusal: None,
             holds_writes: false,
@@ -153,7 +158,7 @@ impl SiteRange {
 
 /// The part of the versions that counts for `site-log-max-size`, and the rest. Dropping versions can lose writes, so only
 /// those that the dataset does not bound may go beyond their share of the limit, which forces them stable: those of edits,
-/// and those of a cache.
+/// of tentative expiries, and of a cache.
 fn counted_bytes<'a>(all_shared: impl Iterator<Item = &'a Shared>, limit_bytes: u64) -> (u64, u64) {
     let (mut all, mut unbounded) = (0, 0);
     for Shared { state, beside, .. } in all_shared {
@@ -217,10 +222,6 @@ impl Site {
         self.range(slots)?.shared.as_ref()
     }
 
-    pub(crate) fn shared_mut(&mut self, slots: SlotRange) -> Option<&mut Shared> {
-        self.range_mut(slots)?.shared.as_mut()
-    }
-
     /// Whether it has a dataset, and every site reads what the first release of sites did not have.
     pub fn is_upgraded(&self) -> bool {
         self.all_shared().next().is_some()
@@ -274,8 +275,14 @@ impl Site {
     }
 
     pub fn has_work(&self) -> bool {
-        let has_work = |state: &State| state.versions.is_sweeping() || state.discarded.keys_len() > 0;
-        !self.garbage.is_empty() || self.all_shared().any(|shared| has_work(&shared.state))
+        let has_work = |state: &State| {
+            state.versions.is_sweeping()
+                || state.discarded.keys_len() > 0
+                || !state.versions.discarded.is_empty()
+        };
+        !self.garbage.is_empty()
+            || !self.expired_values.is_empty()
+            || self.all_shared().any(|shared| has_work(&shared.state))
     }
 
     /// Drops some versions that are stable, or frees some of a replaced dataset. That waits while keys are freed.
@@ -284,11 +291,13 @@ impl Site {
             if state.discarded.keys_len() > 0 {
                 self.garbage.push(Box::new(std::mem::take(&mut state.discarded).into_pieces()));
             }
+            let expired = state.versions.discarded.drain(..).filter_map(checkpoints::into_value);
+            expired.for_each(|value| self.expired_values.push(value));
             if state.versions.is_sweeping() {
                 return state.versions.sweep();
             }
         }
-        if frees_keys {
+        if frees_keys || !self.expired_values.free_step(FREED_ENTRIES) {
             return;
         }
         let mut freed = 0;

@@ -3,7 +3,7 @@
 //! ```text
 //! range:  head | parts of a received dataset | its changes | the rest, in pieces
 //! head:   format | number of parts | first and last slot | number of changes | the slots that are installed
-//! rest:   first part of the state | ids of lists | definitions | name of the site | second part | evictions | rewrites
+//! rest:   first part of the state | ids of lists | definitions | name of the site | second part | evictions
 //! ```
 //!
 //! An empty field divides two ranges. The first release has ended the head after two numbers, and the rest after the name.
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
 use squall_site::codec::{Put, Reader, piece};
-use squall_site::{FORMAT, Protocol, SlotRange, StateReader};
+use squall_site::{FORMAT, Protocol, SlotRange, StateReader, Version};
 use squall_store::Slot;
 use squall_store::rdb::{FieldSource, Fields, LongFields};
 
@@ -24,10 +24,7 @@ const FIELD_BYTES: usize = 64 << 10;
 
 impl Shared {
     pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> + Send + Sync {
-        let Shared { state, beside: BesideKeys { lists, definitions, evictions, rewrites, .. }, home } = self;
-        // An older release could not read them.
-        let rewrites = if state.ledger.protocol >= Protocol::Third { rewrites } else { Default::default() };
-        let last = evictions.into_pieces().chain(rewrites.into_pieces());
+        let Shared { state, beside: BesideKeys { lists, definitions, evictions, .. }, home } = self;
         let (first, second) = state.into_pieces();
         let middle = piece(|out| {
             out.list(&definitions, |out, (name, commands)| {
@@ -36,7 +33,7 @@ impl Shared {
             });
             out.string(home.as_bytes());
         });
-        first.chain(lists.into_pieces()).chain(middle).chain(second).chain(last)
+        first.chain(lists.into_pieces()).chain(middle).chain(second).chain(evictions.into_pieces())
     }
 }
 
@@ -142,7 +139,7 @@ enum Item {
     /// The end of what the first release has written.
     SecondPart,
     RestOfSecondPart,
-    /// After the last one, rewrites follow up to the end.
+    /// After the last one, the third and fourth protocols have rows about keys that were written again. They are skipped.
     Evictions(u64),
     NoDataset,
 }
@@ -240,7 +237,10 @@ impl RangeReader {
             Item::RestOfSecondPart if self.state.is_at_end_of_part() => {
                 Item::Evictions(self.beside.evictions.read_head(from)?)
             }
-            Item::Evictions(0) => self.beside.rewrites.read_row(from).map(|()| self.next)?,
+            Item::Evictions(0) => {
+                _ = (from.number()?, from.string()?, Version::read(from)?, Version::read(from)?);
+                self.next
+            }
             Item::Evictions(left) => {
                 self.beside.evictions.read_row(from).map(|()| Item::Evictions(left - 1))?
             }

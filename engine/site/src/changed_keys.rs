@@ -3,19 +3,16 @@
 //! can be the one that the other site has.
 //!
 //! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
-//! been deleted. So do keys that were deleted as expired. One that was begun anew at that has a row for this,
-//! and one for its writer's last change before. A string that was appended to has a row for that, too.
-//!
-//! A batch names only what its author has learned since its last one. So each pair of writers has a row for that.
+//! been deleted. So do keys that were deleted as expired. A string that was appended to has a row for that.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{Put, Reader};
 use crate::effect::Change;
-use crate::ledger::{Batch, Ledger};
+use crate::ledger::Batch;
 use crate::store::{Key, Store};
 use crate::table::Table;
-use crate::version_vector::{Version, VersionVector, Writer};
+use crate::version_vector::Version;
 
 /// Higher databases share this number.
 const DB_MAX: usize = 255;
@@ -48,20 +45,8 @@ fn expiry_id(id: u64) -> u64 {
     flush_id(id) + 1 + id % EXPIRY_IDS
 }
 
-fn renewal_id(id: u64) -> u64 {
-    id ^ 1 << 55
-}
-
-fn before_renewal_id(id: u64) -> u64 {
-    id ^ 1 << 54
-}
-
 fn append_id(id: u64) -> u64 {
     id ^ 1 << 53
-}
-
-fn learning_id(writer: Writer, of: Writer) -> u64 {
-    (DB_MAX as u64) << 56 | xxh3_64_with_seed(&of.0.to_be_bytes(), writer.0) >> 8
 }
 
 /// Whether the change surely came first. A batch does not name all that its author had seen.
@@ -98,28 +83,9 @@ impl ChangedKeys {
         self.versions(append_id(id_of(key))).any(counts)
     }
 
-    /// The batches that have found the key expired, and have begun it anew.
-    pub fn renewals(&self, key: Key<'_>) -> impl Iterator<Item = Version> {
-        self.versions(renewal_id(id_of(key)))
-    }
-
-    /// The batches that may have deleted the key as expired.
-    pub fn expiries(&self, key: Key<'_>) -> impl Iterator<Item = Version> {
-        self.versions(expiry_id(id_of(key)))
-    }
-
-    /// Whether one of the batches that `counts` may have changed the key without having seen `delete`.
-    pub fn may_precede(&self, key: Key<'_>, delete: Version, counts: impl Fn(Version) -> bool) -> bool {
-        let mut changes = self.versions(id_of(key)).chain(self.versions(before_renewal_id(id_of(key))));
-        changes.any(|it| counts(it) && (it.writer != delete.writer || it.number < delete.number))
-    }
-
-    /// What a writer has learned in the batches that have left the log. `None` if an older release has dropped them.
-    pub fn learned(&self, writer: Writer, ledger: &Ledger) -> Option<VersionVector> {
-        let mut learned = VersionVector::default();
-        let rows = ledger.seen.iter().flat_map(|(of, _)| self.versions(learning_id(writer, of)));
-        rows.for_each(|it| learned.raise(it.writer, it.number));
-        (learned.of(writer) == ledger.dropped.of(writer)).then_some(learned)
+    /// Whether one of the batches that `counts` may have deleted the key as expired.
+    pub fn may_have_expired(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
+        self.versions(expiry_id(id_of(key))).any(counts)
     }
 
     fn versions(&self, id: u64) -> impl Iterator<Item = Version> {
@@ -132,21 +98,10 @@ impl ChangedKeys {
     }
 
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
-        for (writer, number) in batch.learned.iter().chain([(batch.version.writer, batch.version.number)]) {
-            self.raise(
-                learning_id(batch.version.writer, writer),
-                Version { writer, number, ..batch.version },
-            );
-        }
-        let mut effects = batch.effects().filter(|effect| store.owns(effect.key)).peekable();
-        while let Some(effect) = effects.next() {
+        for effect in batch.effects().filter(|effect| store.owns(effect.key)) {
             let id = id_of(effect.key);
-            if effect.change == Change::DELETE_EXPIRED {
-                while self.remove_oldest(renewal_id(id)).is_some() {}
-                let is_renewed = effects.peek().is_some_and(|next| next.key == effect.key);
-                self.raise(if is_renewed { renewal_id(id) } else { expiry_id(id) }, batch.version);
-                let last = self.versions(id).find(|it| is_renewed && it.writer == batch.version.writer);
-                last.into_iter().for_each(|last| self.raise(before_renewal_id(id), last));
+            if effect.change.is_expiry() {
+                self.raise(expiry_id(id), batch.version);
             }
             match effect.change {
                 Change::WithinSite(_) => {}

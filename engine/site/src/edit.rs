@@ -86,7 +86,7 @@ impl Stamp {
 
     #[inline]
     pub(crate) fn observe(&mut self, effect: &Effect<'_>) {
-        if let Change::Edit { stamp, .. } = effect.change {
+        if let Change::Edit { stamp, .. } | Change::Expired(stamp) = effect.change {
             *self = stamp.max(*self);
         }
     }
@@ -142,6 +142,15 @@ impl Number {
 impl<'a> Patch<'a> {
     /// As far as a bit can be.
     pub const OFFSET_MAX: u32 = u32::MAX / 8;
+
+    /// The patches that give `string` the set bits of `bitmap`, and at least its length.
+    pub(crate) fn uniting(string: &[u8], bitmap: &[u8]) -> impl Iterator<Item = Patch<'static>> {
+        let is_set = |bit: &usize| bitmap[bit / 8] & 0x80 >> (bit % 8) != 0;
+        let bytes = (0..bitmap.len()).filter(|at| bitmap[*at] != 0);
+        let last = (bitmap.len() > string.len()).then(|| bitmap.len() * 8 - 1);
+        let bits = bytes.flat_map(|at| at * 8..at * 8 + 8).filter(is_set).chain(last);
+        bits.map(move |bit| Patch::Bit(bit as u32, is_set(&bit)))
+    }
 
     fn range(self, len: usize) -> Range<usize> {
         match self {

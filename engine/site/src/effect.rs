@@ -7,7 +7,7 @@
 use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Operation, Patch, Stamp};
 use crate::store::Key;
-use crate::version_vector::Version;
+use crate::version_vector::{Version, VersionVector};
 
 /// The type of a key, as far as merging tells types apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -38,7 +38,7 @@ pub enum Merging {
     Sketch,
     /// It has begun a key of a type with edits. It is united with others of its sort, and shares their edits.
     First,
-    /// A number that was written again. It merges like the newest, but counters are added to it even if it has a fraction.
+    /// Only in files of the fourth protocol. It merges like the newest, but counters are added to it even if it has a fraction.
     Decimal,
 }
 
@@ -98,11 +98,20 @@ pub enum Change<'a> {
     },
     /// The key's expiry time. None is the longest.
     Expire(Option<u64>),
+    /// The same for a key that exists, from the fifth version on. It cancels a concurrent expiry of that key. `origins` is an
+    /// encoded [`VersionVector`] with the first batch of each writer that has begun the key. It is empty once one is stable.
+    Prolong {
+        expires: Option<u64>,
+        origins: &'a [u8],
+    },
+    /// Deletes a key that has expired, unless that is cancelled. From the fifth version on.
+    Expired(Stamp),
     /// Removes the key's expiry time without a word about a new one: the key begins or ends.
     DropExpiry,
     /// The same for a key that begins, from the third version on. Concurrent times that have passed by then do not count.
     Begin,
     Delete {
+        /// Before the fifth version.
         has_expired: bool,
         /// Only rebasing reads them: without versions, nothing else tells what the author had seen.
         elements: Option<Elements<'a>>,
@@ -130,6 +139,10 @@ impl<'a> Elements<'a> {
 impl<'a> Change<'a> {
     pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
     pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
+
+    pub fn is_expiry(self) -> bool {
+        matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
+    }
 
     pub fn is_append(self) -> bool {
         let Change::Edit { kind: Kind::String, edit, .. } = self else { return false };
@@ -218,6 +231,15 @@ impl<'a> Effect<'a> {
                 out.push(5);
                 out.time(expires);
             }
+            Change::Prolong { expires, origins } => {
+                out.push(14);
+                out.time(expires);
+                out.string(origins);
+            }
+            Change::Expired(stamp) => {
+                out.push(15);
+                out.number(stamp.0);
+            }
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
@@ -261,6 +283,11 @@ impl<'a> Effect<'a> {
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
             },
             13 => Change::Begin,
+            14 => Change::Prolong {
+                expires: from.time()?,
+                origins: from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some())?,
+            },
+            15 => Change::Expired(Stamp(from.number()?)),
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

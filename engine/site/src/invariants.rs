@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_base::invariants::{Checked, ensure};
 
-use crate::{Change, Element, Key, Kind, Ledger, State, Version, VersionVector, Versions};
+use crate::{Change, Element, Key, Kind, Ledger, Merging, State, Version, VersionVector, Versions};
 
 /// Longer batches are not read.
 const BATCH_BYTES_MAX: usize = 1_024;
@@ -49,6 +49,7 @@ struct LastValue {
     key: Vec<u8>,
     kind: Kind,
     element: Vec<u8>,
+    merging: Merging,
 }
 
 impl LastValues {
@@ -61,13 +62,13 @@ impl LastValues {
                 ledger.logged(writer, number).is_some_and(|(bytes, _)| bytes.len() <= BATCH_BYTES_MAX);
             let Some(batch) = is_short.then(|| ledger.batch(writer, number)).flatten() else { continue };
             let Some(effect) = batch.effects().last() else { continue };
-            let (kind, element) = match effect.change {
-                Change::Set { .. } => (Kind::String, &b""[..]),
-                Change::Put { kind, element, .. } => (kind, element),
+            let (kind, element, merging) = match effect.change {
+                Change::Set { .. } => (Kind::String, &b""[..], Merging::Newest),
+                Change::Put { kind, element, merging, .. } => (kind, element, merging),
                 _ => continue,
             };
             let (db, key, element) = (effect.key.db, effect.key.name.to_vec(), element.to_vec());
-            self.0.push(LastValue { version: batch.version, db, key, kind, element });
+            self.0.push(LastValue { version: batch.version, db, key, kind, element, merging });
         }
         let knew = |writer| &ledger.accounts[&writer].knew;
         self.0.retain(|LastValue { version, .. }| {
@@ -75,7 +76,11 @@ impl LastValues {
                 news.iter().any(|(writer, _)| writer != version.writer && knew(writer).has(*version));
             !is_seen && !ledger.stable.has(*version)
         });
-        self.0.iter().try_for_each(|LastValue { version, db, key, kind, element }| {
+        self.0.iter().try_for_each(|LastValue { version, db, key, kind, element, merging }| {
+            // Such a value is added to the one that has not expired after all.
+            if *merging != Merging::Newest && versions.has_cancelled_expiry(Key { db: *db, name: key }) {
+                return Ok(());
+            }
             let check = |Element { values, .. }: &Element| {
                 ensure(
                     values.iter().any(|it| it.version == *version),

@@ -136,8 +136,8 @@ impl Ledger {
         if had_all_stable && had(writer) == last { Fit::Next } else { Fit::Late }
     }
 
-    /// Enters the next batch of its writer. Returns what its author had seen, with the batch itself.
-    pub(crate) fn enter(&mut self, batch: &Batch) -> &VersionVector {
+    /// Enters the next batch of its writer. Returns what its author had seen, and what is here, both with the batch itself.
+    pub(crate) fn enter(&mut self, batch: &Batch) -> [&VersionVector; 2] {
         let Version { writer, number, .. } = batch.version;
         self.seen.raise(writer, number);
         let first = || Account { site: batch.site.clone(), ..Account::default() };
@@ -145,7 +145,7 @@ impl Ledger {
         self.log_bytes += account.log.push(batch.bytes.clone());
         account.knew.unite(&batch.learned);
         account.knew.raise(writer, number);
-        &account.knew
+        [&account.knew, &self.seen]
     }
 
     /// What a writer had seen at its last batch.
@@ -293,7 +293,6 @@ impl Ledger {
         let first = |writer| self.logged(writer, other.of(writer).max(self.dropped.of(writer)) + 1);
         self.writers_of(site)
             .filter_map(|writer| Some(Version::read(&mut Reader(&first(writer)?.0))?.unix_ms))
-            .filter(|unix_ms| *unix_ms != Version::LONG_AGO_MS)
             .min()
     }
 

@@ -16,6 +16,7 @@
 //! | forced stable | treated as stable although a site is away, since the versions of edits have reached their limit |
 //! | fork | a dataset that other sites can follow only by a full sync |
 //! | reconciliation | what takes the place of merging when versions or batches are gone. It can lose writes, and reports them |
+//! | tentative expiry | the delete of an expired key, until it is stable. A concurrent longer time cancels it |
 //! | concurrent | said of values of one element whose authors did not know of each other |
 //!
 //! - [`State`] belongs to the dataset: the [`Ledger`] of batches, and the [`Versions`] of values. [`Record`]s in the
@@ -56,8 +57,8 @@ pub use rebase::{Loser, Rebase, Rebaser};
 pub use record::Record;
 pub use slot_range::SlotRange;
 pub use state::State;
-pub use store::{Content, Key, Store};
+pub use store::{Content, Key, Saved, SavedKey, Store};
 pub use stored::StateReader;
 pub use table::Table;
 pub use version_vector::{Version, VersionVector, Writer};
-pub use versions::{EditHistory, Element, Name, Value, Versions};
+pub use versions::{Element, Name, Value, Versions};

@@ -23,15 +23,17 @@ pub enum Protocol {
     Third,
     /// [`crate::Merging::Decimal`].
     Fourth,
+    /// Tentative expiries.
+    Fifth,
 }
 
 impl Protocol {
-    pub const NEWEST: Protocol = Protocol::Fourth;
+    pub const NEWEST: Protocol = Protocol::Fifth;
 
     /// A later one counts as the newest that is known here.
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
         Some(
-            [Protocol::First, Protocol::Second, Protocol::Third]
+            [Protocol::First, Protocol::Second, Protocol::Third, Protocol::Fourth]
                 .get(from.index()?)
                 .copied()
                 .unwrap_or(Protocol::NEWEST),

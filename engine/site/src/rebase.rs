@@ -9,6 +9,8 @@
 //! | --- | --- | --- |
 //! | an increment, a new element, an append, an item of a sketch | the same | nothing |
 //! | it begins a counter, a bitmap, a HyperLogLog, or a value with edits | effects that add to what is there | nothing |
+//! | the expiry of a key that the others have prolonged | nothing | nothing |
+//! | it prolongs a key that the others have deleted as expired | the same | this site's value |
 //! | an edit by index; SET or DEL of a string with a later change | nothing | this site's write |
 //! | a delete that names its elements | their removals | the other site's write |
 //! | any other | the same | the other site's write |
@@ -59,6 +61,8 @@ pub struct Rebaser {
     begun: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that have nothing but what was rebased.
     own: BTreeSet<(usize, Vec<u8>)>,
+    /// Keys that were missing when this site's first write came, and that it has not begun.
+    absent: BTreeSet<(usize, Vec<u8>)>,
     /// The keys of the batches that were forced stable, and the batches whose keys are among them.
     changed: ChangedKeys,
     read: VersionVector,
@@ -89,8 +93,19 @@ impl Rebaser {
         let (mut onto, mut read) = (rebase.onto.clone(), state.ledger.dropped.clone());
         onto.unite(&state.ledger.stable);
         read.unite(&state.ledger.agreed);
-        let (knew, steps, replaced, begun, own, losses) = Default::default();
-        Rebaser { onto, knew, steps, replaced, begun, own, changed: state.changed.clone(), read, losses }
+        let (knew, steps, replaced, begun, own, absent, losses) = Default::default();
+        Rebaser {
+            onto,
+            knew,
+            steps,
+            replaced,
+            begun,
+            own,
+            absent,
+            changed: state.changed.clone(),
+            read,
+            losses,
+        }
     }
 
     /// Reads about `bytes` of the other site's log. True once that is done, which has to be before the first batch is rebased.
@@ -152,6 +167,16 @@ impl Rebaser {
             || out.store.head(key).is_none() && self.changed.may_have_deleted(key, is_unseen)
     }
 
+    /// Whether such a batch may have deleted the key as expired, which nothing can cancel any more.
+    fn may_have_expired<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
+        let is_unseen = |other| self.onto.has(other) && !out.knew.has(other);
+        !out.knew.covers(&out.state.ledger.agreed)
+            || self.changed.may_have_expired(key, is_unseen)
+                && (out.store.head(key).is_none()
+                    || self.absent.contains(&(key.db, key.name.to_vec()))
+                    || self.changed.newest(key, is_unseen).is_some())
+    }
+
     fn lose(&mut self, key: Key<'_>, loser: Loser) {
         self.losses.push((key.db, key.name.to_vec(), loser));
     }
@@ -165,6 +190,9 @@ impl Rebaser {
         if matches!(change, Change::Flush | Change::WithinSite(_)) || !store.owns(key) {
             return false;
         }
+        if matches!(change, Change::Prolong { .. }) && self.may_have_expired(key, out) {
+            self.lose(key, Loser::ThisSite);
+        }
         // The key may hold a write that the author had not seen, and no rebased effect has replaced it yet.
         let is_open = !out.has_replaced(key)
             && self.may_differ(key, out)
@@ -174,8 +202,16 @@ impl Rebaser {
             if out.missing.insert((key.db, key.name)) {
                 out.write(key, Change::DropExpiry);
                 self.own.extend(is_open.then(|| (key.db, key.name.to_vec())));
+                self.absent.extend(change.element().map(|_| (key.db, key.name.to_vec())));
                 // These need a value to act on, which the other site has deleted.
-                if is_open && matches!(change, Change::Expire(_) | Change::Step { .. } | Change::Edit { .. })
+                if is_open
+                    && matches!(
+                        change,
+                        Change::Expire(_)
+                            | Change::Prolong { .. }
+                            | Change::Step { .. }
+                            | Change::Edit { .. }
+                    )
                 {
                     self.lose(key, Loser::ThisSite);
                 }
@@ -184,6 +220,9 @@ impl Rebaser {
         };
         if !is_open {
             return false;
+        }
+        if matches!(change, Change::Expired(_)) && time.is_none_or(|time| time > out.version.unix_ms) {
+            return true;
         }
         if self.is_overtaken(effect, out) {
             self.lose(key, Loser::ThisSite);
@@ -217,7 +256,9 @@ impl Rebaser {
                 _ => true,
             }),
             // Of concurrent times the later one counts, so only an earlier one takes something away.
-            Change::Expire(expires) => expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX),
+            Change::Expire(expires) | Change::Prolong { expires, .. } => {
+                expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX)
+            }
             _ => false,
         };
         if !is_lossless {
@@ -238,7 +279,7 @@ impl Rebaser {
         };
         match change {
             Change::Set { .. } if is_later() => _ = self.replaced.insert(place(out.version)),
-            Change::Delete { .. }
+            Change::Delete { .. } | Change::Expired(_)
                 if is_later() && out.store.head(key).is_some_and(|it| it.0 == Kind::String) => {}
             Change::Step { kind: Kind::String, on, .. } if self.replaced.contains(&place(on)) => {}
             Change::Edit { edit, .. } if Edit::read(edit).is_some_and(|edit| edit.has_index()) => {}
@@ -274,19 +315,8 @@ impl Rebaser {
             }
             // Only in a bitmap that this site has begun is every set bit a write of its own.
             Merging::Bits if self.begun.contains(&(key.db, key.name.to_vec())) => {
-                let (stored, last) = (stored(), bytes.len() * 8 - usize::from(!bytes.is_empty()));
-                let is_set = |string: &[u8], bit: usize| {
-                    string.get(bit / 8).is_some_and(|it| it & 0x80 >> (bit % 8) != 0)
-                };
-                let set = bytes
-                    .iter()
-                    .enumerate()
-                    .filter(|(_, byte)| **byte != 0)
-                    .flat_map(|(at, _)| at * 8..at * 8 + 8);
-                let patches = set.filter(|bit| is_set(bytes, *bit)).map(|bit| Patch::Bit(bit as u32, true));
-                let grows =
-                    (bytes.len() > stored.len()).then(|| Patch::Bit(last as u32, is_set(bytes, last)));
-                for patch in patches.chain(grows) {
+                let stored = stored();
+                for patch in Patch::uniting(&stored, bytes) {
                     let edit = Edit {
                         path: Vec::new(),
                         operation: Operation::Patch(patch, patch.undo_for(&stored)),
@@ -337,6 +367,10 @@ impl Rebaser {
                 }
             }
             Change::Edit { kind, element, stamp, edit } => return out.edit(key, kind, element, stamp, edit),
+            Change::Expired(stamp) => {
+                out.clock = stamp.max(out.clock.next(0));
+                Change::Expired(out.clock)
+            }
             other => other,
         };
         match change {
@@ -344,7 +378,7 @@ impl Rebaser {
                 out.elements.insert((key.db, key.name, element));
                 self.steps.remove(&place(out.version, element));
             }
-            Change::Set { .. } | Change::Delete { .. } => {
+            Change::Set { .. } | Change::Delete { .. } | Change::Expired(_) => {
                 out.keys.insert((key.db, key.name));
                 self.steps.remove(&place(out.version, b""));
                 self.begun.remove(&(key.db, key.name.to_vec()));

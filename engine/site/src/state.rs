@@ -11,7 +11,7 @@ use crate::edit::Stamp;
 use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
 use crate::record::Record;
-use crate::store::{Key, Store};
+use crate::store::{Key, Saved, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
 use crate::versions::{Author, Versions};
 
@@ -76,7 +76,14 @@ impl State {
     pub fn note(&mut self, effect: &Effect<'_>) {
         effect.write(&mut self.written);
         self.clock.observe(effect);
-        self.versions.note(effect, self.open.as_ref().expect("a batch is open").version);
+        self.versions.note(effect, self.open.as_ref().expect("a batch is open").version, &self.ledger.seen);
+    }
+
+    /// Before a [`Change::Expired`] of this site, which deletes this value.
+    pub fn checkpoint(&mut self, key: Key<'_>, value: Saved) {
+        let (mut seen, open) = (self.ledger.seen.clone(), self.open_version().expect("a batch is open"));
+        seen.raise(open.writer, open.number);
+        self.versions.begin_history(key, value, &seen);
     }
 
     /// Adds a HyperLogLog to the open batch. If the effect before it has put one under the same key, no site will show that
@@ -145,12 +152,13 @@ impl State {
         mut merged: impl FnMut(&mut S, &Effect<'_>),
     ) {
         assert!(self.open.is_none(), "a batch names all that its author had seen");
-        let author = Author { version: batch.version, knew: self.ledger.enter(batch) };
+        let [knew, seen] = self.ledger.enter(batch);
+        let author = Author { version: batch.version, knew };
         for effect in batch.effects() {
             if !matches!(effect.change, Change::Flush | Change::WithinSite(_)) && !store.owns(effect.key) {
                 continue;
             }
-            self.versions.merge(&effect, author, store);
+            self.versions.merge(&effect, author, seen, store);
             self.clock.observe(&effect);
             merged(store, &effect);
         }

@@ -1,5 +1,9 @@
 //! The keys as merging needs them: each has a kind, an expiry time, and elements with names.
 
+use std::any::Any;
+use std::fmt::Debug;
+use std::sync::Arc;
+
 use crate::edit::{Edit, Number, Patch, Segment};
 use crate::effect::{Kind, Merging, Step};
 
@@ -83,6 +87,11 @@ impl Content {
         self.bytes = text.trim_end_matches('0').trim_end_matches('.').into();
     }
 
+    pub(crate) fn set_bits(&mut self, bitmap: &[u8]) {
+        self.bytes.resize(self.bytes.len().max(bitmap.len()), 0);
+        self.bytes.iter_mut().zip(bitmap).for_each(|(byte, other)| *byte |= other);
+    }
+
     /// Sums wrap around, so that they commute.
     pub fn take_step(&mut self, step: Step) {
         match step {
@@ -93,6 +102,25 @@ impl Content {
             Step::AddDecimal(amount) => self.add_decimal(amount),
             Step::SetBit(bit) => Patch::Bit(bit, true).apply(&mut self.bytes),
         }
+    }
+}
+
+/// A key as it was, in the form of its [`Store`]. One that comes from a snapshot is what [`SavedKey::to_bytes`] has returned.
+pub type Saved = Arc<dyn SavedKey>;
+
+pub trait SavedKey: Any + Debug + Send + Sync {
+    fn memory_bytes(&self) -> usize;
+
+    fn to_bytes(&self) -> Vec<u8>;
+}
+
+impl SavedKey for Vec<u8> {
+    fn memory_bytes(&self) -> usize {
+        self.len()
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        self.clone()
     }
 }
 
@@ -159,6 +187,15 @@ pub trait Store {
     fn delete(&mut self, key: Key<'_>);
 
     fn flush(&mut self, db: usize);
+
+    /// The key as it is, which may be missing.
+    fn save(&self, key: Key<'_>) -> Saved;
+
+    /// Takes the key back to a checkpoint, for a replay. Without one it is missing.
+    fn restore(&mut self, key: Key<'_>, checkpoint: Option<&Saved>);
+
+    /// Gives the key what is this site's own, and so in no effect. `shown` is from before the replay.
+    fn finish_replay(&mut self, _key: Key<'_>, _checkpoint: Option<&Saved>, _shown: &Saved) {}
 
     /// What concurrent values of this sort are together. The newest comes first. `None` if it stands for all.
     fn unite(&self, merging: Merging, values: &[&[u8]]) -> Option<Vec<u8>>;

@@ -32,9 +32,6 @@ impl Version {
     /// In place of a version that was dropped. Everybody has seen it.
     pub const STABLE: Version = Version { unix_ms: 0, writer: Writer(0), number: 0 };
 
-    /// The time of a batch that repeats stable values, so that all concurrent ones are newer.
-    pub const LONG_AGO_MS: u64 = 1;
-
     pub fn write(self, out: &mut Vec<u8>) {
         [self.unix_ms, self.writer.0, self.number].into_iter().for_each(|number| out.number(number));
     }

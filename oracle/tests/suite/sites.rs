@@ -99,6 +99,28 @@ const CROWDED: &[&[&str]] = &[
 const RARE: &[&str] =
     &["DEL k", "HSET k f 1", "PEXPIRE k 9#", "FLUSHALL", "COPY k c REPLACE", "COPY c k REPLACE"];
 
+/// Further writes for keys that keep expiring.
+const COLLECTING: &[&[&str]] = &[
+    &["RPUSH k @", "LPUSH k @", "LPOP k", "LTRIM k # -1", "LSET k 0 @", "RENAME k c"],
+    &["SADD k #", "SPOP k 2", "HINCRBY k f# 1", "HDEL k f#", "INCR k", "SET k #", "DEL k"],
+    &[
+        "XADD k * f @",
+        "XTRIM k MAXLEN #",
+        "XGROUP CREATE k g# 0 MKSTREAM",
+        "XREADGROUP GROUP g# c STREAMS k >",
+    ],
+    &["SETBIT k # 1", "SETBIT k 1# 1", "SETBIT k # 0", "SETBIT k 40# 1", "INCR k", "APPEND k #"],
+];
+const EXPIRING: &[&str] = &[
+    "PEXPIRE k 1",
+    "PEXPIRE k 1",
+    "PEXPIRE k 2",
+    "PEXPIRE k 2 NX",
+    "PEXPIRE k 5",
+    "PEXPIRE k 1#",
+    "PERSIST k",
+];
+
 /// Writes whose result is the same in any order, and a read that shows it. `@` stands for a number of its own.
 const COMMUTING: &[(&[&str], &str)] = &[
     (
@@ -219,6 +241,33 @@ impl Site {
 }
 
 impl Sites {
+    fn of(mut sites: Vec<Site>, story: String, is_rough: bool, random: &mut Random) -> Sites {
+        sites.iter_mut().filter(|_| !is_rough || random.one_in(2)).for_each(Site::upgrade);
+        Sites { sites, units: Vec::new(), data_by_writes: BTreeMap::new(), story, is_rough }
+    }
+
+    fn turn(&mut self, at: usize, act: impl FnOnce(&mut Site)) {
+        let knew = ledger(&self.sites[at].primary).seen.clone();
+        act(&mut self.sites[at]);
+        self.end_turn(at, &knew);
+    }
+
+    /// The first site begins the key, and all get it. It expires at the others, while the first one prolongs it.
+    fn expire_apart(&mut self) {
+        self.turn(0, |site| {
+            let first = site.requests.split_off(site.requests.len() - 4);
+            first.iter().rev().chain([&parse_command("PEXPIRE k 1")]).for_each(|words| drop(site.ask(words)));
+        });
+        let run = Record::Run(self.units.iter().map(|(unit, _)| unit.clone()).collect());
+        for at in 1..self.sites.len() {
+            self.turn(at, |site| {
+                site.primary.write_site_record(SlotRange::all(), &run).expect("it fits");
+                site.primary.data.now.unix_us += 1_000 * at as u64;
+            });
+        }
+        self.turn(0, |site| assert_eq!(site.ask(&parse_command("PERSIST k")), ":1\r\n"));
+    }
+
     /// Ends a turn of a site: its replica gets the stream, and both are compared with all that had the same units.
     fn end_turn(&mut self, at: usize, knew: &VersionVector) {
         let Site { primary, replica, link, .. } = &mut self.sites[at];
@@ -277,7 +326,11 @@ impl Sites {
                     None => site.requests.pop().unwrap_or_default(),
                 };
                 if !words.is_empty() {
-                    self.story += &format!("\n{at}: {:.200}", show::format_request(&words));
+                    self.story += &format!(
+                        "\n{at} at {} ms: {:.200}",
+                        (site.primary.data.now.unix_us - START.unix_us) / 1_000,
+                        show::format_request(&words)
+                    );
                     site.ask(&words);
                 }
             }
@@ -303,8 +356,10 @@ impl Sites {
 
 /// Lets the sites run their requests, until all have all units.
 fn play(sites: Vec<Site>, story: String, is_rough: bool, random: &mut Random) -> Sites {
-    let mut all = Sites { sites, units: Vec::new(), data_by_writes: BTreeMap::new(), story, is_rough };
-    all.sites.iter_mut().filter(|_| !is_rough || random.one_in(2)).for_each(Site::upgrade);
+    play_on(Sites::of(sites, story, is_rough, random), random)
+}
+
+fn play_on(mut all: Sites, random: &mut Random) -> Sites {
     let arrivals = [1, 6, 30][random.below(3)];
     let has_all = |site: &Site, units: usize| {
         ledger(&site.primary).seen.count_beyond(&VersionVector::default()) == units as u64
@@ -367,10 +422,45 @@ fn writes_that_meet_at_one_place_converge() {
     assert!(units > 1_000, "only {units} units were written");
 }
 
-/// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
+#[test]
+fn keys_that_keep_expiring_converge() {
+    let mut failed = Vec::new();
+    for (seed, patterns) in
+        seeds(20).flat_map(|seed| CROWDED.iter().chain(COLLECTING).map(move |it| (seed, it)))
+    {
+        let played = std::panic::catch_unwind(|| {
+            let random = &mut Random::from_seed(seed);
+            let pick = |random: &mut Random| match random.below(24) {
+                0 if seed % 2 == 0 => random.pick(RARE),
+                0..8 => random.pick(EXPIRING),
+                _ => random.pick(patterns),
+            };
+            let sites = (0..2 + random.below(3)).map(|at| Site::of_patterns(at, random, pick)).collect();
+            play(sites, format!("seed {seed}"), seed % 8 == 0, random);
+        });
+        failed.extend(played.is_err().then_some((seed, patterns[0])));
+    }
+    assert_eq!(failed, []);
+}
+
 #[test]
 fn no_write_that_commutes_is_lost() {
-    for (seed, (patterns, read)) in seeds(3).flat_map(|seed| COMMUTING.iter().map(move |it| (seed, it))) {
+    compare_with_one_server(COMMUTING, seeds(3), |_| {});
+}
+
+/// The first pattern is left out: its NX would set the members of a document that seems to have expired.
+#[test]
+fn no_write_that_commutes_is_lost_to_a_cancelled_expiry() {
+    compare_with_one_server(&COMMUTING[1..], seeds(6), Sites::expire_apart);
+}
+
+/// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
+fn compare_with_one_server(
+    cases: &[(&[&'static str], &str)],
+    seeds: std::ops::Range<u64>,
+    begin: fn(&mut Sites),
+) {
+    for (seed, (patterns, read)) in seeds.flat_map(|seed| cases.iter().map(move |it| (seed, it))) {
         let random = &mut Random::from_seed(seed);
         let sites: Vec<Site> =
             (0..3).map(|at| Site::of_patterns(at, random, |it| it.pick(patterns))).collect();
@@ -381,7 +471,9 @@ fn no_write_that_commutes_is_lost() {
             lines.sort();
             lines
         };
-        let Sites { mut sites, story, .. } = play(sites, format!("seed {seed}"), false, random);
+        let mut all = Sites::of(sites, format!("seed {seed}"), false, random);
+        begin(&mut all);
+        let Sites { mut sites, story, .. } = play_on(all, random);
         assert!(!lines(&mut alone)[0].starts_with('-'), "{read}");
         assert_eq!(lines(&mut sites[0]), lines(&mut alone), "{story}");
     }

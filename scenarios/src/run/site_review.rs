@@ -1,6 +1,5 @@
 //! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
-//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a prolonged key that is missing
-//! or lacks a late write, or a write that is there too often.
+//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a write that is there too often.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,16 +8,15 @@ mod group;
 mod permissions;
 mod routing;
 
-use squall_clock::Nanos;
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
 use squall_memcached::Command as Name;
 use squall_resp::Protocol;
-use squall_site_data::{EXPIRY_AT_RISK, guards_expired_keys, may_begin_key, site_slot};
+use squall_site_data::site_slot;
 
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
-use crate::table::{Call, Flag, Footprint, Group, Preconditions, Row};
+use crate::table::{Call, Flag, Footprint, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
 
 const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
@@ -114,9 +113,6 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Backpressure));
         }
-        if guards_expired_keys(&self.data) && request.may_write(&self.scripts) {
-            check_expired_keys(self, request, db)?;
-        }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
             && request.may_write(&self.scripts)
         {
@@ -164,7 +160,6 @@ impl Engine {
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
         if let Some(site) = &self.site {
             require(!site.serves_all_slots(), Preconditions::ANY);
-            require(guards_expired_keys(&self.data), Preconditions::WRITE);
         }
         require(self.node_status.primary_link_down, Preconditions::NOT_WHILE_STALE);
         Preconditions(bits)
@@ -251,34 +246,6 @@ impl Engine {
         }
         self.node_status.check_log()
     }
-}
-
-/// A request that may begin an expired key anew waits for the other sites, and is refused if they take too long.
-#[cold]
-fn check_expired_keys(
-    Engine { data, site, .. }: &mut Engine,
-    request: &Request<'_>,
-    db: usize,
-) -> Result<(), Admission> {
-    const WAIT_MS_MAX: u64 = 3_000;
-    const RETRY_DELAY: Nanos = Nanos::from_millis(20);
-    let names = request.calls().iter().flat_map(|call| {
-        let begun = call.keys().iter().filter(|key| match call.row.footprint {
-            Footprint::Within(_) => may_begin_key(call.row.command, key),
-            _ => call.row.command.group == Group::Scripting,
-        });
-        begun.map(|key| call.args.at(key.index))
-    });
-    let Some(at) = names.filter_map(|name| site.as_ref()?.unconfirmed_expiry(data, db, name)).min() else {
-        return Ok(());
-    };
-    if data.now.unix_ms().0 > at.0 + WAIT_MS_MAX {
-        return Err(CommandError::line(EXPIRY_AT_RISK).into());
-    }
-    if !data.is_held(Hold::Expiry) {
-        data.write_holds.by_expiry = Some(data.now.mono + RETRY_DELAY);
-    }
-    Err(Admission::Wait(Hold::Expiry))
 }
 
 /// A site that takes no writes refuses them when they are queued.

@@ -4,7 +4,7 @@ use squall_clock::UnixMs;
 use squall_dataset::table::{DataHandler, Footprint};
 use squall_resp::{Args, Output};
 use squall_site::{Record, Recovery, SlotRange};
-use squall_site_data::{DueKey, RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
+use squall_site_data::{RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
 
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
@@ -71,25 +71,14 @@ impl Engine {
     /// Applies a record at the site's primary, and propagates it. A batch with an error changes no key.
     pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
         let mut own = self.own_site();
-        if let Record::Run(run) = record
-            && let parts @ [_, _, ..] = &own.split_run(slots, run)[..]
-        {
-            return parts
-                .iter()
-                .try_for_each(|part| self.write_site_record(slots, &Record::Run(part.to_vec())));
-        }
         for batch in record.batches() {
-            own.keep_prolonged_keys(slots, batch);
+            own.count_prolonged_keys(slots, batch);
             own.delete_expired_namesakes(slots, batch);
         }
         own.seal_batch();
-        let due = own.keys_due_before(slots, record);
-        repeat_late_writes(self, slots, &due)?;
-        let orphans = self.own_site().find_orphans(slots, record);
-        apply_and_propagate(self, slots, record)?;
-        // The record may have made this a plain server.
-        let due = self.site_data().map(|mut own| own.keys_due_now(slots)).unwrap_or_default();
-        repeat_late_writes(self, slots, &due)?;
+        let orphans = own.find_orphans(slots, record);
+        self.apply_site_record(slots, record, &self.config.clone().site_id)?;
+        propagate_record(&mut self.data, slots, record);
         if !orphans.is_empty()
             && let Some(adoption) = self.own_site().adopt(slots, orphans)
         {
@@ -145,21 +134,6 @@ impl Engine {
         propagation.replace_for_replicas(&[b"PUBLISH", channel, message]);
         propagation.finish_request();
     }
-}
-
-fn apply_and_propagate(engine: &mut Engine, slots: SlotRange, record: &Record) -> Result<(), String> {
-    engine.apply_site_record(slots, record, &engine.config.clone().site_id)?;
-    propagate_record(&mut engine.data, slots, record);
-    Ok(())
-}
-
-fn repeat_late_writes(engine: &mut Engine, slots: SlotRange, keys: &[DueKey]) -> Result<(), String> {
-    for key in keys {
-        while let Some(batch) = engine.own_site().next_repetition(slots, key) {
-            apply_and_propagate(engine, slots, &Record::Batch(batch))?;
-        }
-    }
-    Ok(())
 }
 
 fn find_local_command(args: Args<'_>) -> Option<(CommandId, DataHandler)> {

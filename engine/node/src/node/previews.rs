@@ -38,7 +38,6 @@ impl Preview {
             // Another site may take such writes.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
         }),
-        Preview::new("keys that expire at one site while another prolongs them", takes_writes_at_risk),
         Preview::new("module types between sites", |node| is_site(node) && has_run(node, writes_module_type)),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
         Preview::new("the commands of Redis 8.12", |node| {

@@ -4,7 +4,7 @@ use squall_clock::Nanos;
 use squall_node::LOST_VALUES_FILE;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
-use crate::site_limits::{figure, late_reply, limited, reconcile, repeat};
+use crate::site_limits::{figure, limited, reconcile, repeat};
 use crate::site_losses::lost_values;
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
 
@@ -71,10 +71,9 @@ fn a_prolonged_key_that_a_full_site_has_deleted_comes_back() {
         let mesh = &mut prolong_apart(&["session"], "SET session v", frees, full);
         assert_eq!(
             [say(mesh, B, "GET session"), mesh.info(B, "site_reconciled_keys")],
-            ["v", "1"],
+            ["v", "0"],
             "{full:?}"
         );
-        assert_eq!(lost_values(mesh, A, |_| "GET @"), ["expired:session v"]);
     }
 }
 
@@ -110,27 +109,19 @@ fn a_prolonged_key_comes_back_although_its_first_site_has_heard_of_the_expiry() 
     }
 }
 
-/// `A` prolongs `k`, `B` finds it expired and begins it anew, and `A` writes it again. The write `late` of `C` is on its way.
-fn rewrite_without(before: &str, late: &str, anew: &str) -> Mesh {
-    rewrite_with(before, late, "PING", anew)
-}
-
-/// Heals the partition, and returns the late writes that `A` has kept of one key.
-fn late_writes(mesh: &mut Mesh) -> String {
-    reconcile(mesh);
-    assert_at_rest(mesh, &[A, B, C]);
-    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_reconciled_keys")), [1; 3]);
-    lost_values(mesh, A, |_| "LRANGE @ 0 -1").concat()
+/// `A` prolongs `k`, `B` finds it expired and begins it anew, and the two meet. The write `late` of `C` is on its way.
+fn cancel_without(before: &str, late: &str, anew: &str) -> Mesh {
+    cancel_with(before, late, "PING", anew)
 }
 
 #[test]
-fn late_increments_reach_a_prolonged_key_that_was_written_again() {
+fn late_increments_reach_a_prolonged_key() {
     for (add, read) in
         [("INCRBY k #", "GET k"), ("HINCRBY k f #", "HGET k f"), ("ZINCRBY k # m", "ZSCORE k m")]
     {
         let [before, late, anew, after] = ["1", "10", "100", "1000"].map(|amount| add.replace('#', amount));
         for (also, first_to_meet) in [("", A), ("", B), ("; EXPIRE k 600", A), ("; EXPIRE k 600", B)] {
-            let mesh = &mut rewrite_without(&before, &format!("{late}; {late}{also}"), &anew);
+            let mesh = &mut cancel_without(&before, &format!("{late}; {late}{also}"), &anew);
             mesh.isolate(A + B - first_to_meet);
             say(mesh, A, &after);
             mesh.servers[C].isolated = false;
@@ -147,7 +138,7 @@ fn late_increments_reach_a_prolonged_key_that_was_written_again() {
 #[test]
 fn a_late_set_or_delete_replaces_the_old_part_of_a_counter() {
     for (late, sum) in [("SET k 20 KEEPTTL; INCR k", "121"), ("INCR k; DEL k; FLUSHALL", "100")] {
-        let mesh = &mut rewrite_without("SET k 5", late, "INCRBY k 100");
+        let mesh = &mut cancel_without("SET k 5", late, "INCRBY k 100");
         reconcile(mesh);
         assert_eq!([say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")], [sum, "0"]);
         assert_at_rest(mesh, &[A, B, C]);
@@ -166,7 +157,7 @@ fn merged(mesh: &mut Mesh, first_to_meet: usize, read: &str) -> String {
 }
 
 #[test]
-fn late_deletes_and_edits_reach_a_prolonged_key_that_was_written_again() {
+fn late_deletes_and_edits_reach_a_prolonged_key() {
     let (document, anew) = (r#"JSON.SET k $ {"n":[1,2],"s":1}"#, r#"JSON.SET k $ {"b":1}"#);
     for (before, late, anew, read, expected) in [
         ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "HMGET k a b c new", "2 nil 1 1"),
@@ -191,7 +182,7 @@ fn late_deletes_and_edits_reach_a_prolonged_key_that_was_written_again() {
             "JSON.NUMINCRBY k $.n[0] 2; JSON.ARRPOP k $.n; JSON.DEL k $.s",
             anew,
             "JSON.GET k",
-            r#"{"b":1,"n":[3]}"#,
+            r#"{"n":[3],"b":1}"#,
         ),
         ("TS.ADD k 1 1", "TS.ADD k 2 2", "TS.ADD k 3 3", "TS.RANGE k - +", "1 1 2 2 3 3"),
         ("BF.ADD k a", "BF.ADD k b", "BF.ADD k c", "BF.MEXISTS k a b c", "1 1 1"),
@@ -210,7 +201,7 @@ fn late_deletes_and_edits_reach_a_prolonged_key_that_was_written_again() {
     ] {
         for first_to_meet in [A, B] {
             assert_eq!(
-                merged(&mut rewrite_without(before, late, anew), first_to_meet, read),
+                merged(&mut cancel_without(before, late, anew), first_to_meet, read),
                 expected,
                 "{late}"
             );
@@ -219,7 +210,7 @@ fn late_deletes_and_edits_reach_a_prolonged_key_that_was_written_again() {
 }
 
 /// The same where `A` also makes the write `own`, after `late`.
-fn rewrite_with(before: &str, late: &str, own: &str, anew: &str) -> Mesh {
+fn cancel_with(before: &str, late: &str, own: &str, anew: &str) -> Mesh {
     let mut whole = limited(3);
     let mesh = &mut whole;
     say(mesh, A, &format!("{before}; EXPIRE k 4"));
@@ -256,7 +247,7 @@ fn a_key_that_is_changed_as_it_is_prolonged_keeps_the_writes_of_all_sites() {
     ] {
         let [before, late, own, anew] = ["1", "2", "3", "4"].map(|n| add.replace('#', n));
         for first_to_meet in [A, B] {
-            let mesh = &mut rewrite_with(&before, &late, &own, &anew);
+            let mesh = &mut cancel_with(&before, &late, &own, &anew);
             assert_eq!(merged(mesh, first_to_meet, count), "4", "{add}");
         }
     }
@@ -267,7 +258,7 @@ fn late_writes_change_only_the_values_that_their_site_had() {
     let late = "HSET k a 2 b 2 f 2; HINCRBY k a 10; HDEL k c f; HINCRBY k d 10";
     for first_to_meet in [A, B] {
         let mesh =
-            &mut rewrite_with("HSET k a 1 b 1 c 1 d 1 f 1 g 1", late, "HSET k b 3 c 3 d 3", "HSET k e 1");
+            &mut cancel_with("HSET k a 1 b 1 c 1 d 1 f 1 g 1", late, "HSET k b 3 c 3 d 3", "HSET k e 1");
         assert_eq!(merged(mesh, first_to_meet, "HMGET k a b c d e f g"), "12 3 3 3 1 nil 1");
     }
 }
@@ -319,9 +310,9 @@ fn two_sites_that_find_a_prolonged_key_expired_lose_none_of_its_items() {
 }
 
 #[test]
-fn a_late_edit_finds_its_item_among_those_from_before_and_after_the_rewrite() {
+fn a_late_edit_finds_its_item_among_those_from_before_and_after_the_expiry() {
     for first_to_meet in [A, B] {
-        let mesh = &mut rewrite_with(
+        let mesh = &mut cancel_with(
             r#"JSON.SET k $ {"n":[1,2,3]}"#,
             "JSON.ARRINSERT k $.n 1 10; JSON.NUMINCRBY k $.n[1] 1; JSON.SET k $.n[0] 0; JSON.ARRPOP k $.n",
             "JSON.ARRAPPEND k $.n 4",
@@ -333,9 +324,9 @@ fn a_late_edit_finds_its_item_among_those_from_before_and_after_the_rewrite() {
     }
 }
 
-/// `B` begins `k` anew twice, so the second rewrite of `A` holds the old value and the first new one.
-fn rewrite_twice(before: &str, late: &str, anew: [&str; 2]) -> Mesh {
-    let mut mesh = rewrite_without(before, late, anew[0]);
+/// `B` begins `k` anew twice, and `A` has prolonged it both times.
+fn cancel_twice(before: &str, late: &str, anew: [&str; 2]) -> Mesh {
+    let mut mesh = cancel_without(before, late, anew[0]);
     say(&mut mesh, A, "EXPIRE k 4");
     mesh.isolate(A);
     say(&mut mesh, A, "EXPIRE k 600");
@@ -347,33 +338,33 @@ fn rewrite_twice(before: &str, late: &str, anew: [&str; 2]) -> Mesh {
 }
 
 #[test]
-fn late_writes_reach_a_key_that_was_written_again_twice() {
-    let mesh = &mut rewrite_twice("SET k 1", "INCRBY k 10; DEL k", ["INCRBY k 100", "INCRBY k 1000"]);
+fn late_writes_reach_a_key_that_has_expired_twice() {
+    let mesh = &mut cancel_twice("SET k 1", "INCRBY k 10; DEL k", ["INCRBY k 100", "INCRBY k 1000"]);
     assert_eq!(merged(mesh, A, "GET k"), "1100");
     let late = "JSON.ARRINSERT k $.n 1 10; JSON.NUMINCRBY k $.n[1] 1; JSON.ARRPOP k $.n 0";
-    let mesh = &mut rewrite_twice(r#"JSON.SET k $ {"n":[1,2]}"#, late, ["JSON.SET k $ {}"; 2]);
+    let mesh = &mut cancel_twice(r#"JSON.SET k $ {"n":[1,2]}"#, late, ["JSON.SET k $ {}"; 2]);
     assert_eq!(merged(mesh, A, "JSON.GET k"), r#"{"n":[11,2]}"#);
 }
 
 #[test]
-fn a_late_value_keeps_the_counters_that_were_folded_into_a_rewrite() {
-    let mesh = &mut rewrite_twice("SET k 1", "SET k 20 KEEPTTL", ["INCRBY k 100", "INCRBY k 1000"]);
+fn a_late_value_keeps_the_concurrent_counters() {
+    let mesh = &mut cancel_twice("SET k 1", "SET k 20 KEEPTTL", ["INCRBY k 100", "INCRBY k 1000"]);
     assert_eq!(merged(mesh, A, "GET k"), "1120");
-    let mesh = &mut rewrite_with("HSET k a 1", "HSET k n 20", "HINCRBY k n 100", "HSET k b 1");
+    let mesh = &mut cancel_with("HSET k a 1", "HSET k n 20", "HINCRBY k n 100", "HSET k b 1");
     assert_eq!(merged(mesh, A, "HGET k n"), "120");
 }
 
 #[test]
-fn a_late_value_that_hides_a_rewrite_gets_its_folded_counters() {
+fn a_value_that_replaces_an_expired_one_keeps_the_concurrent_counters() {
     for late in ["SET k 20", "SET k 5; MSET k 10; MULTI; SET k 15; SET k 19; EXEC; INCR k"] {
-        let mesh = &mut rewrite_twice("SET k 1", "", ["INCRBY k 100", "INCRBY k 1000"]);
+        let mesh = &mut cancel_twice("SET k 1", "", ["INCRBY k 100", "INCRBY k 1000"]);
         say(mesh, C, late);
         assert_eq!(merged(mesh, A, "GET k"), "1120", "{late}");
     }
 }
 
 #[test]
-fn two_rewrites_add_up_their_folded_counters() {
+fn the_counters_of_two_sites_that_prolong_a_key_add_up() {
     let late = "HINCRBY k n 10; HINCRBY k n 10; EXPIRE k 600";
     for first_to_meet in [A, B] {
         let mesh = &mut sites(3);
@@ -398,7 +389,7 @@ fn two_rewrites_add_up_their_folded_counters() {
 }
 
 #[test]
-fn a_site_that_regains_a_lost_rewrite_repeats_the_writes_that_came_before_it() {
+fn a_site_that_has_lost_its_prolongation_gets_back_all_writes() {
     for loses_disk in [false, true] {
         let mesh = &mut sites(3);
         say(mesh, A, "HSET k n 1 gone 1; EXPIRE k 4");
@@ -420,7 +411,7 @@ fn a_site_that_regains_a_lost_rewrite_repeats_the_writes_that_came_before_it() {
 }
 
 #[test]
-fn a_rewrite_has_the_writes_that_come_in_one_run_with_the_delete() {
+fn a_prolonged_key_has_the_writes_that_come_in_one_run_with_the_delete() {
     let mesh = &mut sites(2);
     say(mesh, A, "HSET k a 1; EXPIRE k 6; ZADD z 0 m");
     heal(mesh);
@@ -439,7 +430,7 @@ fn a_rewrite_has_the_writes_that_come_in_one_run_with_the_delete() {
 }
 
 #[test]
-fn a_late_delete_uncovers_the_fields_that_a_rewrite_hides() {
+fn a_late_delete_uncovers_concurrent_fields() {
     const D: usize = 3;
     for delete in ["HDEL k a f g", "DEL k"] {
         let mesh = &mut sites(4);
@@ -463,14 +454,102 @@ fn a_late_delete_uncovers_the_fields_that_a_rewrite_hides() {
     }
 }
 
-/// The delete has seen one of two values that are now one.
-fn rewrite_without_a_delete() -> Mesh {
-    rewrite_twice("PFADD k a", "DEL k", ["PFADD k b", "PFADD k c"])
+#[test]
+fn a_late_delete_takes_only_the_first_of_three_values() {
+    let mesh = &mut cancel_twice("PFADD k a", "DEL k", ["PFADD k b", "PFADD k c"]);
+    assert_eq!(merged(mesh, A, "PFCOUNT k"), "2");
 }
 
 #[test]
-fn a_late_delete_that_cannot_be_repeated_is_counted_and_kept() {
-    assert_eq!(late_writes(&mut rewrite_without_a_delete()), "late:k delete  ");
+fn what_a_site_does_to_a_key_that_it_has_begun_anew_is_done_to_the_prolonged_one() {
+    for (before, anew, read, expected) in [
+        ("HSET k a 1", "HSET k b 1; DEL k", "EXISTS k", "0"),
+        ("HSET k a 1", "HSET k b 1; HDEL k b; DEL k", "EXISTS k", "0"),
+        ("HSET k a 1", "HSET k b 1; FLUSHALL", "EXISTS k", "0"),
+        ("HSET k a 1", "SADD k b", "SMEMBERS k", "b"),
+        ("HSET k a 1 t text", "HINCRBY k t 5", "HMGET k a t", "1 5"),
+        ("HSET k a 1", "HSET k b 1; RENAME k other", "HKEYS k", "a"),
+        ("SADD k a", "SADD k b; SPOP k 9", "SMEMBERS k", "a"),
+        ("RPUSH k a", "RPUSH k b; LPOP k; RPUSH k c", "LRANGE k 0 -1", "a c"),
+        ("ZADD k 1.5 a", "ZINCRBY k 1 a; ZINCRBY k 2 a", "ZSCORE k a", "4.5"),
+        ("SETBIT k 1 1", "SETBIT k 2 1; SETBIT k 2 0; SETBIT k 3 1", "BITCOUNT k", "2"),
+        ("SETBIT k 900 1", "SETBIT k 2 1; SETBIT k 2 0; SETBIT k 999 1; SETBIT k 3 1", "BITCOUNT k", "3"),
+        (
+            "XADD k 1-1 f a; XGROUP CREATE k g $",
+            "XADD k 2-1 f b",
+            "XREADGROUP GROUP g c STREAMS k >",
+            "k 2-1 f b",
+        ),
+    ] {
+        assert_eq!(say(&mut prolong_apart(&["k"], before, anew, None), B, read), expected, "{anew}");
+    }
+}
+
+#[test]
+fn a_key_that_is_prolonged_again_and_again_outlasts_the_expiry_at_a_site_that_is_away() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "SET k 1 EX 2");
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, A, "EXPIRE k 8");
+    mesh.run(seconds(3));
+    say(mesh, B, "INCRBY k 10");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    assert_eq!(say(mesh, A, "EXPIRE k 600; GET k"), "11");
+    mesh.run(seconds(9));
+    say(mesh, C, "INCRBY k 100");
+    assert_eq!(merged(mesh, A, "GET k"), "111");
+}
+
+#[test]
+fn the_windows_of_a_limiter_do_not_add_up_after_a_partition() {
+    let mesh = &mut sites(2);
+    mesh.isolate(A);
+    for at in [A, B].repeat(5) {
+        assert_eq!(say(mesh, at, "INCR k; PEXPIRE k 1500; GET k"), "1");
+        mesh.run(seconds(1));
+    }
+    say(mesh, A, "INCR k; PERSIST k");
+    say(mesh, B, "PERSIST k");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "GET k"), "2");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_key_that_keeps_expiring_has_a_short_history() {
+    let mesh = &mut sites(2);
+    for at in [A, B].repeat(500) {
+        say(mesh, at, "INCR k; PEXPIRE k 15 NX");
+        mesh.run(Nanos::from_millis(10));
+    }
+    let bytes = figure(mesh, A, "site_version_bytes");
+    assert!((1..30_000).contains(&bytes), "{bytes}");
+}
+
+/// `A` prolongs two keys. `B` deletes one of them for its memory and begins the other anew, until that fills its limit.
+fn expire_beyond_the_limit() -> Mesh {
+    let mut whole = limited(2);
+    let mesh = &mut whole;
+    say(mesh, A, "SET k 5 EX 3; SET gone v EX 3");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    say(mesh, A, "PERSIST k; PERSIST gone");
+    mesh.run(seconds(5));
+    say(mesh, B, "INCR k; CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
+    repeat(mesh, B, 12_000, "'INCR', 'k'");
+    whole
+}
+
+#[test]
+fn beyond_the_limit_a_prolonged_key_is_counted_and_kept() {
+    let mesh = &mut expire_beyond_the_limit();
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    assert_eq!(figure(mesh, B, "site_reconciled_keys"), 2);
+    let mut lost = lost_values(mesh, A, |_| "GET @");
+    lost.sort();
+    assert_eq!(lost, ["here:gone v", "here:k 5"]);
 }
 
 #[test]
@@ -491,7 +570,7 @@ fn a_key_that_was_made_persistent_does_not_take_the_time_of_the_new_one() {
 #[test]
 fn late_increments_are_added_after_a_restart() {
     for command in ["PING", "BGREWRITEAOF"] {
-        let mesh = &mut rewrite_without("SET k 1", "INCRBY k 10", "INCR k");
+        let mesh = &mut cancel_without("SET k 1", "INCRBY k 10", "INCR k");
         say(mesh, A, command);
         mesh.run(seconds(1));
         start(mesh, A, 3);
@@ -500,7 +579,7 @@ fn late_increments_are_added_after_a_restart() {
 }
 
 #[test]
-fn late_increments_that_come_with_a_full_sync_are_added_unless_they_have_left_the_log() {
+fn late_increments_that_come_with_a_full_sync_are_added_even_if_they_have_left_the_log() {
     for is_logged in [false, true] {
         let mesh = &mut limited(2);
         say(mesh, A, "SET k 1 EX 20");
@@ -517,11 +596,8 @@ fn late_increments_that_come_with_a_full_sync_are_added_unless_they_have_left_th
         }
         reconcile(mesh);
         let result = [say(mesh, B, "GET k"), mesh.info(B, "site_reconciled_keys")];
-        assert_eq!(result, if is_logged { ["12", "0"] } else { ["2", "1"] });
+        assert_eq!(result, ["12", "0"]);
         assert_at_rest(mesh, &[A, B]);
-        if !is_logged {
-            assert_eq!(lost_values(mesh, B, |_| "GET @"), ["expired:k 11"]);
-        }
     }
 }
 
@@ -545,7 +621,7 @@ fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
 
 #[test]
 fn a_value_that_leaves_the_file_leaves_its_name() {
-    let mesh = &mut rewrite_without_a_delete();
+    let mesh = &mut expire_beyond_the_limit();
     let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
     mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
     reconcile(mesh);
@@ -554,35 +630,19 @@ fn a_value_that_leaves_the_file_leaves_its_name() {
 }
 
 #[test]
-fn a_site_that_refuses_writes_moves_no_member_to_a_set_that_may_be_prolonged() {
-    let mesh = &mut sites(2);
-    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SADD from a; SADD to b; EXPIRE to 2");
-    mesh.run(seconds(1));
-    mesh.isolate(A);
-    mesh.run(seconds(5));
-    for write in ["SMOVE from to a", "EVAL redis.call('SMOVE','from','to','a') 0"] {
-        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
-    }
-    assert_eq!(say(mesh, B, "SMOVE to from b"), "0");
-}
-
-#[test]
-fn a_site_that_refuses_writes_begins_no_key_anew_that_may_be_prolonged() {
-    let mesh = &mut sites(2);
-    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET n 5 PX 5");
-    mesh.run(Nanos::from_millis(6));
-    assert_eq!(mesh.try_call(B, &["INCR", "n"]), None);
-    mesh.run(seconds(1));
-    assert_eq!(late_reply(mesh, B), "1");
-    say(mesh, B, "SET k 1.5 EX 2; SET other 1 EX 2");
+fn a_site_that_refuses_writes_does_so_before_an_expiry_becomes_final() {
+    let mesh = &mut limited(2);
+    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET k 5 EX 2");
     mesh.run(seconds(1));
     mesh.isolate(A);
     say(mesh, A, "EXPIRE k 600");
     mesh.run(seconds(5));
-    for write in ["INCR k", "EVAL redis.call('INCR','n') 1 k", "EVAL redis.call('INCR','k') 0"] {
-        assert_says(mesh, B, write, "MASTERDOWN This key has expired here");
-    }
-    assert_eq!(say(mesh, B, "SET other 2; MGET n k other"), "1 nil 2");
-    heal(mesh);
-    assert_eq!([say(mesh, B, "INCRBYFLOAT k 1"), mesh.info(B, "site_reconciled_keys")], ["2.5", "0"]);
+    let taken = (1..20_000).take_while(|count| say(mesh, B, "INCR k") == count.to_string()).count();
+    assert_says(mesh, B, "INCR k", "MASTERDOWN This site has used three quarters");
+    mesh.run(seconds(5));
+    reconcile(mesh);
+    assert_eq!(
+        [say(mesh, A, "GET k"), mesh.info(A, "site_reconciled_keys")],
+        [&(5 + taken).to_string(), "0"]
+    );
 }

@@ -1,5 +1,6 @@
 //! Generated late writes of all types. The reference is a twin of each key that gets the same writes and never expires:
-//! the site that finds the key expired has never seen the twin, and so creates it concurrently.
+//! the site that finds the key expired has never seen the twin, and so creates it concurrently. Only its deletes
+//! and replacements of the old value have no such twin: `site_expiry` has those.
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
@@ -16,7 +17,7 @@ const REPLICA: usize = 3;
 const TYPES: [[&str; 4]; 18] = [
     ["SET @ 1", "INCRBY @ #", "GET @", "INCRBY @ #|DECRBY @ #"],
     ["SET @ 1", "SADD @ #", "SMEMBERS @", "INCRBY @ #"],
-    ["HSET @ a 1 b 1", "SADD @ #; DEL @", "HMGET @ a b", "HINCRBY @ a #|HDEL @ b"],
+    ["HSET @ a 1 b 1", "HSET @ c #; HDEL @ c", "HMGET @ a b", "HINCRBY @ a #|HDEL @ b"],
     ["HSET @ a 1 b 1 c 1", "HINCRBY @ a #", "HMGET @ a b c", "HINCRBY @ a #|HSET @ b #|HDEL @ c"],
     ["ZADD @ 1 a 2 b", "ZADD @ # c", "ZMSCORE @ a b c", "ZINCRBY @ # a|ZINCRBY @ #.5 a|ZREM @ b"],
     ["SADD @ 1 2", "SADD @ #", "SORT @", "SADD @ #|SREM @ 1"],
@@ -51,10 +52,10 @@ const TYPES: [[&str; 4]; 18] = [
     ["SETBIT @ 9000 1; SETBIT @ 1 1", "SETBIT @ # 1", "BITCOUNT @", "SETBIT @ # 1|SETBIT @ 1 0"],
     ["HSET @ a 1", "HSET @ b #", "HMGET @ a b n", "HINCRBY @ a #|HINCRBY @ n #|HINCRBY @ n 1"],
     ["ZADD @ 1 a", "ZADD @ # b", "ZMSCORE @ a b n", "ZINCRBY @ # a|ZINCRBY @ # n|ZINCRBY @ 1 n"],
-    ["HSET @ a 1 t text", "HINCRBY @ t #", "HMGET @ a t", "HINCRBY @ a #|HDEL @ t"],
+    ["HSET @ a 1 t text", "HSET @ t #", "HMGET @ a t", "HINCRBY @ a #|HDEL @ t"],
 ];
 
-/// What happens to `A` after it has written the keys again.
+/// What happens to `A` after it has cancelled the expiries.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Event {
     Nothing,

@@ -349,6 +349,21 @@ fn a_large_key_is_not_rebuilt_for_each_value_of_another_type() {
 }
 
 #[test]
+fn a_large_key_stays_in_place_beside_older_values_of_another_type() {
+    let mesh = &mut sites(2);
+    mesh.isolate(A);
+    (0..3_000).for_each(|_| _ = say(mesh, B, "MULTI; DEL k; SET k b; EXEC"));
+    mesh.run(seconds(1));
+    repeat(mesh, A, 2_000, "'SADD', 'k', n");
+    let before = figure(mesh, A, "rdb_changes_since_last_save");
+    reconcile(mesh);
+    let changes = figure(mesh, A, "rdb_changes_since_last_save") - before;
+    assert!(changes < 2 * 3_000 + 3 * 2_000, "{changes}");
+    assert_eq!(say(mesh, B, "SCARD k"), "2000");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
 fn equal_appends_are_counted_by_a_reconciliation() {
     for writers in [[A, B], [A, C], [B, C]] {
         let mesh = &mut limited(3);

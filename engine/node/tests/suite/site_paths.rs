@@ -81,7 +81,12 @@ impl Path {
             mesh.servers[B].disk = backup;
             start(mesh, B, 2);
         }
-        say(mesh, servers[1], right);
+        for (part, commands) in right.split("…; ").enumerate() {
+            if part > 0 {
+                mesh.run(seconds(4));
+            }
+            say(mesh, servers[1], commands);
+        }
         if let Path::PromotedReplica(side) = self {
             mesh.run(Nanos::from_millis(1_500));
             assert_eq!(mesh.info(1 - side, "site_versions"), "0");

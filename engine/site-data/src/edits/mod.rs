@@ -259,7 +259,7 @@ pub(crate) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u
         Type::Series => |to: &mut _, from| unite_as(to, from, series::unite),
         Type::VectorSet => |to: &mut _, from| unite_as(to, from, vector_set::unite),
         Type::Array => |to: &mut _, from| unite_as(to, from, array::unite),
-        // They begin blank, and their items are edits. Only one that was written again has some of its own.
+        // They begin blank, and their items are edits. Only in files of the fourth protocol may one have some of its own.
         Type::Bloom | Type::CountMin => {
             let mut all = [united].into_iter().chain(values);
             return all.find_map(|mut value| has_items(&mut value).then(|| dump(value)));

@@ -1,9 +1,10 @@
 //! A key is rebuilt whenever the kind that it shows changes. An author who sets and deletes it in turns would have the
 //! concurrent elements of another kind rebuilt each time. So those stay shown until the end of the record, and the
-//! key is rebuilt only if the other kind is left then.
+//! key is rebuilt only if the other kind has the newest value then.
 
 use super::key::Merge;
 use super::name::Name;
+use super::survivors::Survivors;
 use crate::effect::{Change, Kind};
 use crate::store::Store;
 
@@ -17,9 +18,28 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
+    /// A delete of a key with several kinds. False, and nothing is done, unless it leaves the collection that is shown.
+    pub fn defer_delete(&mut self, shown: Option<Kind>) -> bool {
+        let Some(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List)) = shown else {
+            return false;
+        };
+        let mut survivors = Box::new(Survivors::new(kind));
+        self.versions.elements.iter().filter(|(place, _)| place.0 == kind).for_each(|it| survivors.add(it.1));
+        if !survivors.are_unknown_to(self.author.knew) {
+            return false;
+        }
+        self.versions.elements.values_mut().for_each(|element| element.period = self.period);
+        (self.versions.summary, self.versions.survivors) = (None, Some(survivors));
+        self.begin_deferring();
+        self.defer(Change::DELETE)
+    }
+
     /// At the end of a record.
     pub fn pause_deferring(&mut self) {
-        if self.versions.has_several_kinds() {
+        let mains =
+            self.versions.elements.iter().filter_map(|((kind, _), it)| Some((it.main()?.version, *kind)));
+        let shown = self.versions.survivors.as_ref().map(|survivors| survivors.kind);
+        if self.versions.has_several_kinds() && mains.max().map(|(_, kind)| kind) != shown {
             self.end_deferring();
         } else if let Some(survivors) = &mut self.versions.survivors {
             (survivors.are_deferred, survivors.paused_in) = (false, Some(self.period));
@@ -27,8 +47,9 @@ impl<S: Store> Merge<'_, S> {
     }
 
     fn resume_deferring(&mut self, change: Change<'_>) {
-        if let (Some(survivors), Change::Put { kind, .. }) = (&mut self.versions.survivors, change)
-            && kind != survivors.kind
+        let has_several_kinds = self.versions.has_several_kinds();
+        if let Some(survivors) = &mut self.versions.survivors
+            && (has_several_kinds || matches!(change, Change::Put { kind, .. } if kind != survivors.kind))
             && let Some(period) = survivors.paused_in.take()
         {
             // As after a rebuild, their versions stay until this change is stable.
@@ -41,7 +62,9 @@ impl<S: Store> Merge<'_, S> {
 
     /// Merges a change into the versions alone. False if it has yet to be merged.
     pub fn defer(&mut self, change: Change<'_>) -> bool {
-        if self.versions.survivors.is_none() {
+        if self.versions.survivors.is_none()
+            || change.element().is_none() && !matches!(change, Change::Delete { .. })
+        {
             return false;
         }
         self.resume_deferring(change);
@@ -59,11 +82,10 @@ impl<S: Store> Merge<'_, S> {
                 self.change_element(kind, name, change, false);
                 *self.conflicts += u64::from(self.versions.has_several_kinds());
             }
-            (Change::Delete { .. }, _) | (_, Some(_)) => {
+            _ => {
                 self.end_deferring();
                 return false;
             }
-            _ => return false,
         }
         self.store.touch(self.key);
         true

@@ -98,22 +98,6 @@ fn knows_any<'v>(knew: &VersionVector, mut values: impl Iterator<Item = &'v Valu
 }
 
 impl Element {
-    /// How many edits its values have that are not stable.
-    pub fn edits_len(&self) -> usize {
-        self.edits.as_ref().map_or(0, |edits| edits.log.len())
-    }
-
-    /// Shows a copy of an element in an empty store. `keeps` gets the batch of each edit, and what its author had seen.
-    pub fn show_in(
-        &mut self,
-        store: &mut impl Store,
-        (key, (kind, name)): (Key<'_>, (Kind, &[u8])),
-        keeps: impl Fn(Version, &VersionVector) -> bool,
-    ) {
-        self.edits.iter_mut().for_each(|edits| edits.log.retain(|it| keeps(it.mark.version, &it.knew)));
-        self.show(&mut Stored { store, key, kind, name });
-    }
-
     /// An edit of this site, which has seen everything here.
     pub(super) fn note_edit(&mut self, bytes: &[u8], mark: Mark) {
         let Some(edit) = Edit::read(bytes) else { return };

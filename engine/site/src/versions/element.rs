@@ -79,7 +79,7 @@ impl Element {
     }
 
     /// Whether the step sets a bit of one of the values that are shown united.
-    pub fn shows_bits_of(&self, on: Option<Version>, step: Step) -> bool {
+    pub(super) fn shows_bits_of(&self, on: Option<Version>, step: Step) -> bool {
         let is_bits = |value: &Value| value.merging == Merging::Bits;
         matches!(step, Step::SetBit(_))
             && self.main().is_some_and(is_bits)
@@ -110,7 +110,7 @@ impl Element {
     }
 
     /// Takes the content that the store has, before the store shows something else.
-    pub fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
+    pub(super) fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
         if let [Value { content: content @ None, .. }] = &mut self.values[..] {
             *content = stored().map(Box::new);
             self.edits
@@ -144,12 +144,7 @@ impl Element {
                     shown.take_step(step);
                 }
             }
-            Merging::Bits => {
-                for other in others {
-                    shown.bytes.resize(shown.bytes.len().max(other.bytes.len()), 0);
-                    shown.bytes.iter_mut().zip(&other.bytes).for_each(|(byte, other)| *byte |= other);
-                }
-            }
+            Merging::Bits => others.for_each(|other| shown.set_bits(&other.bytes)),
             Merging::Sketch | Merging::First => {
                 let mut all = vec![&shown.bytes[..]];
                 all.extend(others.map(|other| &other.bytes[..]));

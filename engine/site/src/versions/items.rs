@@ -220,12 +220,6 @@ impl Items {
         })
     }
 
-    /// Stops at the first item for which `passes` is false.
-    pub fn all_from_end<'i>(&'i self, passes: &mut impl FnMut(&'i Item) -> bool) -> bool {
-        self.children.iter().rev().all(|child| child.all_from_end(passes))
-            && self.items.iter().rev().all(passes)
-    }
-
     pub fn for_each(&self, visit: &mut impl FnMut(&Item)) {
         self.children.iter().for_each(|child| child.for_each(visit));
         self.items.iter().for_each(visit);

@@ -4,43 +4,67 @@
 //! it has values of several kinds, all of them have versions and hold their content.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use squall_base::allocation::{box_bytes, btree_bytes};
 
 use super::edits::{EDIT_BYTES, Edits, Stored};
 use super::element::{Element, Value};
+use super::history::History;
 use super::kinds::KindSummary;
 use super::name::Name;
 use super::places::Mark;
 use super::survivors::Survivors;
+use super::times::{BEGUN, Time};
 use super::{Author, Unordered};
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging, Step};
-use crate::store::{Content, Key, Store};
-use crate::version_vector::Version;
+use crate::store::{Content, Key, Saved, Store};
+use crate::version_vector::{Version, VersionVector};
 
 /// Unpacking more elements for each write would take too long.
 const PLAIN_ELEMENTS_MAX: usize = 8;
 /// Added to the kind of a stored element that has edits.
 const HAS_EDITS: u8 = 64;
-/// Stands for [`Change::Begin`] among the expiry times.
-const BEGUN: Option<u64> = Some(0);
+/// Added to the stored number of times if their origins and the history follow.
+const HAS_ORIGINS: u64 = 1 << 13;
+/// Taking an element out of the store and putting it back, in [`super::Versions::ordering_steps`].
+const STEPS_PER_REBUILT_ELEMENT: usize = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
     pub elements: BTreeMap<(Kind, Name), Element>,
     /// Concurrent expiry times. They outlast the key, since an element may be on its way.
-    times: Vec<(Version, Option<u64>)>,
+    pub times: Vec<Time>,
     times_period: u64,
     /// About what the contents of its values take, and what its edits take.
     pub held_bytes: usize,
     pub edit_bytes: usize,
     /// Only while there are several kinds, and not always then.
-    summary: Option<Box<KindSummary>>,
+    pub summary: Option<Box<KindSummary>>,
     pub survivors: Option<Box<Survivors>>,
+    /// While it has a tentative expiry.
+    pub history: Option<Arc<History>>,
 }
 
 impl KeyVersions {
     pub fn is_empty(&self) -> bool {
-        self.elements.is_empty() && self.times.is_empty()
+        self.elements.is_empty() && self.times.is_empty() && self.history.is_none()
+    }
+
+    #[inline]
+    pub fn heap_bytes(&self) -> usize {
+        let elements = self.elements.len();
+        btree_bytes::<(Kind, Name), Element>(elements)
+            + elements * box_bytes::<Value>()
+            + self.held_bytes
+            + self.unbounded_bytes()
+    }
+
+    /// What grows with the number of writes.
+    #[inline]
+    pub fn unbounded_bytes(&self) -> usize {
+        self.edit_bytes + self.history.as_ref().map_or(0, |history| history.bytes)
     }
 
     pub fn has_several_kinds(&self) -> bool {
@@ -60,14 +84,14 @@ impl KeyVersions {
             && self.has_single_values()
     }
 
-    /// Whether it has neither concurrent values nor edits.
+    /// Whether it has neither concurrent values, nor edits, nor a history.
     pub fn has_single_values(&self) -> bool {
         let is_single = |element: &Element| element.values.len() == 1 && element.edits.is_none();
-        !self.has_several_kinds() && self.elements.values().all(is_single)
+        self.history.is_none() && !self.has_several_kinds() && self.elements.values().all(is_single)
     }
 
     pub fn beginnings(&self) -> impl Iterator<Item = Version> {
-        self.times.iter().filter(|(_, time)| *time == BEGUN).map(|(by, _)| *by)
+        self.times.iter().filter(|time| time.at == BEGUN).map(|time| time.by)
     }
 
     pub fn deferred(&self) -> Option<&Survivors> {
@@ -99,12 +123,6 @@ impl KeyVersions {
         let contents = self.elements.values().flat_map(|it| &it.values).filter_map(|it| it.content.as_ref());
         self.held_bytes = contents.map(|content| content.bytes.len()).sum();
         self.edit_bytes = self.elements.values().flat_map(|it| &it.edits).map(|it| it.memory_bytes()).sum();
-    }
-
-    /// Whether it has an expiry time that an author had not seen, that is later than the author's clock, and that `counts`.
-    pub fn is_prolonged(&self, author: Author<'_>, counts: impl Fn(Version) -> bool) -> bool {
-        let is_later = |time: &Option<u64>| time.is_none_or(|time| time > author.version.unix_ms);
-        self.times.iter().any(|(by, time)| !author.knew.has(*by) && is_later(time) && counts(*by))
     }
 
     /// The first period whose end drops something.
@@ -148,16 +166,29 @@ impl KeyVersions {
                 }
             }
             Change::Remove { kind, element } => drop(self.elements.remove(&(kind, element.into()))),
-            Change::Expire(expires) => (self.times, self.times_period) = (vec![(version, expires)], period),
-            Change::Begin => self.note(Change::Expire(BEGUN), version, period),
+            Change::Expire(_) | Change::Prolong { .. } | Change::Begin => {
+                (self.times, self.times_period) = (Vec::from_iter(Time::of(change, version)), period)
+            }
             Change::DropExpiry => self.times.clear(),
             Change::WithinSite(_) => {}
-            Change::Delete { .. } | Change::Flush => *self = KeyVersions::default(),
+            Change::Delete { .. } | Change::Expired(_) | Change::Flush => {
+                *self = KeyVersions { history: self.history.take(), ..KeyVersions::default() }
+            }
         }
     }
 
-    /// Drops the versions of the periods up to `period`. What is not shown goes with them.
+    /// Drops what the history needs no more after the periods up to `period`. Returns the value that has expired for good.
+    pub fn drop_history_until(&mut self, period: u64) -> Option<Saved> {
+        let history = self.history.as_ref()?;
+        let rest = if history.period <= period { None } else { Some(Arc::new(history.pruned(period)?)) };
+        std::mem::replace(&mut self.history, rest)?.checkpoint.value.clone()
+    }
+
+    /// Drops the versions of the periods up to `period`, unless it has a history. What is not shown goes with them.
     pub fn drop_until(&mut self, period: u64) {
+        if self.history.is_some() {
+            return;
+        }
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
             self.elements.retain(|_, element| element.drop_until(period));
             self.summary = None;
@@ -175,14 +206,27 @@ impl KeyVersions {
             element.write(out);
             element.edits.iter().for_each(|edits| edits.write(out));
         });
-        out.list(&self.times, |out, (version, time)| {
-            version.write(out);
-            out.time(*time);
-        });
+        let has_origins = self.history.is_some() || self.times.iter().any(|time| time.origins.is_some());
+        out.number(self.times.len() as u64 + if has_origins { HAS_ORIGINS } else { 0 });
+        for time in &self.times {
+            time.by.write(out);
+            out.time(time.at);
+        }
         out.number(self.times_period);
+        if has_origins {
+            self.times.iter().for_each(|time| out.list(&time.origins, |out, origins| origins.write(out)));
+            out.list(&self.history, |out, history| history.write(out));
+        }
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<KeyVersions> {
+        KeyVersions::read_with(from, History::read)
+    }
+
+    pub fn read_with(
+        from: &mut Reader<'_>,
+        history: fn(&mut Reader<'_>) -> Option<History>,
+    ) -> Option<KeyVersions> {
         let element = |from: &mut Reader<'_>| {
             let (kind, name, mut element) =
                 (*from.0.split_off_first()?, from.string()?, Element::read(from)?);
@@ -191,15 +235,18 @@ impl KeyVersions {
             }
             Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
         };
-        Some(KeyVersions {
-            elements: from.list(element)?,
-            times: from.list(|from| Some((Version::read(from)?, from.time()?)))?,
-            times_period: from.number()?,
-            held_bytes: 0,
-            edit_bytes: 0,
-            summary: None,
-            survivors: None,
-        })
+        let (elements, count) = (from.list(element)?, from.number()?);
+        let time = |_| Some(Time { by: Version::read(from)?, at: from.time()?, origins: None });
+        let times = (0..count & !HAS_ORIGINS).map(time).collect::<Option<_>>()?;
+        let mut versions =
+            KeyVersions { elements, times, times_period: from.number()?, ..KeyVersions::default() };
+        if count & HAS_ORIGINS != 0 {
+            for time in &mut versions.times {
+                time.origins = from.option(VersionVector::read)?;
+            }
+            versions.history = from.option(history)?.map(Arc::new);
+        }
+        Some(versions)
     }
 }
 
@@ -225,7 +272,7 @@ impl<S: Store> Merge<'_, S> {
         if let Some((_, time @ Some(_))) = head
             && self.versions.times.is_empty()
         {
-            self.versions.times.push((Version::STABLE, time));
+            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None });
         }
         match change {
             Change::Set { bytes, expires } => {
@@ -242,11 +289,11 @@ impl<S: Store> Merge<'_, S> {
                     self.change_element(kind, element, change, true);
                 }
             }
-            Change::Expire(expires) => {
+            Change::Expire(_) | Change::Prolong { .. } | Change::Begin => {
                 self.remove_seen_times();
-                self.versions.times.push((self.author.version, expires));
+                self.versions.times.extend(Time::of(change, self.author.version));
             }
-            Change::Begin => return self.apply(Change::Expire(BEGUN)),
+            Change::Expired(_) => return self.apply(Change::DELETE),
             Change::DropExpiry => self.remove_seen_times(),
             Change::WithinSite(_) => {}
             Change::Delete { .. } | Change::Flush => {
@@ -255,6 +302,30 @@ impl<S: Store> Merge<'_, S> {
             }
         }
         self.show_time();
+    }
+
+    /// Gives the edits that have come late their places, unites HyperLogLogs, and shows the result. Returns how many steps
+    /// that took.
+    pub fn put_in_order(&mut self) -> usize {
+        let (key, mut steps) = (self.key, 0);
+        let first = (key.db, Name::from(key.name), (Kind::String, Name::from(&b""[..])));
+        let is_of_key = |(db, name, _): &&(usize, Name, _)| Key { db: *db, name } == key;
+        while let Some(next) = self.unordered.range(&first..).next().map(|it| it.0).filter(is_of_key).cloned()
+        {
+            let (is_ununited, place) = (self.unordered.remove(&next) == Some(true), next.2);
+            if self.versions.deferred().is_some() {
+                steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
+                self.pause_deferring();
+            }
+            let Some(element) = self.versions.elements.get_mut(&place) else { continue };
+            let is_shown = self.store.head(key).is_some_and(|(shown, _)| shown == place.0);
+            let stored = &mut Stored { store: self.store, key, kind: place.0, name: &place.1 };
+            if is_ununited && is_shown && element.is_held() {
+                element.show(stored);
+            }
+            steps += element.edits.as_mut().map_or(0, |edits| edits.put_in_order(stored));
+        }
+        steps
     }
 
     /// Removes what the author had seen.
@@ -272,6 +343,9 @@ impl<S: Store> Merge<'_, S> {
             return;
         }
         let had_several_kinds = self.versions.has_several_kinds();
+        if had_several_kinds && self.defer_delete(shown) {
+            return;
+        }
         self.take_out(None);
         self.put_back();
         if let Some(&(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List), _)) =
@@ -345,7 +419,7 @@ impl<S: Store> Merge<'_, S> {
     }
 
     pub fn remove_seen_times(&mut self) {
-        self.versions.times.retain(|(version, _)| !self.author.knew.has(*version));
+        self.versions.times.retain(|time| !self.author.knew.has(time.by));
         self.versions.times_period = self.period;
     }
 
@@ -355,13 +429,13 @@ impl<S: Store> Merge<'_, S> {
             self.versions.times_period = self.period;
             return;
         };
-        let times = self.versions.times.iter().map(|(_, time)| *time);
+        let times = self.versions.times.iter().map(|time| time.at);
         let latest = times.max_by_key(|time| time.unwrap_or(u64::MAX)).flatten();
         let latest = latest.filter(|time| self.versions.beginnings().all(|by| by.unix_ms < *time));
         if latest != shown {
             self.store.set_expiry(self.key, latest);
         }
-        self.versions.times.retain(|(version, _)| *version != Version::STABLE);
+        self.versions.times.retain(|time| time.by != Version::STABLE);
     }
 
     /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.

@@ -7,6 +7,8 @@
 //! shown         the newest value, and all concurrent counters
 //! ```
 
+mod additions;
+mod by_writer;
 mod deferred;
 mod edits;
 mod element;
@@ -20,31 +22,33 @@ mod orphans;
 mod patches;
 mod places;
 mod ranks;
+mod replay;
 mod sum;
 mod survivors;
+mod tentative;
+mod times;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
+use squall_base::allocation::{allocation_bytes, arc_bytes};
 
-use self::edits::Stored;
 pub use self::element::{Element, Value};
-pub use self::history::EditHistory;
+use self::history::History;
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
 use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
-use crate::store::{Key, Store};
+use crate::store::{Key, Saved, Store};
 use crate::table::Table;
 use crate::version_vector::{Version, VersionVector};
 
 /// Versions that a sweep looks at in one step: a few milliseconds of work.
 const SWEPT_BYTES: usize = 2 << 20;
-/// Taking an element out of the store and putting it back, in [`Versions::ordering_steps`].
-const STEPS_PER_REBUILT_ELEMENT: usize = 4;
+/// A larger value is not freed in a sweep.
+const FREED_VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// The batch that is being merged, and what its author had seen.
 #[derive(Clone, Copy)]
@@ -65,6 +69,10 @@ pub struct Versions {
     period: u64,
     sweep: Sweep,
     unordered: Unordered,
+    /// The keys that need a replay.
+    stale: BTreeSet<(usize, Name)>,
+    /// Large values that have expired for good. The owner frees them in slices.
+    pub discarded: Vec<Saved>,
     /// How many steps it has taken so far to put late edits in order.
     pub ordering_steps: usize,
     /// With so many rows, small ones are packed.
@@ -150,20 +158,18 @@ impl Form {
         match self {
             Form::Set { .. } => 0,
             Form::Packed { bytes, .. } => allocation_bytes(bytes.len()),
-            Form::General(versions) => {
-                let elements = versions.elements.len();
-                arc_bytes(size_of::<KeyVersions>())
-                    + btree_bytes::<(Kind, Name), Element>(elements)
-                    + elements * box_bytes::<Value>()
-                    + versions.held_bytes
-                    + versions.edit_bytes
-            }
+            Form::General(versions) => arc_bytes(size_of::<KeyVersions>()) + versions.heap_bytes(),
         }
     }
 
     #[inline]
     fn edit_bytes(&self) -> usize {
-        if let Form::General(versions) = self { versions.edit_bytes } else { 0 }
+        if let Form::General(versions) = self { versions.unbounded_bytes() } else { 0 }
+    }
+
+    #[inline]
+    fn history(&self) -> Option<&History> {
+        if let Form::General(versions) = self { versions.history.as_deref() } else { None }
     }
 
     fn into_general(self) -> Arc<KeyVersions> {
@@ -189,7 +195,7 @@ impl Form {
     }
 
     /// False if no version is left.
-    fn drop_until(&mut self, over: Over) -> bool {
+    fn drop_until(&mut self, over: Over, discarded: &mut Vec<Saved>) -> bool {
         let last = over.stable;
         match self {
             Form::Set { period, .. } => *period > last,
@@ -206,6 +212,8 @@ impl Form {
             Form::General(versions) => {
                 let is_early = over.agreed < last && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
+                let expired = versions.drop_history_until(over.agreed);
+                discarded.extend(expired.filter(|value| value.memory_bytes() > FREED_VALUE_BYTES_MAX));
                 versions.drop_until(if is_early { over.agreed } else { last });
                 if !is_early {
                     versions.count_bytes();
@@ -239,6 +247,8 @@ impl Versions {
             bytes: 0,
             edit_bytes: 0,
             unordered: Unordered::new(),
+            stale: BTreeSet::new(),
+            discarded: Vec::new(),
             ordering_steps: 0,
             sweep: Sweep::default(),
             hasher: FixedState::with_seed(seed),
@@ -257,7 +267,8 @@ impl Versions {
         self.bytes
     }
 
-    /// The part of [`Versions::memory_bytes`] that grows with the number of writes, and not with the dataset.
+    /// The part of [`Versions::memory_bytes`] that grows with the number of writes, and not with the dataset: edits, and
+    /// the histories of tentative expiries.
     pub fn edit_bytes(&self) -> usize {
         self.edit_bytes
     }
@@ -313,15 +324,6 @@ impl Versions {
         versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
     }
 
-    /// Whether the key has a value of this version, which no sweep drops before more batches are stable.
-    pub fn keeps(&self, key: Key<'_>, version: Version) -> bool {
-        let mut is_kept = false;
-        self.for_each_element(key, |_, _, it| {
-            is_kept |= it.period > self.sweep.until.stable && it.values.iter().any(|it| it.version == version)
-        });
-        is_kept
-    }
-
     /// Whether an author has seen any value of an element that the store has.
     pub(crate) fn has_seen_a_value(
         &self,
@@ -342,7 +344,9 @@ impl Versions {
         counts: impl Fn(Version) -> bool,
     ) -> bool {
         let versions = self.find(key).cloned().map(Form::into_general);
-        versions.is_some_and(|versions| versions.is_prolonged(Author { version, knew }, counts))
+        versions.is_some_and(|versions| {
+            versions.times.iter().any(|it| it.outlasts(Author { version, knew }) && counts(it.by))
+        })
     }
 
     /// Whether a batch beyond `seen` has begun the key, and it has got no expiry time since.
@@ -360,24 +364,49 @@ impl Versions {
         Arc::unwrap_or_clone(versions).elements.into_iter().flat_map(values).collect()
     }
 
-    /// An effect of this site. The store shows it already.
+    /// An effect of this site, which has `seen` these batches before. The store shows it already.
     #[inline]
-    pub(crate) fn note(&mut self, effect: &Effect<'_>, version: Version) {
+    pub(crate) fn note(&mut self, effect: &Effect<'_>, version: Version, seen: &VersionVector) {
         let (key, period) = (effect.key, self.period);
         match effect.change {
+            Change::WithinSite(_) => {}
+            Change::Flush => self.note_flush(key.db, version, seen),
+            change if self.has_tentative_expiry(key) => self.note_in_history(key, change, version, seen),
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
-            Change::Flush => self.retain(|other| other.db != key.db),
             Change::Delete { .. } => drop(self.take(key)),
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
-            change => {
-                let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
-                Arc::make_mut(&mut versions).note(change, version, period);
-                self.keep(key, versions);
-            }
+            change => self.note_in_key(key, change, version),
         }
     }
 
-    pub(crate) fn merge(&mut self, effect: &Effect<'_>, author: Author<'_>, store: &mut impl Store) {
+    fn note_in_key(&mut self, key: Key<'_>, change: Change<'_>, version: Version) {
+        let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
+        Arc::make_mut(&mut versions).note(change, version, self.period);
+        self.keep(key, versions);
+    }
+
+    fn note_in_history(&mut self, key: Key<'_>, change: Change<'_>, version: Version, seen: &VersionVector) {
+        let mut knew = seen.clone();
+        knew.raise(version.writer, version.number);
+        self.log(key, change, Author { version, knew: &knew });
+        self.note_in_key(key, change, version);
+    }
+
+    fn note_flush(&mut self, db: usize, version: Version, seen: &VersionVector) {
+        let with_history = self.keys.iter().filter(|row| row.db == db && row.form.history().is_some());
+        let names = BTreeSet::from_iter(with_history.map(|row| row.name.clone()));
+        self.retain(|key| key.db != db || !names.is_empty() && names.contains(&key.name.into()));
+        names.iter().for_each(|name| self.note_in_history(Key { db, name }, Change::DELETE, version, seen));
+    }
+
+    /// `seen` are the batches here.
+    pub(crate) fn merge(
+        &mut self,
+        effect: &Effect<'_>,
+        author: Author<'_>,
+        seen: &VersionVector,
+        store: &mut impl Store,
+    ) {
         let key = effect.key;
         let has_seen_all = || match self.find(key) {
             None => true,
@@ -388,9 +417,23 @@ impl Versions {
             Change::Flush => self.flush(key.db, author, store),
             Change::Set { bytes, expires } if has_seen_all() => {
                 store.set_string(key, bytes, expires);
-                self.note(effect, author.version);
+                self.insert(key, Form::Set { version: author.version, expires, period: self.period });
             }
-            change => self.merge_key(key, author, store, |merge| merge.apply(change)),
+            Change::WithinSite(_) => {}
+            change @ Change::Expired(_) => {
+                if !self.has_tentative_expiry(key) {
+                    self.put_key_in_order(key, store);
+                    self.begin_history(key, store.save(key), seen);
+                }
+                // Otherwise the replay decides whether the key goes.
+                if !self.log(key, change, author) {
+                    self.merge_key(key, author, store, |merge| merge.apply(change));
+                }
+            }
+            change => {
+                self.log(key, change, author);
+                self.merge_key(key, author, store, |merge| merge.apply(change));
+            }
         }
     }
 
@@ -408,26 +451,22 @@ impl Versions {
         self.keep(key, versions);
     }
 
-    /// Gives the edits that have come late their places, unites HyperLogLogs, and shows the result.
+    /// Does what is worth doing only once for many effects: orders late edits, unites HyperLogLogs, replays keys.
     pub fn put_in_order(&mut self, store: &mut impl Store) {
-        while let Some(((db, name, place), is_ununited)) = self.unordered.pop_first() {
-            let key = Key { db, name: &name };
-            let row = self.keys.get_mut(hash(&self.hasher, key), |row| row.key() == key);
-            let Some(Row { form: Form::General(versions), .. }) = row else { continue };
-            if versions.deferred().is_some() {
-                self.ordering_steps += versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
-                let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
-                self.merge_key(key, nobody, store, |merge| merge.pause_deferring());
-                // The element itself may have late edits.
-                self.unordered.insert((db, name, place), is_ununited);
-            } else if let Some(element) = Arc::make_mut(versions).elements.get_mut(&place) {
-                let is_shown = store.head(key).is_some_and(|(shown, _)| shown == place.0);
-                let stored = &mut Stored { store, key, kind: place.0, name: &place.1 };
-                if is_ununited && is_shown && element.is_held() {
-                    element.show(stored);
-                }
-                self.ordering_steps += element.edits.as_mut().map_or(0, |edits| edits.put_in_order(stored));
-            }
+        while let Some((db, name, _)) = self.unordered.keys().next().cloned() {
+            self.put_key_in_order(Key { db, name: &name }, store);
+        }
+        while let Some((db, name)) = self.stale.pop_first() {
+            self.replay(Key { db, name: &name }, store);
+        }
+    }
+
+    fn put_key_in_order(&mut self, key: Key<'_>, store: &mut impl Store) {
+        if !self.unordered.is_empty() {
+            let (nobody, mut steps) =
+                (Author { version: Version::STABLE, knew: &VersionVector::default() }, 0);
+            self.merge_key(key, nobody, store, |merge| steps = merge.put_in_order());
+            self.ordering_steps += steps;
         }
     }
 
@@ -437,6 +476,7 @@ impl Versions {
             self.keys.iter().filter(|row| row.db == db).map(|row| row.name.clone()).collect();
         names.sort_unstable();
         for name in &names {
+            self.log(Key { db, name }, Change::DELETE, author);
             self.merge_key(Key { db, name }, author, store, |merge| {
                 merge.remove_seen_times();
                 merge.take_out(None);
@@ -488,7 +528,7 @@ impl Versions {
         }
         *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
             self.edit_bytes -= row.form.edit_bytes();
-            let (before, is_left) = (row.memory_bytes(), row.form.drop_until(*until));
+            let (before, is_left) = (row.memory_bytes(), row.form.drop_until(*until, &mut self.discarded));
             self.edit_bytes += if is_left { row.form.edit_bytes() } else { 0 };
             self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
             (is_left, before)

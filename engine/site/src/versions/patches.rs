@@ -3,10 +3,10 @@
 
 use super::edits::EDIT_BYTES;
 use super::ordered::Ordered;
-use super::places::{Mark, Rank};
+use super::places::Mark;
 use crate::codec::{Put, Reader};
-use crate::edit::{Edit, Operation, Patch, Undo};
-use crate::version_vector::{Version, VersionVector};
+use crate::edit::{Patch, Undo};
+use crate::version_vector::VersionVector;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Patches(Ordered<Applied>);
@@ -64,45 +64,6 @@ impl Patches {
         self.0[first..].iter().rev().for_each(|(_, later)| later.undo(string));
         self.0.sort_from(first).iter_mut().for_each(|(_, patch)| patch.apply(string));
         self.0.len() - first
-    }
-
-    /// The edit that applies a patch last, and leaves what later patches have written of which its author knew nothing.
-    pub fn transform(
-        &self,
-        (patch, undo): (Patch<'_>, Undo<'_>),
-        rank: Rank,
-        knew: &dyn Fn(Version) -> bool,
-    ) -> Vec<u8> {
-        let edit =
-            |patch: Patch<'_>| Edit { path: Vec::new(), operation: Operation::Patch(patch, undo) }.to_bytes();
-        let (start, mut window) = match patch {
-            Patch::Append(_) => return edit(patch),
-            Patch::Range(start, bytes) => (start, bytes.to_vec()),
-            Patch::Bit(bit, is_set) => (bit / 8, vec![if is_set { u8::MAX } else { 0 }]),
-        };
-        let later = self.0[self.0.partition_point(|(mark, _)| mark.rank() <= rank)..].iter();
-        for (_, other) in later.filter(|(mark, _)| !knew(mark.version)) {
-            match Patch::read(&mut Reader(&other.patch)) {
-                Some(Patch::Range(at, bytes)) => {
-                    let new = bytes.iter().skip(start.saturating_sub(at) as usize);
-                    window
-                        .iter_mut()
-                        .skip(at.saturating_sub(start) as usize)
-                        .zip(new)
-                        .for_each(|(old, new)| *old = *new);
-                }
-                Some(Patch::Bit(bit, is_set))
-                    if (bit / 8).checked_sub(start).is_some_and(|at| (at as usize) < window.len()) =>
-                {
-                    Patch::Bit(bit - start * 8, is_set).apply(&mut window)
-                }
-                _ => {}
-            }
-        }
-        match patch {
-            Patch::Bit(bit, _) => edit(Patch::Bit(bit, window[0] & 0x80 >> (bit % 8) != 0)),
-            _ => edit(Patch::Range(start, &window)),
-        }
     }
 
     /// For a string that is not here.

@@ -165,52 +165,6 @@ impl Place {
         }
     }
 
-    /// The edit as [`Place::merge`] would show it, for an author who `knew` any set of batches. An insert comes last at its
-    /// place. `None` if it is void.
-    pub fn transform<'a>(
-        &self,
-        mut edit: Edit<'a>,
-        rank: Rank,
-        knew: &dyn Fn(Version) -> bool,
-    ) -> Option<Edit<'a>> {
-        let unknown = |mark: Option<Mark>| mark.filter(|mark| !knew(mark.version));
-        let is_last = |mark| unknown(mark).is_none_or(|other| other.rank() < rank);
-        let is_there = |place: &Place| place.removals.is_empty() && unknown(place.born).is_none();
-        let set = |place: &Place| place.content.as_ref()?.set;
-        let is_open = |place: &Place| is_there(place) && unknown(set(place)).is_none();
-        let (mut place, len) = (self, edit.path.len());
-        for at in 0..len {
-            is_open(place).then_some(())?;
-            let Some(within) = &place.content else { return Some(edit) };
-            let next = match edit.path[at] {
-                Segment::Name(name) => within.names.get(&name.into()),
-                Segment::FromEnd(behind) => {
-                    let is_item = at + 1 < len || !matches!(edit.operation, Operation::Insert(_));
-                    let (shown, last) = within.pass(behind + usize::from(is_item), knew);
-                    edit.path[at] = Segment::FromEnd(shown.saturating_sub(usize::from(is_item)));
-                    last.filter(|_| is_item)
-                }
-            };
-            let Some(next) = next else { return Some(edit) };
-            place = next;
-        }
-        let counts = match edit.operation {
-            Operation::Put(_) | Operation::Add(..) => is_last(place.born),
-            Operation::Set(_) => is_there(place) && is_last(set(place)),
-            Operation::Remove => is_there(place),
-            _ => is_open(place),
-        };
-        counts.then_some(edit)
-    }
-
-    /// `None` if it has no edits, or if the path has an index.
-    pub fn member(&self, path: &[Segment<'_>]) -> Option<&Place> {
-        path.iter().try_fold(self, |place, segment| match *segment {
-            Segment::Name(name) => place.content.as_ref()?.names.get(&name.into()),
-            Segment::FromEnd(_) => None,
-        })
-    }
-
     /// Adds up anew the numbers with late increments. `path` leads here. Returns how many steps that took.
     pub fn put_in_order<'p>(&'p mut self, path: &mut Vec<Segment<'p>>, target: &mut impl Target) -> usize {
         let Some(within) = &mut self.content else { return 1 };
@@ -358,24 +312,6 @@ impl Within {
         self.last_added = self.last_added.max(mark.stamp);
         target.edit(&edit);
         true
-    }
-
-    /// Walks from the end past so many of the items that an author had. Returns how many shown ones it has passed, and
-    /// the last item if that has edits.
-    fn pass(&self, mut left: usize, knew: &dyn Fn(Version) -> bool) -> (usize, Option<&Place>) {
-        let (mut shown, mut last) = (0, None);
-        self.items.all_from_end(&mut |Item { place, untouched }| {
-            if left <= *untouched {
-                return false;
-            }
-            let had = place.born.is_none_or(|it| knew(it.version))
-                && !place.removals.iter().any(|it| knew(it.version));
-            left -= untouched + usize::from(had);
-            shown += untouched + usize::from(place.removals.is_empty());
-            last = Some(place);
-            true
-        });
-        (shown + left, last.filter(|_| left == 0))
     }
 
     fn fill(&mut self, gap: &Gap, place: Place) {

@@ -1,8 +1,8 @@
 //! A dataset of one key, and the commands on it.
 
 use squall_site::{
-    Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Number, Segment, State, Step, Store, Version,
-    VersionVector, Writer,
+    Batch, Change, Content, Edit, Effect, Key, Kind, Merging, Number, Saved, Segment, State, Step, Store,
+    Version, VersionVector, Writer,
 };
 
 use crate::document::Document;
@@ -90,6 +90,14 @@ impl Store for OneKey {
 
     fn flush(&mut self, _: usize) {
         self.delete(KEY);
+    }
+
+    fn save(&self, _: Key<'_>) -> Saved {
+        unreachable!("the key does not expire")
+    }
+
+    fn restore(&mut self, _: Key<'_>, _: Option<&Saved>) {
+        unreachable!("the key does not expire")
     }
 
     fn unite(&self, _: Merging, _: &[&[u8]]) -> Option<Vec<u8>> {
