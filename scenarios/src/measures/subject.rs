@@ -39,8 +39,9 @@ impl Subject {
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
     pub(crate) const CHANNELS: Subject = Subject::Work(WorkloadKind::is_pubsub);
-    pub(crate) const PROMISES: Subject =
-        Subject::Work(|kind| matches!(kind, WorkloadKind::Promises | WorkloadKind::Caches));
+    pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
+        matches!(kind, WorkloadKind::Promises | WorkloadKind::Caches | WorkloadKind::Sessions)
+    });
     pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
     pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);

@@ -40,6 +40,7 @@ fn every_workload_runs_without_violations() {
                     | WorkloadKind::EditRaces
                     | WorkloadKind::Promises
                     | WorkloadKind::Caches
+                    | WorkloadKind::Sessions
                     | WorkloadKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };

@@ -260,6 +260,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 return vec![merging::race(&mut self.rng, races, key, id.0, self.host.world().now())];
             }
             WorkloadKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
+            WorkloadKind::Sessions => {
+                return vec![merging::session(&mut self.rng, &self.workload, key, id.0)];
+            }
             WorkloadKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
             }

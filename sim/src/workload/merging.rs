@@ -1,5 +1,5 @@
-//! The requests of `races`, `edit-races`, `promises` and `caches`, the workloads for servers that take writes at once and
-//! merge them.
+//! The requests of `races`, `edit-races`, `promises`, `caches` and `sessions`, the workloads for servers that take writes at
+//! once and merge them.
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Mono;
@@ -8,7 +8,7 @@ use super::Workload;
 use super::requests::{Request, words};
 use crate::random::below;
 
-/// The reason of an operation of `promises` or `caches` that has found one broken begins with this. It ends with
+/// The reason of an operation of `promises`, `caches` or `sessions` that has found one broken begins with this. It ends with
 /// the keys that disagree.
 pub const BROKEN_PROMISE: &str = "BROKEN";
 
@@ -101,6 +101,38 @@ if type(added) == 'table' then return added.err:find('OOM') and 'BROKEN: no room
 call('HINCRBY', own, 'count', 1)
 if is_new then call('HSET', own, 'body', ('x'):rep(ARGV[3])) call('PEXPIRE', own, ARGV[4]) end";
 
+/// Visits the sessions of all sites, also expired ones, or opens one. The first letter of a name is the type, and a counter
+/// that never expires has the number of visits. A session that was made persistent has to have them all.
+const SESSION: &str = r#"local function k(name) return KEYS[1] .. ':' .. name end
+local call, id, lease = redis.call, ARGV[1], tonumber(ARGV[2])
+local types = {
+  s = {{'INCR'}, {'GET'}}, h = {{'HINCRBY', 'n', 1}, {'HGET', 'n'}}, z = {{'ZINCRBY', 1, 'n'}, {'ZSCORE', 'n'}},
+  l = {{'RPUSH', id}, {'LLEN'}}, j = {{'JSON.MERGE', '$', '{"' .. id .. '":1}'}, {'JSON.OBJLEN'}},
+}
+local function run(name, which)
+  local words = types[name:sub(1, 1)][which]
+  return call(words[1], k(name), unpack(words, 2))
+end
+local function visit(name) run(name, 1) call('INCR', k(name .. ':visits')) end
+for _, name in ipairs(call('SRANDMEMBER', k'kept', 6)) do
+  if tonumber(run(name, 2) or 0) ~= tonumber(call('GET', k(name .. ':visits')) or 0) then
+    call('SREM', k'kept', name)
+    if not call('INFO', 'sites'):find('site_any_has_evicted:1') then
+      return 'BROKEN: a prolonged key has other writes than were made: ' .. k(name) .. ' ' .. k(name .. ':visits')
+    end
+  end
+end
+for _, name in ipairs(call('HVALS', k'open')) do
+  local left = call('PTTL', k(name))
+  if left < 0 or left > lease / 3 then visit(name)
+  elseif ARGV[3] == 'keep' then call('PERSIST', k(name)) call('SADD', k'kept', name)
+  else call('PEXPIRE', k(name), lease) end
+end
+if ARGV[3] == 'open' then
+  local name = ARGV[4] .. id
+  visit(name) call('PEXPIRE', k(name), lease) call('HSET', k'open', id % 3, name)
+end"#;
+
 fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[below(rng, choices.len() as u64) as usize]
 }
@@ -129,6 +161,12 @@ pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Re
     let [id, bytes, lease] =
         [id, workload.value.0, workload.lease.0.as_millis()].map(|number| number.to_string());
     words(&["EVAL", CACHE, "1", &tagged(key), &id, client, &bytes, &lease])
+}
+
+pub(super) fn session(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: u64) -> Request {
+    let [id, lease] = [id, workload.lease.0.as_millis()].map(|number| number.to_string());
+    let step = pick(rng, &["open", "prolong", "keep", "keep", "keep", "keep"]);
+    words(&["EVAL", SESSION, "1", &tagged(key), &id, &lease, step, pick(rng, &["s", "h", "z", "l", "j"])])
 }
 
 /// Whether an error only says that another client has changed the key.

@@ -181,6 +181,8 @@ pub enum WorkloadKind {
     Caches,
     /// SET of keys that expire, and their keyspace events.
     KeyspaceEvents,
+    /// Scripts that write keys as they expire, prolong them at the last moment, and check that those keep every write.
+    Sessions,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -345,7 +347,7 @@ impl Workload {
 
 impl WorkloadKind {
     /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 22] = [
+    pub const ALL: [WorkloadKind; 23] = [
         WorkloadKind::Registers,
         WorkloadKind::Counters,
         WorkloadKind::Transactions,
@@ -368,6 +370,7 @@ impl WorkloadKind {
         WorkloadKind::Promises,
         WorkloadKind::CompareAndSwap,
         WorkloadKind::Caches,
+        WorkloadKind::Sessions,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
@@ -428,6 +431,10 @@ impl WorkloadKind {
                 "promises",
                 "scripts add, delete, and prolong keys of 0.45 `lease`: causes come first, nothing returns or vanishes",
             ),
+            WorkloadKind::Sessions => (
+                "sessions",
+                "scripts write keys before and after their `lease` ends, and prolong some just in time: those keep every write",
+            ),
             WorkloadKind::Caches => (
                 "caches",
                 "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
@@ -474,6 +481,7 @@ impl WorkloadKind {
             | WorkloadKind::EditRaces
             | WorkloadKind::Promises
             | WorkloadKind::Caches
+            | WorkloadKind::Sessions
             | WorkloadKind::MixedCommands => Action::Change,
             WorkloadKind::Queues if reads => Action::Pop,
             WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
@@ -524,6 +532,7 @@ impl WorkloadKind {
             WorkloadKind::EditRaces => "edit",
             WorkloadKind::Promises => "promise",
             WorkloadKind::Caches => "cache",
+            WorkloadKind::Sessions => "session",
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct TakenElement {
 
 pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Outcome {
     match (kind, action, reply) {
-        (WorkloadKind::Promises | WorkloadKind::Caches, _, Value::Bulk(broken)) => {
+        (WorkloadKind::Promises | WorkloadKind::Caches | WorkloadKind::Sessions, _, Value::Bulk(broken)) => {
             Outcome::Refused(broken.escape_ascii().to_string())
         }
         (_, Action::Change, _) => Outcome::Done(Answer::Acknowledged),
