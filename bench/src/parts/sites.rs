@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use squall_resp::Value;
 use squall_testkit::free_port;
 
 use super::pauses::{await_true, longest_pause_ms};
@@ -134,15 +135,17 @@ struct Race {
     before: &'static str,
     /// Of each site, in turns.
     commands: [&'static [&'static str]; 2],
+    /// The key expires at the second site, and the first one has prolonged it.
+    expires: bool,
 }
 
 impl Race {
     const fn of(name: &'static str, before: &'static str, commands: &'static [&'static str]) -> Race {
-        Race { name, before, commands: [commands; 2] }
+        Race { name, before, commands: [commands; 2], expires: false }
     }
 }
 
-const RACES: [Race; 10] = [
+const RACES: [Race; 11] = [
     Race::of("ZINCRBY of a fraction", "ZADD k 0 m", &["ZINCRBY k 0.1 m"]),
     Race::of("APPEND", "SETRANGE k 99 x", &["APPEND k #"]),
     Race::of("JSON.ARRAPPEND", "JSON.SET k $ []", &["JSON.ARRAPPEND k $ 1"]),
@@ -156,7 +159,9 @@ const RACES: [Race; 10] = [
         name: "SET and DEL in turns, beside SADD",
         before: "SADD k m",
         commands: [&["SADD k #"], &["SET k #", "DEL k"]],
+        expires: false,
     },
+    Race { expires: true, ..Race::of("INCR after a cancelled expiry", "SET k 0 PX 2000", &["INCR k"]) },
 ];
 
 /// Both sites write during a partition, in turns. Returns the CPU seconds of the first for its own writes, and for
@@ -167,6 +172,11 @@ fn write_and_merge(comparison: &Comparison<'_>, race: &Race, count: usize) -> Re
     sites.call(0, &Vec::from_iter(race.before.split(' ')))?;
     sites.heal(comparison).and_then(|()| sites.partition(comparison))?;
     let mut clients = [Client::connect(sites.ports[0])?, Client::connect(sites.ports[1])?];
+    if race.expires {
+        // An error if the key has expired here, too.
+        sites.call(0, &["EVAL", "assert(redis.call('PERSIST', 'k') == 1)", "0"])?;
+        await_true(comparison, || Ok(clients[1].call(&["EXISTS", "k"])? == Value::Integer(0)))?;
+    }
     let writing = cpu_time_of(&sites.servers[0], || {
         (0..2 * count / TURN).try_for_each(|turn| {
             let commands = race.commands[turn % 2];
