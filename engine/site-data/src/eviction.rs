@@ -96,9 +96,14 @@ impl Evictions {
     }
 
     /// Of a key that is missing here.
-    fn may_have_evicted(&self, key: Key<'_>) -> bool {
+    pub fn may_have_evicted(&self, key: Key<'_>) -> bool {
         self.phase == Phase::HasEvicted
             && self.is_complete(id(key)).or_else(|| self.is_complete(key.db as u64)) != Some(true)
+    }
+
+    /// Whether the batch that merges may have put a part of an evicted key.
+    pub fn is_merging(&self, key: Key<'_>) -> bool {
+        self.merging.contains(&id(key))
     }
 
     /// Remembers an effect of any site.
@@ -174,7 +179,7 @@ impl Evictions {
 }
 
 impl BesideKeys {
-    fn note_evicted(&mut self, key: Key<'_>) {
+    pub fn note_evicted(&mut self, key: Key<'_>) {
         self.lists.forget(key);
         self.evictions.phase = Phase::HasEvicted;
         self.evictions.young.insert(id(key), false);
@@ -284,14 +289,6 @@ impl Keys<'_> {
         missing
     }
 
-    /// Whether this site may lack the key, or a part of it.
-    pub fn may_lack(&self, key: Key<'_>) -> bool {
-        let evictions = &self.beside.evictions;
-        evictions.has_evicted()
-            && (evictions.merging.contains(&id(key))
-                || self.head(key).is_none() && evictions.may_have_evicted(key))
-    }
-
     /// After an effect has merged. True if it concerns nothing but eviction.
     #[inline]
     pub fn follow_eviction(&mut self, effect: &Effect<'_>, is_own: bool) -> bool {
@@ -336,11 +333,6 @@ impl Keys<'_> {
                 self.evict(key);
             }
         }
-    }
-
-    pub fn evict(&mut self, key: Key<'_>) {
-        self.data.remove(key.db, key.name, Removal::Evicted);
-        self.beside.note_evicted(key);
     }
 }
 

@@ -111,6 +111,7 @@ impl Keys<'_> {
             }
             Change::Step { kind, element, .. } => (kind, element, 1),
             Change::Remove { kind, element } => (kind, element, 2),
+            Change::FieldExpired(element) => (Kind::Hash, element, 2),
             Change::Expire(Some(_)) | Change::Prolong { expires: Some(_), .. } => {
                 return self.data.notify(EventClass::Generic, "expire", db, name);
             }
@@ -125,7 +126,11 @@ impl Keys<'_> {
                 self.data.stats.expired_keys += 1;
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }
-            Change::DropExpiry | Change::Begin | Change::Flush | Change::WithinSite(_) => return,
+            Change::DropExpiry
+            | Change::Begin
+            | Change::ProlongField { .. }
+            | Change::Flush
+            | Change::WithinSite(_) => return,
         };
         if kind != Kind::Stream || element.first() == Some(&ENTRY) {
             let (class, names) = events(kind);
@@ -356,6 +361,19 @@ impl Store for Keys<'_> {
         }
     }
 
+    fn may_lack(&self, key: Key<'_>) -> bool {
+        let evictions = &self.beside.evictions;
+        evictions.has_evicted()
+            && (evictions.is_merging(key) || self.head(key).is_none() && evictions.may_have_evicted(key))
+    }
+
+    fn evict(&mut self, key: Key<'_>) {
+        if key.db != DEFINITIONS_DB {
+            self.data.remove(key.db, key.name, Removal::Evicted);
+            self.beside.note_evicted(key);
+        }
+    }
+
     fn save(&self, key: Key<'_>) -> Saved {
         Checkpoint::of(self.entry(key), self.beside.lists.shared_ids(key), self.may_lack(key))
     }
@@ -370,10 +388,9 @@ impl Store for Keys<'_> {
     }
 
     fn finish_replay(&mut self, key: Key<'_>, checkpoint: Option<&Saved>, shown: &Saved) {
-        if key.db == DEFINITIONS_DB {
-            return;
-        }
-        if checkpoint.into_iter().chain([shown]).any(Checkpoint::is_incomplete) {
+        if checkpoint.into_iter().chain([shown]).any(Checkpoint::is_incomplete)
+            || self.beside.evictions.may_have_evicted(key)
+        {
             self.evict(key);
         } else if let Some(before) = Checkpoint::stream_in(shown) {
             _ = self.data.edit(key.db, key.name, |stream: &mut Stream, _| stream.resume_groups(before));

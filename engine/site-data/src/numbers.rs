@@ -85,6 +85,7 @@ impl Author<'_> {
             let mut time = Vec::new();
             time.time(new.expires);
             self.edit_element(key, Kind::Hash, field, Operation::Set(&time));
+            self.prolong_field(key, field, new.expires);
         }
         is_enough
     }

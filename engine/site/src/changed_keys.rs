@@ -117,6 +117,7 @@ impl ChangedKeys {
                         change,
                         Change::Delete { has_expired: false, .. }
                             | Change::Remove { .. }
+                            | Change::FieldExpired(_)
                             | Change::Edit { .. }
                     ) {
                         self.raise(deletion_id(id), batch.version);

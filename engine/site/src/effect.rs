@@ -106,6 +106,13 @@ pub enum Change<'a> {
     },
     /// Deletes a key that has expired, unless that is cancelled. From the fifth version on.
     Expired(Stamp),
+    /// The same two for a field with a number. Its origins are its values, and an edit gives it the time.
+    ProlongField {
+        element: &'a [u8],
+        expires: Option<u64>,
+        origins: &'a [u8],
+    },
+    FieldExpired(&'a [u8]),
     /// Removes the key's expiry time without a word about a new one: the key begins or ends.
     DropExpiry,
     /// The same for a key that begins, from the third version on. Concurrent times that have passed by then do not count.
@@ -142,6 +149,10 @@ impl<'a> Change<'a> {
 
     pub fn is_expiry(self) -> bool {
         matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
+    }
+
+    pub(crate) fn is_about_field_expiry(self) -> bool {
+        matches!(self, Change::ProlongField { .. } | Change::FieldExpired(_))
     }
 
     pub fn is_append(self) -> bool {
@@ -240,6 +251,16 @@ impl<'a> Effect<'a> {
                 out.push(15);
                 out.number(stamp.0);
             }
+            Change::ProlongField { element, expires, origins } => {
+                out.push(16);
+                out.string(element);
+                out.time(expires);
+                out.string(origins);
+            }
+            Change::FieldExpired(element) => {
+                out.push(17);
+                out.string(element);
+            }
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
@@ -255,6 +276,8 @@ impl<'a> Effect<'a> {
     #[inline]
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Effect<'a>> {
         let key = Key { db: from.index()?, name: from.string()? };
+        let origins =
+            |from: &mut Reader<'a>| from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some());
         let change = match from.number()? {
             0 => Change::Set { bytes: from.string()?, expires: from.time()? },
             1 => Change::Put {
@@ -283,11 +306,14 @@ impl<'a> Effect<'a> {
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
             },
             13 => Change::Begin,
-            14 => Change::Prolong {
-                expires: from.time()?,
-                origins: from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some())?,
-            },
+            14 => Change::Prolong { expires: from.time()?, origins: origins(from)? },
             15 => Change::Expired(Stamp(from.number()?)),
+            16 => Change::ProlongField {
+                element: from.string()?,
+                expires: from.time()?,
+                origins: origins(from)?,
+            },
+            17 => Change::FieldExpired(from.string()?),
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

@@ -78,7 +78,9 @@ impl LastValues {
         });
         self.0.iter().try_for_each(|LastValue { version, db, key, kind, element, merging }| {
             // Such a value is added to the one that has not expired after all.
-            if *merging != Merging::Newest && versions.has_cancelled_expiry(Key { db: *db, name: key }) {
+            if *merging != Merging::Newest
+                && versions.has_cancelled_expiry(Key { db: *db, name: key }, element)
+            {
                 return Ok(());
             }
             let check = |Element { values, .. }: &Element| {

@@ -177,6 +177,16 @@ impl Rebaser {
                     || self.changed.newest(key, is_unseen).is_some())
     }
 
+    fn prolongs_too_late<S: Store>(&self, Effect { key, change }: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
+        match change {
+            Change::Prolong { .. } => self.may_have_expired(key, out),
+            Change::ProlongField { .. } => {
+                self.may_differ(key, out) || self.own.contains(&(key.db, key.name.to_vec()))
+            }
+            _ => false,
+        }
+    }
+
     fn lose(&mut self, key: Key<'_>, loser: Loser) {
         self.losses.push((key.db, key.name.to_vec(), loser));
     }
@@ -190,7 +200,7 @@ impl Rebaser {
         if matches!(change, Change::Flush | Change::WithinSite(_)) || !store.owns(key) {
             return false;
         }
-        if matches!(change, Change::Prolong { .. }) && self.may_have_expired(key, out) {
+        if self.prolongs_too_late(effect, out) {
             self.lose(key, Loser::ThisSite);
         }
         // The key may hold a write that the author had not seen, and no rebased effect has replaced it yet.
@@ -247,7 +257,9 @@ impl Rebaser {
             Change::Put { kind: Kind::Set, .. } | Change::Remove { kind: Kind::List | Kind::Stream, .. } => {
                 true
             }
-            Change::Put { element, .. } | Change::Remove { element, .. } => !store.has(key, element),
+            Change::Put { element, .. } | Change::Remove { element, .. } | Change::FieldExpired(element) => {
+                !store.has(key, element)
+            }
             Change::Edit { edit, .. } => Edit::read(edit).is_some_and(|edit| match edit.operation {
                 Operation::Put(_) | Operation::Add(..) => !store.has_place(key, &edit.path),
                 Operation::Set(_)
@@ -374,7 +386,7 @@ impl Rebaser {
             other => other,
         };
         match change {
-            Change::Put { element, .. } | Change::Remove { element, .. } => {
+            Change::Put { element, .. } | Change::Remove { element, .. } | Change::FieldExpired(element) => {
                 out.elements.insert((key.db, key.name, element));
                 self.steps.remove(&place(out.version, element));
             }

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Number, Patch, Segment};
 use crate::effect::{Kind, Merging, Step};
 
@@ -85,6 +86,15 @@ impl Content {
             sum.abs() % Content::ONE
         );
         self.bytes = text.trim_end_matches('0').trim_end_matches('.').into();
+    }
+
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.string(&self.bytes);
+        out.time(self.expires);
+    }
+
+    pub(crate) fn read(from: &mut Reader<'_>) -> Option<Content> {
+        Some(Content { bytes: from.string()?.to_vec(), expires: from.time()? })
     }
 
     pub(crate) fn set_bits(&mut self, bitmap: &[u8]) {
@@ -187,6 +197,13 @@ pub trait Store {
     fn delete(&mut self, key: Key<'_>);
 
     fn flush(&mut self, db: usize);
+
+    /// Whether this site may have evicted the key. Then it has at most a part of it.
+    fn may_lack(&self, _key: Key<'_>) -> bool {
+        false
+    }
+
+    fn evict(&mut self, _key: Key<'_>) {}
 
     /// The key as it is, which may be missing.
     fn save(&self, key: Key<'_>) -> Saved;

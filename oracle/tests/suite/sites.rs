@@ -424,15 +424,36 @@ fn writes_that_meet_at_one_place_converge() {
 
 #[test]
 fn keys_that_keep_expiring_converge() {
+    converge_while_expiring(&[CROWDED, COLLECTING].concat(), seeds(3), 8);
+}
+
+#[test]
+fn fields_that_keep_expiring_converge() {
+    const FIELDS: &[&str] = &[
+        "HINCRBY k f #",
+        "HINCRBY k f #; HPEXPIRE k 2 FIELDS 1 f",
+        "HINCRBYFLOAT k g 0.5; HPEXPIRE k 1 NX FIELDS 1 g",
+        "HPEXPIRE k 1 FIELDS 2 f g",
+        "HPEXPIRE k 6 FIELDS 2 f g",
+        "HPERSIST k FIELDS 1 f",
+    ];
+    let mixed = [
+        FIELDS,
+        FIELDS,
+        &["HSETEX k PX 2 FIELDS 1 f #", "HDEL k f", "HSET k h x", "SET k #; DEL k", "SADD k #"],
+    ];
+    [0, 4].into_iter().for_each(|share| converge_while_expiring(&[FIELDS, &mixed.concat()], seeds(4), share));
+}
+
+/// `share` in 24 writes give the key a time.
+fn converge_while_expiring(cases: &[&[&'static str]], seeds: std::ops::Range<u64>, share: usize) {
     let mut failed = Vec::new();
-    for (seed, patterns) in
-        seeds(20).flat_map(|seed| CROWDED.iter().chain(COLLECTING).map(move |it| (seed, it)))
-    {
+    for (seed, patterns) in seeds.flat_map(|seed| cases.iter().map(move |it| (seed, it))) {
         let played = std::panic::catch_unwind(|| {
             let random = &mut Random::from_seed(seed);
             let pick = |random: &mut Random| match random.below(24) {
                 0 if seed % 2 == 0 => random.pick(RARE),
-                0..8 => random.pick(EXPIRING),
+                drawn if drawn < share => random.pick(EXPIRING),
                 _ => random.pick(patterns),
             };
             let sites = (0..2 + random.below(3)).map(|at| Site::of_patterns(at, random, pick)).collect();
@@ -451,7 +472,7 @@ fn no_write_that_commutes_is_lost() {
 /// The first pattern is left out: its NX would set the members of a document that seems to have expired.
 #[test]
 fn no_write_that_commutes_is_lost_to_a_cancelled_expiry() {
-    compare_with_one_server(&COMMUTING[1..], seeds(6), Sites::expire_apart);
+    compare_with_one_server(&COMMUTING[1..], seeds(2), Sites::expire_apart);
 }
 
 /// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.

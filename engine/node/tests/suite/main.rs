@@ -34,6 +34,7 @@ mod site_caches;
 mod site_clusters;
 mod site_expiry;
 mod site_files;
+mod site_histories;
 mod site_late_writes;
 mod site_limits;
 mod site_losses;

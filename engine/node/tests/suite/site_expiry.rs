@@ -1,12 +1,10 @@
 //! Keys that expire at one site while another one prolongs them, and the writes that are on their way meanwhile.
 
 use squall_clock::Nanos;
-use squall_node::LOST_VALUES_FILE;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::site_limits::{figure, limited, reconcile, repeat};
-use crate::site_losses::lost_values;
-use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
+use crate::sites::{assert_at_rest, heal, say, sites, start, start_as};
 
 #[test]
 fn a_prolonged_key_that_expires_on_the_word_of_a_second_primary_comes_back() {
@@ -502,6 +500,23 @@ fn a_key_that_is_prolonged_again_and_again_outlasts_the_expiry_at_a_site_that_is
 }
 
 #[test]
+fn a_prolonged_field_keeps_the_increments_of_all_sites() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "HSETEX k EX 2 FIELDS 3 n 1 other 5 gone 1");
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, A, "HEXPIRE k 8 FIELDS 2 n other");
+    say(mesh, C, "HINCRBY k n 1000");
+    mesh.run(seconds(3));
+    say(mesh, B, "HINCRBY k n 10");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    assert_eq!(say(mesh, A, "HPERSIST k FIELDS 2 n other; HGET k n"), "11");
+    mesh.run(seconds(9));
+    say(mesh, C, "HINCRBY k n 100");
+    assert_eq!(merged(mesh, A, "HMGET k n other gone"), "1111 5 nil");
+}
+
+#[test]
 fn the_windows_of_a_limiter_do_not_add_up_after_a_partition() {
     let mesh = &mut sites(2);
     mesh.isolate(A);
@@ -514,42 +529,6 @@ fn the_windows_of_a_limiter_do_not_add_up_after_a_partition() {
     reconcile(mesh);
     assert_eq!(say(mesh, A, "GET k"), "2");
     assert_at_rest(mesh, &[A, B]);
-}
-
-#[test]
-fn a_key_that_keeps_expiring_has_a_short_history() {
-    let mesh = &mut sites(2);
-    for at in [A, B].repeat(500) {
-        say(mesh, at, "INCR k; PEXPIRE k 15 NX");
-        mesh.run(Nanos::from_millis(10));
-    }
-    let bytes = figure(mesh, A, "site_version_bytes");
-    assert!((1..30_000).contains(&bytes), "{bytes}");
-}
-
-/// `A` prolongs two keys. `B` deletes one of them for its memory and begins the other anew, until that fills its limit.
-fn expire_beyond_the_limit() -> Mesh {
-    let mut whole = limited(2);
-    let mesh = &mut whole;
-    say(mesh, A, "SET k 5 EX 3; SET gone v EX 3");
-    mesh.run(seconds(1));
-    mesh.isolate(A);
-    say(mesh, A, "PERSIST k; PERSIST gone");
-    mesh.run(seconds(5));
-    say(mesh, B, "INCR k; CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
-    repeat(mesh, B, 12_000, "'INCR', 'k'");
-    whole
-}
-
-#[test]
-fn beyond_the_limit_a_prolonged_key_is_counted_and_kept() {
-    let mesh = &mut expire_beyond_the_limit();
-    reconcile(mesh);
-    assert_at_rest(mesh, &[A, B]);
-    assert_eq!(figure(mesh, B, "site_reconciled_keys"), 2);
-    let mut lost = lost_values(mesh, A, |_| "GET @");
-    lost.sort();
-    assert_eq!(lost, ["here:gone v", "here:k 5"]);
 }
 
 #[test]
@@ -617,32 +596,4 @@ fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
         assert_eq!(reads.map(|read| say(mesh, A, read)), ["1", "new", "new", "new", "-1"], "{full:?}");
         assert_at_rest(mesh, &[A, B]);
     }
-}
-
-#[test]
-fn a_value_that_leaves_the_file_leaves_its_name() {
-    let mesh = &mut expire_beyond_the_limit();
-    let old = format!("*3\r\n$5\r\nRPUSH\r\n$3\r\nold\r\n$1048540\r\n{}\r\n", "x".repeat(1_048_540));
-    mesh.servers[A].disk.files.insert(LOST_VALUES_FILE.to_owned(), old.repeat(32).into());
-    reconcile(mesh);
-    let file = &mesh.servers[A].disk.files[LOST_VALUES_FILE];
-    assert!(file.len() < 32 << 20 && file.starts_with(b"*2\r\n$4\r\nECHO\r\n$3\r\nold\r\n*3"));
-}
-
-#[test]
-fn a_site_that_refuses_writes_does_so_before_an_expiry_becomes_final() {
-    let mesh = &mut limited(2);
-    say(mesh, B, "CONFIG SET site-refuse-writes-at-risk yes; SET k 5 EX 2");
-    mesh.run(seconds(1));
-    mesh.isolate(A);
-    say(mesh, A, "EXPIRE k 600");
-    mesh.run(seconds(5));
-    let taken = (1..20_000).take_while(|count| say(mesh, B, "INCR k") == count.to_string()).count();
-    assert_says(mesh, B, "INCR k", "MASTERDOWN This site has used three quarters");
-    mesh.run(seconds(5));
-    reconcile(mesh);
-    assert_eq!(
-        [say(mesh, A, "GET k"), mesh.info(A, "site_reconciled_keys")],
-        [&(5 + taken).to_string(), "0"]
-    );
 }

@@ -34,6 +34,8 @@ pub(super) struct Additions {
     edits: ByWriter<Stamp>,
     /// The cancelled expiries of the current generation, each with that.
     cancelled: Vec<(u64, Version)>,
+    /// The current generation, if the field is prolonged by an edit that comes later in the replay.
+    pub time_to_come: Option<u64>,
     pub steps: usize,
 }
 
@@ -41,6 +43,7 @@ impl Additions {
     pub fn pass_expiry(&mut self, expiry: &Logged, stamp: Stamp, is_cancelled: bool) {
         self.expiries.push(expiry.version, stamp);
         self.edits = ByWriter::default();
+        self.time_to_come.take_if(|generation| *generation != expiry.generation);
         self.cancelled.retain(|(generation, _)| *generation == expiry.generation);
         self.cancelled.extend(is_cancelled.then_some((expiry.generation, expiry.version)));
     }
@@ -90,7 +93,9 @@ impl Additions {
             edits.iter().for_each(|edit| self.edit(merge, place, edit));
             return Some(());
         }
-        let is_alive = |old: &Content| old.expires.is_none_or(|at| at >= author.version.unix_ms);
+        let is_alive = |old: &Content| {
+            self.time_to_come.is_some() || old.expires.is_none_or(|at| at >= author.version.unix_ms)
+        };
         let mut old = merge.store.get(key, element).filter(is_alive)?;
         self.steps += old.bytes.len() / BYTES_PER_STEP;
         match merging {

@@ -163,22 +163,16 @@ impl Element {
         out.list(&self.values, |out, value| {
             value.version.write(out);
             out.push(value.merging as u8);
-            out.list(&value.content, |out, content| {
-                out.string(&content.bytes);
-                out.time(content.expires);
-            });
+            out.list(&value.content, |out, content| content.write(out));
         });
     }
 
     pub(super) fn read(from: &mut Reader<'_>) -> Option<Element> {
-        let content = |from: &mut Reader<'_>| {
-            Some(Box::new(Content { bytes: from.string()?.to_vec(), expires: from.time()? }))
-        };
         let value = |from: &mut Reader<'_>| {
             Some(Value {
                 version: Version::read(from)?,
                 merging: Merging::read(from)?,
-                content: from.option(content)?,
+                content: from.option(Content::read)?.map(Box::new),
             })
         };
         Some(Element { period: from.number()?, values: from.list(value)?, edits: None })

@@ -19,6 +19,8 @@ use crate::version_vector::{Version, VersionVector, Writer};
 
 /// About what the two indexes take at first.
 const INDEX_BYTES: usize = 256;
+/// The checkpoint of a key may have the histories of fields.
+const DEPTH_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
@@ -110,12 +112,22 @@ impl History {
         needs_replay
     }
 
-    fn share(&self, Author { version, knew }: Author<'_>) -> Arc<VersionVector> {
-        let is_same = |last: &&Logged| {
+    /// The last effect, if it is this author's, who has seen no other writer's batch since.
+    fn last_of(&self, Author { version, knew }: Author<'_>) -> Option<&Logged> {
+        self.log.last().filter(|last| {
             last.version.writer == version.writer
                 && knew.iter().all(|batch| batch.0 == version.writer || last.has_seen(batch))
-        };
-        self.log.last().filter(is_same).map_or_else(|| Arc::new(knew.clone()), |last| Arc::clone(&last.knew))
+        })
+    }
+
+    fn share(&self, author: Author<'_>) -> Arc<VersionVector> {
+        self.last_of(author).map_or_else(|| Arc::new(author.knew.clone()), |last| Arc::clone(&last.knew))
+    }
+
+    /// Whether the last effect has left nothing for this one to remove.
+    pub fn repeats_removal(&self, change: Change<'_>, author: Author<'_>) -> bool {
+        matches!(change, Change::Remove { .. })
+            && self.last_of(author).is_some_and(|last| last.change() == change)
     }
 
     fn push(&mut self, logged: Logged) {
@@ -161,8 +173,24 @@ impl History {
         })
     }
 
+    /// Drops what it needs no more after the periods up to `period`. Returns the value that has expired for good.
+    pub fn drop_until(history: &mut Option<Arc<History>>, period: u64) -> Option<Saved> {
+        let old = history.as_ref()?;
+        let rest = if old.period <= period { None } else { Some(Arc::new(old.pruned(period)?)) };
+        std::mem::replace(history, rest)?.checkpoint.value.clone()
+    }
+
+    /// The expiry of a field may be cancelled, and then its effects do not commute with a concurrent one of the key.
+    fn has_fields_beside(&self, expiry: &Logged) -> bool {
+        let follows =
+            |one: &Logged, other: &Logged| one.has_seen((other.version.writer, other.version.number));
+        self.log.iter().any(|it| !follows(it, expiry) && !follows(expiry, it))
+            && (self.checkpoint.versions.fields.have_history()
+                || self.log.iter().any(|it| matches!(it.change(), Change::FieldExpired(_))))
+    }
+
     /// A key that keeps expiring always has a tentative expiry. This is its history without what a stable one has deleted.
-    pub fn pruned(&self, period: u64) -> Option<History> {
+    fn pruned(&self, period: u64) -> Option<History> {
         let expiries =
             Vec::from_iter(self.expiries.unknown(&VersionVector::default()).flatten().map(|it| it.1));
         let tentative = expiries.iter().map(|at| &self.log[*at]).filter(|it| it.period > period);
@@ -172,7 +200,8 @@ impl History {
         let is_gone = |(place, logged): &(usize, &Logged)| *place < at && knew.has(logged.version);
         let is_final = !self.ordered.has(self.log[at].version)
             && knew.covers(&self.ordered)
-            && knew.covers(&self.checkpoint.seen);
+            && knew.covers(&self.checkpoint.seen)
+            && !self.has_fields_beside(&self.log[at]);
         let frees = self.checkpoint.value.is_some() || self.log[..at].iter().any(|it| knew.has(it.version));
         (is_final && frees).then(|| {
             let mut rest = History { period: self.period, ..History::after(Checkpoint::default()) };
@@ -197,9 +226,10 @@ impl History {
         });
     }
 
-    pub fn read(from: &mut Reader<'_>) -> Option<History> {
+    pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<History> {
+        (depth < DEPTH_MAX).then_some(())?;
         let value = from.option(|from| Some(Arc::new(from.string()?.to_vec()) as Saved))?;
-        let mut versions = KeyVersions::read_with(from, |_| None)?;
+        let mut versions = KeyVersions::read(from, depth + 1)?;
         versions.count_bytes();
         let mut history = History::after(Checkpoint { value, versions, seen: VersionVector::read(from)? });
         (history.ordered, history.cancelled, history.period) =

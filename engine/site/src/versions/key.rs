@@ -10,6 +10,7 @@ use squall_base::allocation::{box_bytes, btree_bytes};
 
 use super::edits::{EDIT_BYTES, Edits, Stored};
 use super::element::{Element, Value};
+use super::fields::Fields;
 use super::history::History;
 use super::kinds::KindSummary;
 use super::name::Name;
@@ -19,14 +20,14 @@ use super::times::{BEGUN, Time};
 use super::{Author, Unordered};
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging, Step};
-use crate::store::{Content, Key, Saved, Store};
+use crate::store::{Content, Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
 /// Unpacking more elements for each write would take too long.
 const PLAIN_ELEMENTS_MAX: usize = 8;
 /// Added to the kind of a stored element that has edits.
 const HAS_EDITS: u8 = 64;
-/// Added to the stored number of times if their origins and the history follow.
+/// Added to the stored number of times if their origins and the histories follow.
 const HAS_ORIGINS: u64 = 1 << 13;
 /// Taking an element out of the store and putting it back, in [`super::Versions::ordering_steps`].
 const STEPS_PER_REBUILT_ELEMENT: usize = 4;
@@ -45,11 +46,18 @@ pub(super) struct KeyVersions {
     pub survivors: Option<Box<Survivors>>,
     /// While it has a tentative expiry.
     pub history: Option<Arc<History>>,
+    pub fields: Fields,
 }
 
 impl KeyVersions {
     pub fn is_empty(&self) -> bool {
-        self.elements.is_empty() && self.times.is_empty() && self.history.is_none()
+        self.elements.is_empty() && self.times.is_empty() && !self.follows_expiries()
+    }
+
+    /// Whether its effects have to be logged.
+    #[inline]
+    pub fn follows_expiries(&self) -> bool {
+        self.history.is_some() || !self.fields.is_empty()
     }
 
     #[inline]
@@ -64,7 +72,7 @@ impl KeyVersions {
     /// What grows with the number of writes.
     #[inline]
     pub fn unbounded_bytes(&self) -> usize {
-        self.edit_bytes + self.history.as_ref().map_or(0, |history| history.bytes)
+        self.edit_bytes + self.fields.bytes + self.history.as_ref().map_or(0, |history| history.bytes)
     }
 
     pub fn has_several_kinds(&self) -> bool {
@@ -72,7 +80,7 @@ impl KeyVersions {
         kinds.next().zip(kinds.next_back()).is_some_and(|(first, last)| first != last)
     }
 
-    fn has_other_kind(&self, kind: Kind) -> bool {
+    pub fn has_other_kind(&self, kind: Kind) -> bool {
         self.has_several_kinds() || self.elements.keys().next().is_some_and(|first| first.0 != kind)
     }
 
@@ -87,7 +95,7 @@ impl KeyVersions {
     /// Whether it has neither concurrent values, nor edits, nor a history.
     pub fn has_single_values(&self) -> bool {
         let is_single = |element: &Element| element.values.len() == 1 && element.edits.is_none();
-        self.history.is_none() && !self.has_several_kinds() && self.elements.values().all(is_single)
+        !self.follows_expiries() && !self.has_several_kinds() && self.elements.values().all(is_single)
     }
 
     pub fn beginnings(&self) -> impl Iterator<Item = Version> {
@@ -170,18 +178,18 @@ impl KeyVersions {
                 (self.times, self.times_period) = (Vec::from_iter(Time::of(change, version)), period)
             }
             Change::DropExpiry => self.times.clear(),
-            Change::WithinSite(_) => {}
+            Change::FieldExpired(element) => {
+                self.note(Change::Remove { kind: Kind::Hash, element }, version, period)
+            }
+            Change::ProlongField { .. } | Change::WithinSite(_) => {}
             Change::Delete { .. } | Change::Expired(_) | Change::Flush => {
-                *self = KeyVersions { history: self.history.take(), ..KeyVersions::default() }
+                *self = KeyVersions {
+                    history: self.history.take(),
+                    fields: std::mem::take(&mut self.fields),
+                    ..KeyVersions::default()
+                }
             }
         }
-    }
-
-    /// Drops what the history needs no more after the periods up to `period`. Returns the value that has expired for good.
-    pub fn drop_history_until(&mut self, period: u64) -> Option<Saved> {
-        let history = self.history.as_ref()?;
-        let rest = if history.period <= period { None } else { Some(Arc::new(history.pruned(period)?)) };
-        std::mem::replace(&mut self.history, rest)?.checkpoint.value.clone()
     }
 
     /// Drops the versions of the periods up to `period`, unless it has a history. What is not shown goes with them.
@@ -206,7 +214,7 @@ impl KeyVersions {
             element.write(out);
             element.edits.iter().for_each(|edits| edits.write(out));
         });
-        let has_origins = self.history.is_some() || self.times.iter().any(|time| time.origins.is_some());
+        let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
         out.number(self.times.len() as u64 + if has_origins { HAS_ORIGINS } else { 0 });
         for time in &self.times {
             time.by.write(out);
@@ -216,17 +224,12 @@ impl KeyVersions {
         if has_origins {
             self.times.iter().for_each(|time| out.list(&time.origins, |out, origins| origins.write(out)));
             out.list(&self.history, |out, history| history.write(out));
+            self.fields.write(out);
         }
     }
 
-    pub fn read(from: &mut Reader<'_>) -> Option<KeyVersions> {
-        KeyVersions::read_with(from, History::read)
-    }
-
-    pub fn read_with(
-        from: &mut Reader<'_>,
-        history: fn(&mut Reader<'_>) -> Option<History>,
-    ) -> Option<KeyVersions> {
+    /// `depth` counts the checkpoints around it.
+    pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<KeyVersions> {
         let element = |from: &mut Reader<'_>| {
             let (kind, name, mut element) =
                 (*from.0.split_off_first()?, from.string()?, Element::read(from)?);
@@ -236,15 +239,15 @@ impl KeyVersions {
             Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
         };
         let (elements, count) = (from.list(element)?, from.number()?);
-        let time = |_| Some(Time { by: Version::read(from)?, at: from.time()?, origins: None });
-        let times = (0..count & !HAS_ORIGINS).map(time).collect::<Option<_>>()?;
+        let times = (0..count & !HAS_ORIGINS).map(|_| Time::read(from)).collect::<Option<_>>()?;
         let mut versions =
             KeyVersions { elements, times, times_period: from.number()?, ..KeyVersions::default() };
         if count & HAS_ORIGINS != 0 {
             for time in &mut versions.times {
                 time.origins = from.option(VersionVector::read)?;
             }
-            versions.history = from.option(history)?.map(Arc::new);
+            versions.history = from.option(|from| History::read(from, depth))?.map(Arc::new);
+            versions.fields = Fields::read(from, depth)?;
         }
         Some(versions)
     }
@@ -263,20 +266,22 @@ pub(super) struct Merge<'a, S> {
 
 impl<S: Store> Merge<'_, S> {
     pub fn apply(&mut self, change: Change<'_>) {
+        if change.is_about_field_expiry() || !self.versions.fields.is_empty() {
+            self.log_in_fields(change);
+        }
+        self.apply_to_key(change);
+    }
+
+    fn apply_to_key(&mut self, change: Change<'_>) {
         self.versions.count_held(change);
         if self.defer(change) {
             return self.show_time();
         }
         self.versions.update_survivors(change);
-        let head = self.store.head(self.key);
-        if let Some((_, time @ Some(_))) = head
-            && self.versions.times.is_empty()
-        {
-            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None });
-        }
+        let head = self.hold_time();
         match change {
             Change::Set { bytes, expires } => {
-                return parts_of_set(bytes, expires).into_iter().for_each(|part| self.apply(part));
+                return parts_of_set(bytes, expires).into_iter().for_each(|part| self.apply_to_key(part));
             }
             Change::Put { kind, element, .. }
             | Change::Step { kind, element, .. }
@@ -293,9 +298,12 @@ impl<S: Store> Merge<'_, S> {
                 self.remove_seen_times();
                 self.versions.times.extend(Time::of(change, self.author.version));
             }
-            Change::Expired(_) => return self.apply(Change::DELETE),
+            Change::Expired(_) => return self.apply_to_key(Change::DELETE),
+            Change::FieldExpired(element) => {
+                return self.apply_to_key(Change::Remove { kind: Kind::Hash, element });
+            }
             Change::DropExpiry => self.remove_seen_times(),
-            Change::WithinSite(_) => {}
+            Change::ProlongField { .. } | Change::WithinSite(_) => {}
             Change::Delete { .. } | Change::Flush => {
                 self.remove_seen_times();
                 self.delete(head.map(|(kind, _)| kind));
@@ -304,7 +312,7 @@ impl<S: Store> Merge<'_, S> {
         self.show_time();
     }
 
-    /// Gives the edits that have come late their places, unites HyperLogLogs, and shows the result. Returns how many steps
+    /// Gives the edits that have come late their places, unites HyperLogLogs, and replays fields. Returns how many steps
     /// that took.
     pub fn put_in_order(&mut self) -> usize {
         let (key, mut steps) = (self.key, 0);
@@ -317,6 +325,7 @@ impl<S: Store> Merge<'_, S> {
                 steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
                 self.pause_deferring();
             }
+            steps += self.replay_field(&place.1).unwrap_or(0);
             let Some(element) = self.versions.elements.get_mut(&place) else { continue };
             let is_shown = self.store.head(key).is_some_and(|(shown, _)| shown == place.0);
             let stored = &mut Stored { store: self.store, key, kind: place.0, name: &place.1 };
@@ -416,6 +425,17 @@ impl<S: Store> Merge<'_, S> {
         witness.expect("the newest value is there").period = self.period;
         self.versions.summary = Some(summary);
         true
+    }
+
+    /// Keeps a stable time until [`Merge::show_time`], in case the key goes. Returns its kind and time.
+    pub fn hold_time(&mut self) -> Option<(Kind, Option<u64>)> {
+        let head = self.store.head(self.key);
+        if let Some((_, time @ Some(_))) = head
+            && self.versions.times.is_empty()
+        {
+            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None });
+        }
+        head
     }
 
     pub fn remove_seen_times(&mut self) {

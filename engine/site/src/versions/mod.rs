@@ -12,11 +12,13 @@ mod by_writer;
 mod deferred;
 mod edits;
 mod element;
+mod fields;
 mod history;
 mod items;
 mod key;
 mod kinds;
 mod name;
+mod one_field;
 mod ordered;
 mod orphans;
 mod patches;
@@ -167,9 +169,14 @@ impl Form {
         if let Form::General(versions) = self { versions.unbounded_bytes() } else { 0 }
     }
 
+    /// `None` unless the key or one of its fields may have an expiry that is cancelled.
     #[inline]
-    fn history(&self) -> Option<&History> {
-        if let Form::General(versions) = self { versions.history.as_deref() } else { None }
+    fn with_expiries(&self) -> Option<&KeyVersions> {
+        if let Form::General(versions) = self {
+            versions.follows_expiries().then_some(versions)
+        } else {
+            None
+        }
     }
 
     fn into_general(self) -> Arc<KeyVersions> {
@@ -212,7 +219,8 @@ impl Form {
             Form::General(versions) => {
                 let is_early = over.agreed < last && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
-                let expired = versions.drop_history_until(over.agreed);
+                versions.fields.drop_until(over.agreed);
+                let expired = History::drop_until(&mut versions.history, over.agreed);
                 discarded.extend(expired.filter(|value| value.memory_bytes() > FREED_VALUE_BYTES_MAX));
                 versions.drop_until(if is_early { over.agreed } else { last });
                 if !is_early {
@@ -237,7 +245,7 @@ impl Form {
 }
 
 fn unpack(bytes: &[u8]) -> KeyVersions {
-    KeyVersions::read(&mut Reader(bytes)).expect("it was written here")
+    KeyVersions::read(&mut Reader(bytes), 0).expect("it was written here")
 }
 
 impl Versions {
@@ -371,32 +379,21 @@ impl Versions {
         match effect.change {
             Change::WithinSite(_) => {}
             Change::Flush => self.note_flush(key.db, version, seen),
-            change if self.has_tentative_expiry(key) => self.note_in_history(key, change, version, seen),
+            change if change.is_about_field_expiry() || self.with_expiries(key).is_some() => {
+                self.note_in_history(key, change, version, seen)
+            }
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
             Change::Delete { .. } => drop(self.take(key)),
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
-            change => self.note_in_key(key, change, version),
+            change => self.edit(key, |versions| versions.note(change, version, period)),
         }
     }
 
-    fn note_in_key(&mut self, key: Key<'_>, change: Change<'_>, version: Version) {
+    fn edit<R>(&mut self, key: Key<'_>, act: impl FnOnce(&mut KeyVersions) -> R) -> R {
         let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
-        Arc::make_mut(&mut versions).note(change, version, self.period);
+        let result = act(Arc::make_mut(&mut versions));
         self.keep(key, versions);
-    }
-
-    fn note_in_history(&mut self, key: Key<'_>, change: Change<'_>, version: Version, seen: &VersionVector) {
-        let mut knew = seen.clone();
-        knew.raise(version.writer, version.number);
-        self.log(key, change, Author { version, knew: &knew });
-        self.note_in_key(key, change, version);
-    }
-
-    fn note_flush(&mut self, db: usize, version: Version, seen: &VersionVector) {
-        let with_history = self.keys.iter().filter(|row| row.db == db && row.form.history().is_some());
-        let names = BTreeSet::from_iter(with_history.map(|row| row.name.clone()));
-        self.retain(|key| key.db != db || !names.is_empty() && names.contains(&key.name.into()));
-        names.iter().for_each(|name| self.note_in_history(Key { db, name }, Change::DELETE, version, seen));
+        result
     }
 
     /// `seen` are the batches here.
@@ -478,6 +475,7 @@ impl Versions {
         for name in &names {
             self.log(Key { db, name }, Change::DELETE, author);
             self.merge_key(Key { db, name }, author, store, |merge| {
+                merge.log_in_fields(Change::DELETE);
                 merge.remove_seen_times();
                 merge.take_out(None);
             });
@@ -595,7 +593,7 @@ impl Versions {
         let key = Key { db: from.index()?, name: from.string()? };
         let form = match from.flag()? {
             true => {
-                let mut versions = KeyVersions::read(from)?;
+                let mut versions = KeyVersions::read(from, 0)?;
                 versions.count_bytes();
                 Form::of(Arc::new(versions), self.keys.len() >= self.packs_from)
             }

@@ -22,6 +22,13 @@ const STEPS_PER_EFFECT: usize = 8;
 /// The same for copying a value.
 pub(super) const BYTES_PER_STEP: usize = 256;
 
+/// What a history is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Key,
+    Field,
+}
+
 /// The log in its order.
 struct Sequence<'a> {
     effects: Vec<&'a Logged>,
@@ -82,7 +89,12 @@ impl<'a> Sequence<'a> {
 
 impl History {
     /// Returns the versions of the key, and how many steps it took.
-    pub fn replay(&mut self, key: Key<'_>, store: &mut impl Store, period: u64) -> (KeyVersions, usize) {
+    pub fn replay(
+        &mut self,
+        (key, scope): (Key<'_>, Scope),
+        store: &mut impl Store,
+        period: u64,
+    ) -> (KeyVersions, usize) {
         let (sequence, shown) = (Sequence::of(&self.log), store.save(key));
         let (mut versions, mut unordered) = (self.checkpoint.versions.clone(), Unordered::new());
         store.restore(key, self.checkpoint.value.as_ref());
@@ -102,6 +114,9 @@ impl History {
                 match canceller {
                     Some(by) => cancellers.raise(by.writer, by.number),
                     None => merge.apply(change),
+                }
+                if scope == Scope::Field && in_force != canceller {
+                    additions.time_to_come = Some(logged.generation);
                 }
                 cancelled += usize::from(canceller.is_some());
                 additions.pass_expiry(logged, stamp, canceller.is_some());

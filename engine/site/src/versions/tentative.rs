@@ -1,19 +1,28 @@
 //! The keys with tentative expiries among the [`Versions`]: their histories begin, get the effects, and are replayed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::history::{Checkpoint, History};
-use super::times::origins_after;
+use super::key::KeyVersions;
+use super::one_field::OneField;
+use super::replay::Scope;
+use super::times::{origins_after, origins_of};
 use super::{Author, Form, Versions};
-use crate::effect::Change;
-use crate::store::{Key, Saved, Store};
-use crate::version_vector::VersionVector;
+use crate::effect::{Change, Kind};
+use crate::store::{Content, Key, Saved, Store};
+use crate::version_vector::{Version, VersionVector};
 
 impl Versions {
     #[inline]
+    pub(super) fn with_expiries(&self, key: Key<'_>) -> Option<&KeyVersions> {
+        // They count as edits, so most datasets need no lookup.
+        (self.edit_bytes > 0).then(|| self.find(key)?.with_expiries())?
+    }
+
+    #[inline]
     fn history(&self, key: Key<'_>) -> Option<&History> {
-        // Histories count as edits, so most datasets need no lookup.
-        (self.edit_bytes > 0).then(|| self.find(key)?.history())?
+        self.with_expiries(key)?.history.as_deref()
     }
 
     #[inline]
@@ -21,8 +30,10 @@ impl Versions {
         self.history(key).is_some()
     }
 
-    pub(crate) fn has_cancelled_expiry(&self, key: Key<'_>) -> bool {
-        self.history(key).is_some_and(|history| history.cancelled > 0)
+    /// Of the key, or of this field.
+    pub(crate) fn has_cancelled_expiry(&self, key: Key<'_>, field: &[u8]) -> bool {
+        let of_field = self.with_expiries(key).and_then(|it| it.fields.history(field));
+        self.history(key).into_iter().chain(of_field).any(|history| history.cancelled > 0)
     }
 
     /// Whether an expired value of the key may yet come back. Then each element that the key shows has a version.
@@ -36,28 +47,67 @@ impl Versions {
         versions.map(|it| origins_after(&it.times, now_ms, stable)).unwrap_or_default()
     }
 
+    /// Those of a [`Change::ProlongField`].
+    pub fn field_origins(&self, key: Key<'_>, field: &[u8], stable: &VersionVector) -> VersionVector {
+        let values = self.with_element(key, Kind::Hash, field, |element| {
+            element.values.iter().map(|it| (it.version.writer, it.version.number)).collect()
+        });
+        origins_of(values.unwrap_or_default(), stable)
+    }
+
     /// Before an expiry. The key has this value, after the batches `seen`.
     pub(crate) fn begin_history(&mut self, key: Key<'_>, value: Saved, seen: &VersionVector) {
-        let mut row = self.take(key).map(Form::into_general).unwrap_or_default();
-        let versions = Arc::make_mut(&mut row);
-        if versions.history.is_none() {
-            let checkpoint =
-                Checkpoint { value: Some(value), versions: versions.clone(), seen: seen.clone() };
-            versions.history = Some(Arc::new(History::after(checkpoint)));
-        }
-        self.keep(key, row);
+        self.edit(key, |versions| {
+            if versions.history.is_none() {
+                let checkpoint =
+                    Checkpoint { value: Some(value), versions: versions.clone(), seen: seen.clone() };
+                versions.history = Some(Arc::new(History::after(checkpoint)));
+            }
+        });
+    }
+
+    /// Before a [`Change::FieldExpired`] of this site, which removes this content.
+    pub fn begin_field_history(&mut self, key: Key<'_>, field: &[u8], content: Content) {
+        let shown = OneField { content: Some(content), is_incomplete: false };
+        self.edit(key, |versions| versions.begin_field_history(key, field, shown));
+    }
+
+    /// An effect of this site. Its author has seen all, so it needs no replay.
+    pub(super) fn note_in_history(
+        &mut self,
+        key: Key<'_>,
+        change: Change<'_>,
+        version: Version,
+        seen: &VersionVector,
+    ) {
+        let (mut knew, period) = (seen.clone(), self.period);
+        knew.raise(version.writer, version.number);
+        let author = Author { version, knew: &knew };
+        self.edit(key, |versions| {
+            versions
+                .history
+                .iter_mut()
+                .for_each(|history| _ = Arc::make_mut(history).add(change, author, period));
+            versions.fields.log(change, author, period, |_| {});
+            versions.note(change, version, period);
+        });
+    }
+
+    /// Histories outlast a flush of this site.
+    pub(super) fn note_flush(&mut self, db: usize, version: Version, seen: &VersionVector) {
+        let kept = self.keys.iter().filter(|row| row.db == db && row.form.with_expiries().is_some());
+        let names = BTreeSet::from_iter(kept.map(|row| row.name.clone()));
+        self.retain(|key| key.db != db || !names.is_empty() && names.contains(&key.name.into()));
+        names.iter().for_each(|name| self.note_in_history(Key { db, name }, Change::DELETE, version, seen));
     }
 
     /// Adds an effect to the history of its key, if there is one. True if that needs a replay.
     #[inline]
     pub(super) fn log(&mut self, key: Key<'_>, change: Change<'_>, author: Author<'_>) -> bool {
-        if !self.has_tentative_expiry(key) {
-            return false;
-        }
-        let mut row = self.take(key).map(Form::into_general).unwrap_or_default();
-        let history = Arc::make_mut(&mut row).history.as_mut().expect("it has one");
-        let needs_replay = Arc::make_mut(history).add(change, author, self.period);
-        self.keep(key, row);
+        let period = self.period;
+        let add = |history: &mut Arc<History>| Arc::make_mut(history).add(change, author, period);
+        let needs_replay = self.has_tentative_expiry(key)
+            && self.edit(key, |versions| versions.history.as_mut().is_some_and(add));
         self.stale.extend(needs_replay.then(|| (key.db, key.name.into())));
         needs_replay
     }
@@ -65,7 +115,7 @@ impl Versions {
     pub(super) fn replay(&mut self, key: Key<'_>, store: &mut impl Store) {
         let row = self.take(key).map(Form::into_general).unwrap_or_default();
         let mut history = Arc::unwrap_or_clone(row).history.expect("only such keys are stale");
-        let (mut versions, steps) = Arc::make_mut(&mut history).replay(key, store, self.period);
+        let (mut versions, steps) = Arc::make_mut(&mut history).replay((key, Scope::Key), store, self.period);
         versions.history = Some(history);
         self.ordering_steps += steps;
         self.keep(key, Arc::new(versions));

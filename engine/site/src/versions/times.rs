@@ -29,6 +29,11 @@ impl Time {
         Some(Time { by, at, origins })
     }
 
+    /// Without its origins.
+    pub fn read(from: &mut Reader<'_>) -> Option<Time> {
+        Some(Time { by: Version::read(from)?, at: from.time()?, origins: None })
+    }
+
     pub fn end_ms(&self) -> u64 {
         self.at.unwrap_or(u64::MAX)
     }
@@ -58,6 +63,11 @@ pub(super) fn origins_after(times: &[Time], now_ms: u64, stable: &VersionVector)
     for time in times.iter().filter(|time| time.at == BEGUN || time.end_ms() >= now_ms) {
         all.extend(time.origins().chain(time.origins.is_none().then_some((time.by.writer, time.by.number))));
     }
+    origins_of(all, stable)
+}
+
+/// Keeps the first of each writer's batches, and none if one is stable.
+pub(super) fn origins_of(mut all: Vec<(Writer, u64)>, stable: &VersionVector) -> VersionVector {
     all.sort_unstable();
     all.dedup_by_key(|(writer, _)| *writer);
     let mut origins = VersionVector::default();
