@@ -1,19 +1,26 @@
 //! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
-//! time of any write that it meets meanwhile. So this site deletes it when it must not come back.
+//! time of any write that it meets meanwhile. So this site deletes it when it must not come back. The same holds
+//! for the fields of a hash.
 
 use std::collections::BTreeSet;
 
-use squall_site::{Batch, Change, Effect, Key, SlotRange, Version};
+use squall_site::{Batch, Change, Effect, Key, Kind, SlotRange, Version};
 
-use crate::author::Author;
 use crate::eviction::begins_anew;
-use crate::site::{Shared, SiteData, is_in};
+use crate::site::{Shared, SiteData, SiteRange, is_in};
 
-impl Author<'_> {
-    /// Whether this site has written a value of the key that another site has not removed.
+impl SiteRange {
+    /// Whether it is for this server to delete an expired value. An outdated site may get back values of its predecessors,
+    /// and learn only later what became of them.
+    fn answers_for(&self, value: Version) -> bool {
+        self.writer == Some(value.writer)
+            || self.may_write() && self.shared.as_ref().is_some_and(|it| it.is_home_of(value))
+    }
+
+    /// Whether the key has such a value that another site has not removed.
     fn has_written_beside(&self, key: Key<'_>, is_removed: impl Fn(Version) -> bool) -> bool {
-        let values = self.shared.state.versions.values(key);
-        values.iter().any(|(.., it)| self.shared.is_home_of(it.version) && !is_removed(it.version))
+        let values = self.state().map(|state| state.versions.values(key)).unwrap_or_default();
+        values.iter().any(|(.., it)| self.answers_for(it.version) && !is_removed(it.version))
     }
 }
 
@@ -21,20 +28,24 @@ impl SiteData<'_> {
     /// Before a batch of another site merges: deletes the expired keys whose names it uses anew. Only a site that has
     /// written such a key does so, since the clock of another one may be ahead.
     pub fn delete_expired_namesakes(&mut self, slots: SlotRange, batch: &Batch) {
-        let has_volatile =
-            (0..self.data.keyspace.databases()).any(|db| self.data.keyspace.db(db).volatile_len() > 0);
+        let has_volatile = (0..self.data.keyspace.databases())
+            .map(|db| self.data.keyspace.db(db))
+            .any(|db| db.volatile_len() + db.expiring_collections_len() > 0);
         if !has_volatile {
             return;
         }
         for Effect { key, change } in batch.effects() {
-            if begins_anew(change)
+            if let Change::Put { kind: Kind::Hash, element, .. } = change
+                && is_in(self.data, slots, key)
+                && self.has_own_expired_field(slots, key, element, batch) == Some(true)
+            {
+                self.expire_fields_now(key);
+            } else if begins_anew(change)
                 && is_in(self.data, slots, key)
                 && self.has_expired(key)
-                && self.select_range_of(key)
-                && self.author().is_some_and(|it| {
-                    let knew = it.shared.state.ledger.knew_at(batch);
-                    it.has_written_beside(key, |by| knew.has(by))
-                })
+                && let Some(range) = self.site.range(slots)
+                && let Some(knew) = range.ledger().map(|ledger| ledger.knew_at(batch))
+                && range.has_written_beside(key, |by| knew.has(by))
             {
                 self.delete_expired_now(key, false);
             }
@@ -55,13 +66,47 @@ impl SiteData<'_> {
             let values = theirs.state.versions.values(key);
             let left: BTreeSet<_> = values.iter().map(|(.., it)| it.version).collect();
             let is_removed = |by| theirs.state.ledger.seen.has(by) && !left.contains(&by);
-            if self.select_range_of(key)
-                && self.author().is_some_and(|it| it.has_written_beside(key, is_removed))
-            {
+            if self.site.range(slots).is_some_and(|it| it.has_written_beside(key, is_removed)) {
                 self.delete_expired_now(key, false);
             }
         }
+        for db in 0..self.data.keyspace.databases() {
+            let is_written_at_both = |name: &&[u8]| {
+                let key = Key { db, name };
+                theirs.state.versions.has(key)
+                    && self.site.shared_of(slots).is_some_and(|it| it.state.versions.has(key))
+            };
+            let expired = self.data.keyspace.db(db).keys_with_expired_fields(self.data.now.unix_ms());
+            let names = Vec::from_iter(expired.filter(is_written_at_both).map(<[u8]>::to_vec));
+            names.iter().for_each(|name| self.expire_fields_now(Key { db, name }));
+        }
         self.seal_batch();
+    }
+
+    /// Whether the field has expired with a value of this site that the author of the batch had not seen.
+    fn has_own_expired_field(
+        &self,
+        slots: SlotRange,
+        key: Key<'_>,
+        field: &[u8],
+        batch: &Batch,
+    ) -> Option<bool> {
+        let keyspace = &self.data.keyspace;
+        let db = (key.db < keyspace.databases())
+            .then(|| keyspace.db(key.db))
+            .filter(|db| db.expiring_collections_len() > 0)?;
+        db.lookup(key.name)?.hash()?.expiry(field).filter(|at| *at <= self.data.now.unix_ms())?;
+        let (range, own) = (self.site.range(slots)?, self.site.shared_of(slots)?);
+        let knew = own.state.ledger.knew_at(batch);
+        own.state.versions.with_element(key, Kind::Hash, field, |element| {
+            element.values.iter().any(|it| range.answers_for(it.version) && !knew.has(it.version))
+        })
+    }
+
+    fn expire_fields_now(&mut self, key: Key<'_>) {
+        self.send_changes();
+        self.select_range_of(key);
+        self.remove_expired_fields(key, self.data.now.unix_ms(), usize::MAX);
     }
 
     /// Before DEL: the command finds no expired key, but another site may have prolonged it.

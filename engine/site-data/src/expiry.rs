@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 
 use squall_clock::UnixMs;
 use squall_dataset::removal::Removal;
-use squall_site::{Change, Content, Key, Kind, Protocol, Saved};
-use squall_store::{Entry, ExpiringCollection, SweepProgress, Value};
+use squall_site::{Change, Key, Kind, Protocol, Saved};
+use squall_store::{Entry, SweepProgress};
 
 use crate::author::Author;
-use crate::elements::{content_of, kind_of};
 use crate::eviction::is_cache;
 use crate::site::{SiteData, SiteRange};
 
@@ -102,49 +101,6 @@ impl SiteData<'_> {
         self.data.remove(key.db, key.name, Removal::Expired);
         self.data.stats.expired_keys_active += 1;
     }
-
-    fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
-        self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
-    }
-
-    /// Removes up to `count` fields that had expired at `time`, and returns how many. A field that another site has
-    /// prolonged meanwhile comes back: that has put a text anew, and cancels the expiry of a number.
-    pub(crate) fn expire_shared_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
-        if self.key_with_expired_fields(key.db, time).is_none() || !self.select_range_of(key) {
-            return 0;
-        }
-        let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return 0 };
-        let (kind, mut numbers) = (kind_of(entry), expired_numbers(entry, time, count).unwrap_or_default());
-        let muted = self.data.propagation.pause_recording(true);
-        let fields = self.data.remove_expired_elements(key.db, key.name, time, count);
-        self.data.propagation.resume_recording(muted);
-        self.data.observer.changes.clear();
-        if let Some(mut author) = self.author().filter(|_| !fields.is_empty()) {
-            for element in &fields {
-                match numbers.remove(element).filter(|_| author.expires_tentatively()) {
-                    Some(number) => {
-                        author.shared.state.versions.begin_field_history(key, element, number);
-                        author.note(key, Change::FieldExpired(element));
-                    }
-                    None => author.note(key, Change::Remove { kind, element }),
-                }
-            }
-            if author.entry(key).is_none() {
-                author.note(key, Change::DropExpiry);
-            }
-        }
-        fields.len()
-    }
-}
-
-/// The numbers among the first `count` fields that had expired at `time`.
-fn expired_numbers(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<Vec<u8>, Content>> {
-    let value = entry.next_field_expiry().filter(|at| *at <= time).and_then(|_| entry.value())?;
-    let Value::Hash(hash) = &*value else { return None };
-    let expired = hash.expiry_times()?.iter().take(count).take_while(|(_, at)| *at as u64 <= time.0);
-    let number =
-        |name: Vec<u8>| content_of(entry, &name).filter(|it| it.decimal().is_some()).map(|it| (name, it));
-    Some(expired.filter_map(|(name, _)| number(name.to_vec())).collect())
 }
 
 impl Author<'_> {
@@ -171,15 +127,6 @@ impl Author<'_> {
         let (state, origins) = (&self.shared.state, &mut Vec::new());
         state.versions.origins(key, self.now_ms, &state.ledger.stable).write(origins);
         self.note(key, Change::Prolong { expires, origins });
-    }
-
-    /// After the edit that gives a number in a hash another time.
-    pub fn prolong_field(&mut self, key: Key<'_>, element: &[u8], expires: Option<u64>) {
-        if self.expires_tentatively() {
-            let (state, origins) = (&self.shared.state, &mut Vec::new());
-            state.versions.field_origins(key, element, &state.ledger.stable).write(origins);
-            self.note(key, Change::ProlongField { element, expires, origins });
-        }
     }
 
     /// A command has taken all elements of a collection, as RENAME and SPOP do. If an expired value of the key may come back,

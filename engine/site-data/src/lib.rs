@@ -4,7 +4,7 @@
 //!
 //! - `site`: what the dataset keeps for it; `stored`: its form in snapshots; `list_ids`, `sorted_ids`: the names of the elements of lists;
 //! - `capture`: the effects of a command; `author`: those of a key's content;
-//!   `list_effects`, `stream_effects`: those of two types; `expiry`: those of the time;
+//!   `list_effects`, `stream_effects`: those of two types; `expiry`, `field_expiry`: those of the time;
 //! - `elements`: values as elements with names; `keys`: the keyspace while effects merge into it; `definitions`:
 //!   search indexes;
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
@@ -29,6 +29,7 @@ mod elements;
 mod eviction;
 mod expired_keys;
 mod expiry;
+mod field_expiry;
 mod invariants;
 mod keys;
 mod list_effects;

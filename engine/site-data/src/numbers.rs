@@ -2,7 +2,6 @@
 //! round, and are added in the order of edits.
 
 use squall_dataset::arguments::float::parse_float;
-use squall_site::codec::Put;
 use squall_site::{Content, Key, Kind, Merging, Number, Operation, Step};
 
 use crate::author::Author;
@@ -82,9 +81,7 @@ impl Author<'_> {
         let is_enough =
             self.is_upgraded() && old.is_some_and(|old| old.bytes == new.bytes) && new.decimal().is_some();
         if is_enough {
-            let mut time = Vec::new();
-            time.time(new.expires);
-            self.edit_element(key, Kind::Hash, field, Operation::Set(&time));
+            self.set_field_time(key, field, new.expires);
             self.prolong_field(key, field, new.expires);
         }
         is_enough

@@ -4,8 +4,8 @@
 use rand_core::Rng;
 use squall_dataset::Dataset;
 use squall_site::{
-    Key, Ledger, Loser, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange, VersionVector, Writer,
-    run_bytes,
+    Change, Key, Ledger, Loser, Merging, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange,
+    VersionVector, Writer, run_bytes,
 };
 
 use crate::copy::Received;
@@ -146,6 +146,12 @@ pub(crate) fn catch_up(
             return Ok(true);
         };
         if let Some(rebaser) = rebaser {
+            // The rebaser reads what these replace.
+            if batch.effects().any(|it| {
+                matches!(it.change, Change::Put { merging: Merging::Sketch, .. } | Change::Expired(_))
+            }) {
+                changes.received.put_in_order();
+            }
             let (state, keys) = changes.received.state_and_keys();
             batch = rebaser.rebase(&batch, state, &keys);
             for (db, name, loser) in rebaser.losses.drain(..) {
@@ -178,9 +184,7 @@ impl SiteData<'_> {
         }
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;
-        if !std::mem::replace(&mut progress.has_begun, true)
-            && !matches!(recovery, Recovery::Discard | Recovery::Reconcile)
-        {
+        if !std::mem::replace(&mut progress.has_begun, true) && *recovery == Recovery::Merge {
             self.delete_expired_namesakes_beside(slots, &received.shared);
         }
         let mut changes = Changes::to(received, &mut progress.reconciled, find);

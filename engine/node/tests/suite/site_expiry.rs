@@ -597,3 +597,26 @@ fn a_key_that_has_expired_does_not_take_a_later_one_of_its_name() {
         assert_at_rest(mesh, &[A, B]);
     }
 }
+
+#[test]
+fn a_field_that_has_expired_does_not_take_a_later_one_of_its_name() {
+    for (full, first_is_slow) in [(None, false), (None, true), (Some(A), false), (Some(B), false)] {
+        let mesh = &mut limited(2);
+        say(mesh, A, "HSETEX last EX 2 FIELDS 1 f 1; EXPIRE last 900");
+        mesh.isolate(A);
+        say(mesh, A, "HINCRBY h a 1; HINCRBY h b 1; HSETEX h EX 1 FIELDS 1 c 1; HEXPIRE h 1 FIELDS 2 a b");
+        say(mesh, A, "HPERSIST last FIELDS 1 f");
+        mesh.run(seconds(3));
+        say(mesh, B, "HINCRBY h a 10; HSET h b 10; HINCRBY h c 10; HDEL last other");
+        full.into_iter().for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
+        if first_is_slow {
+            say(mesh, A, "CLIENT PAUSE 4000 WRITE");
+            heal(mesh);
+            assert_eq!(say(mesh, B, "HSET h other 1; HMGET h a b c"), "11 11 11");
+        }
+        reconcile(mesh);
+        assert_eq!(say(mesh, A, "HMGET h a b c"), "10 10 10", "{full:?}");
+        assert!(say(mesh, B, "TTL last").starts_with('8'), "{full:?}");
+        assert_at_rest(mesh, &[A, B]);
+    }
+}

@@ -1,4 +1,4 @@
-//! What tentative expiries keep in memory, and what happens when that fills `site-log-max-size`.
+//! What tentative expiries keep in memory, and what happens when that fills `site-log-max-size`, or a backup is restored.
 
 use squall_clock::Nanos;
 use squall_node::LOST_VALUES_FILE;
@@ -6,7 +6,7 @@ use squall_node::LOST_VALUES_FILE;
 use crate::mesh::{A, B, Mesh, seconds};
 use crate::site_limits::{figure, limited, reconcile, repeat};
 use crate::site_losses::lost_values;
-use crate::sites::{assert_at_rest, assert_says, say, sites};
+use crate::sites::{assert_at_rest, assert_says, say, sites, start};
 
 #[test]
 fn a_key_that_keeps_expiring_has_a_short_history() {
@@ -70,4 +70,42 @@ fn a_site_that_refuses_writes_does_so_before_an_expiry_becomes_final() {
         [say(mesh, A, "GET k"), mesh.info(A, "site_reconciled_keys")],
         [&(5 + taken).to_string(), "0"]
     );
+}
+
+/// `B` returns to a backup from after `before`, and is cut off.
+fn restored(backlog: &str, before: &str) -> Mesh {
+    let mut whole = sites(2);
+    let mesh = &mut whole;
+    say(mesh, A, &format!("CONFIG SET site-backlog-size {backlog}; {before}; EXPIRE k 5"));
+    mesh.run(seconds(1));
+    let backup = mesh.servers[B].disk.clone();
+    say(mesh, A, "SET after-the-backup 1");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    mesh.servers[B].disk = backup;
+    start(mesh, B, 2);
+    whole
+}
+
+#[test]
+fn the_expired_elements_of_a_restored_site_stay_gone() {
+    let mesh = &mut restored("1mb", "SADD k old");
+    say(mesh, B, "SADD k expired");
+    mesh.run(seconds(5));
+    say(mesh, A, "SADD k new");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "SMEMBERS k"), "new");
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
+fn a_rebase_keeps_the_items_from_before_and_after_an_expiry() {
+    let mesh = &mut restored("0", "PFADD k old");
+    say(mesh, A, "PFADD k other; EXPIRE k 900");
+    say(mesh, B, "PFADD k early");
+    mesh.run(seconds(5));
+    say(mesh, B, "PFADD k late");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "PFCOUNT k"), "4");
+    assert_at_rest(mesh, &[A, B]);
 }

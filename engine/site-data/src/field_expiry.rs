@@ -1,0 +1,107 @@
+//! The expiry of fields at a site. A write of a hash first removes its expired fields. One that another site has prolonged
+//! meanwhile comes back: that has put a text anew, and cancels the expiry of a number.
+
+use std::collections::BTreeMap;
+
+use squall_clock::UnixMs;
+use squall_site::codec::Put;
+use squall_site::{Change, Content, Key, Kind, Operation};
+use squall_store::{Entry, ExpiringCollection, Hash, Value};
+
+use crate::author::Author;
+use crate::elements::{content_of, expiry_of, kind_of};
+use crate::site::SiteData;
+
+impl SiteData<'_> {
+    pub(crate) fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
+        self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
+    }
+
+    /// Removes up to `count` fields that had expired at `time`, and returns how many.
+    pub(crate) fn expire_shared_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
+        if self.key_with_expired_fields(key.db, time).is_none() || !self.select_range_of(key) {
+            return 0;
+        }
+        self.remove_expired_fields(key, time, count)
+    }
+
+    /// The same in the selected range, even if that takes no writes of clients.
+    pub(crate) fn remove_expired_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
+        let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return 0 };
+        let (kind, expires) = (kind_of(entry), expiry_of(entry));
+        let mut contents = expired_fields(entry, time, count).unwrap_or_default();
+        let kept =
+            contents.iter().filter_map(|(name, it)| self.keep_later_value(key, name, it, time)).count();
+        let muted = self.data.propagation.pause_recording(true);
+        let fields = match count - kept {
+            0 => Vec::new(),
+            left => self.data.remove_expired_elements(key.db, key.name, time, left),
+        };
+        self.data.propagation.resume_recording(muted);
+        self.data.observer.changes.clear();
+        let Some(mut author) = self.author().filter(|_| !fields.is_empty()) else { return fields.len() };
+        for element in &fields {
+            match contents.remove(element).filter(|it| it.decimal().is_some() && author.expires_tentatively())
+            {
+                Some(number) => {
+                    author.shared.state.versions.begin_field_history(key, element, number);
+                    author.note(key, Change::FieldExpired(element));
+                }
+                None => author.note(key, Change::Remove { kind, element }),
+            }
+        }
+        match author.entry(key) {
+            // For the fields that come back.
+            None if expires.is_some() && author.expires_tentatively() => author.prolong(key, expires),
+            None => author.note(key, Change::DropExpiry),
+            Some(_) => {}
+        }
+        fields.len()
+    }
+
+    /// A field that shows the time of one value may have a concurrent one that was put after that time. It gets the time of
+    /// that one, and the site of the other one removes its own. `None`, and nothing is done, for any other field.
+    fn keep_later_value(&mut self, key: Key<'_>, field: &[u8], shown: &Content, now: UnixMs) -> Option<()> {
+        let mut author = self.author().filter(Author::is_upgraded)?;
+        let expires = author.shared.state.versions.with_element(key, Kind::Hash, field, |element| {
+            let newest =
+                element.values.iter().max_by_key(|it| it.version).filter(|_| element.values.len() > 1)?;
+            let expires = newest.content.as_ref()?.expires;
+            (Some(newest.version.unix_ms) > shown.expires && expires.is_none_or(|at| at > now.0))
+                .then_some(expires)
+        })??;
+        author.set_field_time(key, field, expires);
+        // The key itself may have expired.
+        let (database, limits) = self.data.keyspace.db_and_limits(key.db);
+        database
+            .lookup_mut(key.name)?
+            .edit(|hash: &mut Hash| hash.set_expiry(field, expires.map(UnixMs), limits));
+        self.data.record_change(key.db, key.name);
+        Some(())
+    }
+}
+
+/// The first `count` fields that had expired at `time`.
+fn expired_fields(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<Vec<u8>, Content>> {
+    let value = entry.next_field_expiry().filter(|at| *at <= time).and_then(|_| entry.value())?;
+    let Value::Hash(hash) = &*value else { return None };
+    let expired = hash.expiry_times()?.iter().take(count).take_while(|(_, at)| *at as u64 <= time.0);
+    expired.map(|(name, _)| name.to_vec()).map(|name| content_of(entry, &name).map(|it| (name, it))).collect()
+}
+
+impl Author<'_> {
+    pub fn set_field_time(&mut self, key: Key<'_>, field: &[u8], expires: Option<u64>) {
+        let mut time = Vec::new();
+        time.time(expires);
+        self.edit_element(key, Kind::Hash, field, Operation::Set(&time));
+    }
+
+    /// Lets that time cancel a concurrent expiry of the field.
+    pub fn prolong_field(&mut self, key: Key<'_>, element: &[u8], expires: Option<u64>) {
+        if self.expires_tentatively() {
+            let (state, origins) = (&self.shared.state, &mut Vec::new());
+            state.versions.field_origins(key, element, &state.ledger.stable).write(origins);
+            self.note(key, Change::ProlongField { element, expires, origins });
+        }
+    }
+}
