@@ -228,17 +228,12 @@ impl Reconciler {
             return Ok(());
         }
         let (their_state, theirs) = changes.received.state_and_keys();
+        let has_expired =
+            own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
             Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
             None if entry.is_none() => author.note(key, Change::DELETE),
-            None => {
-                author.replace(key);
-                // An empty append marks the key for a third site that has made the same one.
-                if let Some(string) = entry.and_then(Entry::string).filter(|_| has_appended) {
-                    let undo = Undo { len: string.len(), overwritten: b"" };
-                    author.edit_element(key, Kind::String, b"", Operation::Patch(Patch::Append(b""), undo));
-                }
-            }
+            None => write_key(author, key, has_expired, has_appended),
         });
         // A union deletes nothing. The older site adds only the elements that are missing, and no expiry time.
         let effects = whole.effects().filter(|effect| match effect.change {
@@ -257,6 +252,18 @@ impl Reconciler {
             _ => Batch::new(version, "", &VersionVector::default(), effects),
         };
         changes.make(Record::Batch(batch))
+    }
+}
+
+/// Marks the key for a third site, which may have prolonged its old value, or made the same append.
+fn write_key(author: &mut Author<'_>, key: Key<'_>, has_expired: bool, has_appended: bool) {
+    if has_expired {
+        author.note(key, Change::DELETE_EXPIRED);
+    }
+    author.replace(key);
+    if let Some(string) = author.entry(key).and_then(Entry::string).filter(|_| has_appended) {
+        let undo = Undo { len: string.len(), overwritten: b"" };
+        author.edit_element(key, Kind::String, b"", Operation::Patch(Patch::Append(b""), undo));
     }
 }
 

@@ -475,6 +475,22 @@ fn no_write_that_commutes_is_lost_to_a_cancelled_expiry() {
     compare_with_one_server(&COMMUTING[1..], seeds(2), Sites::expire_apart);
 }
 
+#[test]
+fn a_final_expiry_of_an_older_protocol_is_counted_where_the_key_was_prolonged() {
+    let random = &mut Random::from_seed(1);
+    let sites = (0..2).map(|at| Site::of_patterns(at, random, |_| "INCR k")).collect();
+    let (units, data_by_writes, story) = Default::default();
+    let mut all = Sites { sites, units, data_by_writes, story, is_rough: false };
+    all.expire_apart();
+    all.sites[1].primary.data.now.unix_us += 5_000;
+    all.turn(1, |site| assert_eq!(site.ask(&parse_command("INCR k")), ":1\r\n"));
+    let (renewal, primary) = (all.units.pop().expect("it has written").0, &mut all.sites[0].primary);
+    primary.write_site_record(SlotRange::all(), &Record::Batch(renewal)).expect("it fits");
+    let losses = &primary.site.as_ref().expect("a site").losses;
+    assert_eq!(losses.keys, 1);
+    assert!(String::from_utf8_lossy(&losses.commands).contains(":0:expired:k"));
+}
+
 /// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
 fn compare_with_one_server(
     cases: &[(&[&'static str], &str)],

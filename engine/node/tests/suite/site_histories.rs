@@ -3,7 +3,7 @@
 use squall_clock::Nanos;
 use squall_node::LOST_VALUES_FILE;
 
-use crate::mesh::{A, B, Mesh, seconds};
+use crate::mesh::{A, B, C, Mesh, seconds};
 use crate::site_limits::{figure, limited, reconcile, repeat};
 use crate::site_losses::lost_values;
 use crate::sites::{assert_at_rest, assert_says, say, sites, start};
@@ -42,6 +42,24 @@ fn beyond_the_limit_a_prolonged_key_is_counted_and_kept() {
     let mut lost = lost_values(mesh, A, |_| "GET @");
     lost.sort();
     assert_eq!(lost, ["here:gone v", "here:k 5"]);
+}
+
+#[test]
+fn a_prolonged_key_is_counted_after_two_other_sites_have_compared_keys() {
+    for renewing in [B, C] {
+        let mesh = &mut limited(3);
+        say(mesh, A, "SET k 5 EX 3");
+        mesh.run(seconds(1));
+        [A, B].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, A, "PERSIST k");
+        mesh.run(seconds(5));
+        say(mesh, renewing, "INCR k");
+        [B, C].into_iter().for_each(|at| repeat(mesh, at, 2_000, "'SET', 'filler', string.rep('x', 1000)"));
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(15));
+        reconcile(mesh);
+        assert_eq!(lost_values(mesh, A, |_| "GET @"), ["here:k 5"], "{renewing}");
+    }
 }
 
 #[test]
