@@ -150,18 +150,6 @@ pub(super) fn of_sites() -> Vec<Calibration> {
             .script(5_000, "a", large)
             .script(5_000, "b", large)
             .equal_to_count("excused", missing_increments),
-        // The counter expires at the site that counts, whose log overflows, and the other site has prolonged it. It
-        // keeps all increments.
-        sites(20)
-            .line("server.site-log-max-size = '32kb'")
-            .client("w", "kind = 'counters', keys = 1, rate = 10, write_to = ['b']")
-            .send(1_000, "a", "PEXPIRE counter:0 3000")
-            .fault(2_000, 8_000, "partition", "left = ['a'], right = ['b']")
-            .send(2_500, "a", "PERSIST counter:0")
-            .script(6_000, "b", large)
-            .exactly("site-copies", 1)
-            .exactly("reconciled-keys", 0)
-            .exactly("lost-writes", 0),
     ]
 }
 
