@@ -68,7 +68,8 @@ impl Sites {
         self.set_connected(false)?;
         self.ports[..2].iter().try_for_each(|port| {
             let mut client = Client::connect(*port)?;
-            await_true(comparison, || Ok(client.info("sites", "site_peer0")?.contains("state=away")))
+            // INFO says "away" as soon as one of the two links has closed.
+            await_true(comparison, || Ok(format!("{:?}", client.call(&["SITES"])?).contains("has been away")))
         })
     }
 
