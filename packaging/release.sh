@@ -21,11 +21,14 @@ git diff --quiet HEAD || { echo "the programs name their commit: commit your cha
 SQUALL_COMMIT=$(git rev-parse HEAD)
 CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export SQUALL_COMMIT CARGO_TARGET_DIR
+# The files of a release name their commit, whatever version the caller's environment gives to other builds.
+unset SQUALL_VERSION
 # Always the same folder, so that a second run compiles only what has changed.
 sources=$CARGO_TARGET_DIR/static-sources
 rm -rf "$sources" "$sources.madsim"
 packaging/testbed/static-sources.sh "$sources"
 
+has_plain_bom=no
 for architecture in ${TARGETS:-x86_64 aarch64}; do
     target=$architecture-unknown-linux-musl
     # Debian's name
@@ -73,6 +76,12 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
         # It names each local crate by its absolute path.
         sed "s|$CARGO_TARGET_DIR||g" "$sources/engine/server/bom.json" > "$out/$name.bom.json"
         sed "s|$CARGO_TARGET_DIR||g" "$sources/scenarios/bom.json" > "$out/${name/squall/squall-testbed}.bom.json"
+        # Users' scripts may fetch the server's bill by the name without an architecture. That is the bill for this
+        # machine's architecture, or the first one if this machine's is not built.
+        if [ "$architecture" = "$(uname -m)" ] || [ "$has_plain_bom" = no ]; then
+            cp "$out/$name.bom.json" "$out/squall-$version-bom.json"
+            has_plain_bom=yes
+        fi
     fi
 done
 

@@ -8,12 +8,16 @@ const DIGITS: usize = 8;
 
 fn main() {
     println!("cargo::rerun-if-env-changed=SQUALL_COMMIT");
+    println!("cargo::rerun-if-env-changed=SQUALL_VERSION");
     if env::var("PROFILE").is_ok_and(|profile| profile == "release")
         && let Some(commit) = env::var("SQUALL_COMMIT").ok().or_else(of_package).or_else(of_checkout)
         && let Some(commit) = commit.get(..DIGITS)
     {
         println!("cargo::rustc-env=SQUALL_COMMIT={commit}");
-        println!("cargo::rustc-env=SQUALL_VERSION={}+{commit}", env!("CARGO_PKG_VERSION"));
+        // A packager's own `SQUALL_VERSION` reaches the compiler by itself, and must not be replaced.
+        if env::var_os("SQUALL_VERSION").is_none() {
+            println!("cargo::rustc-env=SQUALL_VERSION={}+{commit}", env!("CARGO_PKG_VERSION"));
+        }
     }
 }
 
