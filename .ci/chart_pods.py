@@ -115,6 +115,9 @@ class Pod:
             "KUBERNETES_SERVICE_PORT": str(api.server_port),
         }
         for variable in container["env"]:
+            if "value" in variable:
+                self.environment[variable["name"]] = variable["value"]
+                continue
             field = variable["valueFrom"]["fieldRef"]["fieldPath"]
             self.environment[variable["name"]] = fields.get(field, f"machine-{ordinal}")
         arguments = [re.sub(r"\$\((\w+)\)", lambda name: self.environment[name[1]], word) for word in container["args"]]
@@ -276,6 +279,7 @@ def shrink_and_grow(release: Release, nodes: int, fewer: int) -> None:
     for pod in release.pods.values():
         shown = Path(f"/proc/{pod.server_pid()}/cmdline").read_text() + str(pod.environment) + pod.log()
         assert "sesame" not in shown and "for the" not in shown, f"{pod.name} shows a password"
+        assert "Preview: the Helm chart. " in pod.log(), f"{pod.name} does not name the preview"
 
     def wait_for_the_api() -> None:
         until("the hooks ask again", lambda: release.api.failed_requests >= 3 * (nodes - fewer))

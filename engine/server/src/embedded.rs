@@ -156,7 +156,9 @@ async fn serve(
         };
         let options = ServerOptions { config, environment, log: Box::new(node_log.clone()) };
         let running = launcher.start(host.clone(), options);
-        host.spawn(previews::announce(host.clone(), running.clone(), node_log.clone()));
+        // A preview is no reason for a failed start, so its line stays out of `warnings`.
+        let warn = |line: squall_driver::LogLine<'_>| tracing::warn!("{}", line.message);
+        host.spawn(previews::announce(host.clone(), running.clone(), warn));
         running
     };
     let running = match start_shards(host.clone(), config.clone(), cores, &log, start).await {

@@ -51,6 +51,8 @@ spec:
         - name: squall
           image: {{ required "image.repository has to name Squall's image in your registry" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
           env:
+            # The server then says in its log that the chart is a preview.
+            - { name: SQUALL_HELM_CHART, value: "1" }
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - name: ZONE

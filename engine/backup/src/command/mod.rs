@@ -99,8 +99,10 @@ async fn perform<T: Target, D: Dialer>(
 ) -> Result<u8> {
     let shown = Cell::new(false);
     let is_terminal = std::io::stderr().is_terminal();
-    // Cron would send a mail for each line.
-    if is_terminal {
+    // Backups and restores mostly run unattended, and the log of their job has to name the preview. A list or a
+    // verification changes nothing, so it adds no line for cron to mail.
+    let only_reads = matches!(command.task, Task::List | Task::Verify);
+    if is_terminal || !only_reads {
         eprintln!("{}", squall_node::Preview::BACKUPS.notice());
     }
     let report = |progress: Progress| {

@@ -10,7 +10,6 @@ use crate::config::{Config, Parameter, Property, SetError};
 use crate::config_change::config_set_error;
 use crate::node_control::ConfigChange;
 use crate::shared::changes::set_parameters;
-use crate::stats::Stats;
 use crate::table::{Argument, Flag, Group};
 use crate::{Command, CommandError, CommandResult, Context, Engine};
 
@@ -129,7 +128,7 @@ fn is_appendonly(name: &[u8]) -> bool {
 }
 
 fn resetstat(context: &mut Context<'_>) -> CommandResult {
-    context.engine.stats = Stats::new(context.engine.table);
+    context.engine.stats.reset(context.engine.table);
     context.engine.data.stats = DataStats::default();
     context.engine.latency_monitor.reset_histograms();
     context.reply.ok();

@@ -1,7 +1,7 @@
 //! Counters for INFO: per command (indexed by the row's id), per error code, and in total. CONFIG RESETSTAT
 //! resets them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::Nanos;
 use squall_resp::Args;
@@ -38,6 +38,10 @@ pub struct ProxyStats {
 #[derive(Default)]
 pub struct Stats {
     commands: Box<[CommandStats]>,
+    /// The indexes into `commands` of the commands that had run before a reset.
+    run_before_reset: BTreeSet<usize>,
+    /// Whether a query of this node has ever needed another shard. A reset keeps this.
+    pub(crate) has_queried_other_shards: bool,
     errors: BTreeMap<Vec<u8>, u64>,
     pub total_errors: u64,
     /// Errors on the link from the primary, which should never occur.
@@ -87,6 +91,28 @@ pub struct Stats {
 impl Stats {
     pub fn new(table: &CommandTable) -> Stats {
         Stats { commands: vec![CommandStats::default(); table.rows().len()].into(), ..Stats::default() }
+    }
+
+    /// Sets all counters to zero. What has been used stays known, because the log may not have named its preview yet.
+    pub(crate) fn reset(&mut self, table: &CommandTable) {
+        let old = std::mem::replace(self, Stats::new(table));
+        self.has_queried_other_shards = old.has_queried_other_shards;
+        self.run_before_reset = old.run_before_reset;
+        for (index, counters) in old.commands.iter().enumerate() {
+            if counters.calls > 0 {
+                self.run_before_reset.insert(index);
+            }
+        }
+    }
+
+    /// Whether a command has run since the start of this node, even if its counters were reset afterwards.
+    pub fn has_ever_run(&self, id: CommandId) -> bool {
+        self.command(id).calls > 0 || self.run_before_reset.contains(&(id.0 as usize))
+    }
+
+    /// Whether a query such as FT.SEARCH has needed another shard since the start of this node.
+    pub fn has_queried_other_shards(&self) -> bool {
+        self.has_queried_other_shards
     }
 
     #[inline]

@@ -23,7 +23,10 @@ const IN_TRANSACTION: &str =
 pub(crate) type Owners = Vec<(Option<NodeAddress>, Coverage)>;
 
 /// `None` outside of a cluster. A slot without an owner is an error, unless the caller `accepts_partial` results.
-pub(crate) fn owners(context: &Context<'_>, accepts_partial: bool) -> Result<Option<Owners>, CommandError> {
+pub(crate) fn owners(
+    context: &mut Context<'_>,
+    accepts_partial: bool,
+) -> Result<Option<Owners>, CommandError> {
     let Some(routing) = &context.engine.routing else { return Ok(None) };
     if !routing.cluster_is_up && !context.engine.config.cluster_allow_reads_when_down {
         return Err(CommandError::line("CLUSTERDOWN The cluster is down"));
@@ -32,7 +35,9 @@ pub(crate) fn owners(context: &Context<'_>, accepts_partial: bool) -> Result<Opt
     if !accepts_partial && ranges.any(|(.., owner)| owner == SlotOwner::Unassigned) {
         return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
     }
-    Ok(Some(Coverage::of_owners(routing)))
+    let owners = Coverage::of_owners(routing);
+    context.engine.stats.has_queried_other_shards |= owners.iter().any(|(node, _)| node.is_some());
+    Ok(Some(owners))
 }
 
 /// The results of all shards, in the order of their slots: equal documents then come in one order at every node. `call` sends the

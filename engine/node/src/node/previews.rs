@@ -1,18 +1,20 @@
-//! The previews that `docs/stability.md` lists, and whether a node uses them. That is read from its settings and statistics,
-//! so no request has to note it.
+//! The previews that `docs/stability.md` lists, and whether a node uses them. That is read from its settings,
+//! its statistics and its data. The data counts because a node may only load it, or receive it from another server.
 
 use squall_cluster::needs_partial_mesh;
-use squall_commands::Flag;
 use squall_commands::table::{Group, Row};
+use squall_store::Db;
 
 use super::Node;
 
-/// A part of the server that no swarm covers in full.
+/// A part of the server that no swarm covers in full, or that is known to lose data.
 pub struct Preview {
     /// How its row in the docs begins.
     pub name: &'static str,
     /// Whether it is configured, or has been used.
     pub applies_to: fn(&Node) -> bool,
+    /// The sentence of the log that says why it is a preview.
+    caution: &'static str,
 }
 
 impl Preview {
@@ -21,43 +23,62 @@ impl Preview {
             || has_run(node, |row| row.full_name == "backup|start")
     });
 
+    /// A node cannot tell what has started it, so the program announces this preview itself.
+    pub const HELM_CHART: Preview = Preview::new("the Helm chart", |_| false);
+
     pub const ALL: &[Preview] = &[
         Preview::BACKUPS,
         Preview::new("queries over several shards", |node| {
-            has_run(node, |row| matches!(row.command.name, "ft._shard" | "ts._shard"))
+            // The node that asks and the nodes that answer all take part.
+            node.engine.stats.has_queried_other_shards()
+                || has_run(node, |row| matches!(row.command.name, "ft._shard" | "ts._shard"))
         }),
         Preview::new("whole databases", |node| !node.config().cluster_whole_databases.is_empty()),
         Preview::new("split transactions", |node| node.config().proxy_split_transactions),
         Preview::new("shared parameters", |node| node.engine.shared.has_parameters()),
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
-        Preview::new("shards in a cluster, or with replication", |node| {
-            let config = node.config();
-            config.shards != Some(1) && (config.has_cluster_bus() || config.replicaof.is_some())
-        }),
+        Preview::new("shards", |node| node.config().shards != Some(1)).known_to_lose_data(),
+        Preview::new("expiry between sites", |node| {
+            is_site(node) && any_database(node, |db| db.held_kinds().expiry_times)
+        })
+        .known_to_lose_data(),
         Preview::new("reconciliation of sites", |node| {
             // Another site may take such writes.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
         }),
-        Preview::new("module types between sites", |node| is_site(node) && has_run(node, writes_module_type)),
+        Preview::new("module types between sites", |node| {
+            is_site(node) && any_database(node, |db| db.held_kinds().module_types)
+        }),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
         Preview::new("the commands of Redis 8.12", |node| {
             // Those on strings stand for the requests of Memcached's clients.
             has_run(node, |row| row.command.since == "8.12.0" && row.command.group != Group::String)
+                || any_database(node, |db| db.held_kinds().expiring_members || db.blessed_len() > 0)
         }),
+        Preview::HELM_CHART,
     ];
 
     const fn new(name: &'static str, applies_to: fn(&Node) -> bool) -> Preview {
-        Preview { name, applies_to }
+        Preview { name, applies_to, caution: "This part is less tested than the others" }
+    }
+
+    const fn known_to_lose_data(self) -> Preview {
+        Preview { caution: "This part has known faults that lose data", ..self }
     }
 
     /// The line for the log.
     pub fn notice(&self) -> String {
-        format!("Preview: {}. This part is less tested than the others. See docs/stability.md", self.name)
+        format!("Preview: {}. {}. See docs/stability.md", self.name, self.caution)
     }
 }
 
 fn has_run(Node { engine, .. }: &Node, is_wanted: fn(&Row) -> bool) -> bool {
-    engine.table.rows().iter().any(|row| engine.stats.command(row.id).calls > 0 && is_wanted(row))
+    engine.table.rows().iter().any(|row| engine.stats.has_ever_run(row.id) && is_wanted(row))
+}
+
+fn any_database(node: &Node, is_wanted: fn(&Db) -> bool) -> bool {
+    let keyspace = &node.engine.data.keyspace;
+    (0..keyspace.databases()).any(|number| is_wanted(keyspace.db(number)))
 }
 
 fn is_site(node: &Node) -> bool {
@@ -66,10 +87,4 @@ fn is_site(node: &Node) -> bool {
 
 fn takes_writes_at_risk(node: &Node) -> bool {
     is_site(node) && !node.config().site_refuse_writes
-}
-
-fn writes_module_type(Row { command, .. }: &Row) -> bool {
-    matches!(command.group, Group::Module | Group::Array)
-        && command.flags.has(Flag::Write)
-        && !command.name.starts_with("ft.")
 }

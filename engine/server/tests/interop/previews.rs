@@ -1,48 +1,65 @@
-//! What the log and the docs say about previews.
+//! Each preview that `docs/stability.md` lists reaches the log of a real server.
+//!
+//! A server looks for previews once a second, and once more when it ends. Most cases therefore shut their server down
+//! and read its whole log, which takes no waiting and also shows what the log does not say.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
 use squall_node::Preview;
+use squall_resp::Value;
 
-use crate::harness::{Server, eventually, free_port};
+use crate::client::Client;
+use crate::harness::{Program, Server, eventually, free_port, path_text, run};
 
-/// The previews in the log, sorted, once this one is among them.
-fn announced_with(server: &Server, name: &str) -> Vec<String> {
-    eventually(name, || server.log_text().contains(&format!("Preview: {name}. ")));
-    let name_in = |line: &str| Some(line.split_once("Preview: ")?.1.split_once(". ")?.0.to_owned());
-    let mut names: Vec<_> = server.log_text().lines().filter_map(name_in).collect();
-    names.sort();
-    names
+const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
+
+/// Makes a test of each case, so that the cases run in parallel, and lists the previews that have one.
+macro_rules! cases {
+    ($($case:ident: $name:literal,)*) => {
+        const PREVIEWS_WITH_A_CASE: &[&str] = &[$($name),*];
+
+        mod the_log_names {
+            $(
+                #[test]
+                fn $case() {
+                    super::$case($name);
+                }
+            )*
+        }
+    };
+}
+
+cases! {
+    backups: "backups",
+    queries_over_shards: "queries over several shards",
+    whole_databases: "whole databases",
+    split_transactions: "split transactions",
+    shared_parameters: "shared parameters",
+    partial_mesh: "the partial mesh",
+    shards: "shards",
+    expiry_between_sites: "expiry between sites",
+    reconciliation: "reconciliation of sites",
+    module_types_between_sites: "module types between sites",
+    clusters_as_sites: "clusters as sites",
+    newest_commands: "the commands of Redis 8.12",
+    helm_chart: "the Helm chart",
 }
 
 #[test]
-fn a_preview_is_announced_once_when_it_is_configured_or_used() {
-    for shards in ["1", "3"] {
-        let server = Server::squall(&["--shards", shards, "--io-threads", "1"]);
-        let mut client = server.client();
-        client.done(&["MSET", "a", "1", "b", "2", "c", "3"]);
-        client.done(&["CONFIG", "SET", "proxy-split-transactions", "yes"]);
-        let expected = ["split transactions", "the commands of Redis 8.12"];
-        assert_eq!(announced_with(&server, expected[0]), expected[..1]);
-        for key in ["a", "b", "c"] {
-            client.done(&["BLESS", "SET", key, "NO-EVICT"]);
+fn each_row_of_the_docs_has_a_case_and_is_known_to_the_server() {
+    let known: Vec<&str> = Preview::ALL.iter().map(|preview| preview.name).collect();
+    for (list, names) in [("the cases", PREVIEWS_WITH_A_CASE), ("Preview::ALL", known.as_slice())] {
+        let mut rows = rows_of_the_docs();
+        for name in names {
+            assert_eq!(rows.extract_if(.., |row| row.starts_with(name)).count(), 1, "rows for {name}");
         }
-        assert_eq!(announced_with(&server, expected[1]), expected);
+        assert!(rows.is_empty(), "missing in {list}: {rows:?}");
     }
 }
 
-#[test]
-fn a_site_that_refuses_writes_at_risk_is_no_preview() {
-    let peers = format!("b=127.0.0.1:{}", free_port());
-    let site = ["--appendonly", "yes", "--site-id", "a", "--site-peers", &peers];
-    let server = Server::squall(&[&site[..], &["--site-refuse-writes-at-risk", "yes"]].concat());
-    let mut client = server.client();
-    client.done(&["CONFIG", "SET", "proxy-split-transactions", "yes"]);
-    assert_eq!(announced_with(&server, "split transactions"), ["split transactions"]);
-    client.done(&["CONFIG", "SET", "site-refuse-writes-at-risk", "no"]);
-    announced_with(&server, "reconciliation of sites");
-}
-
-#[test]
-fn the_docs_list_the_same_previews() {
+/// The rows of the table of previews, without the markup of their links.
+fn rows_of_the_docs() -> Vec<String> {
     let page = include_str!("../../../../docs/stability.md");
     let (_, table) = page.split_once("\n| preview |").expect("the page has the table");
     let without_links = |row: &str| {
@@ -53,11 +70,222 @@ fn the_docs_list_the_same_previews() {
             .collect::<String>()
             .replace('[', "")
     };
-    let mut rows: Vec<_> =
-        table.lines().skip(2).map_while(|row| row.strip_prefix("| ")).map(without_links).collect();
-    // The chart is no part of the server.
-    for name in Preview::ALL.iter().map(|preview| preview.name).chain(["the Helm chart"]) {
-        assert_eq!(rows.extract_if(.., |row| row.starts_with(name)).count(), 1, "rows for {name}");
+    table.lines().skip(2).map_while(|row| row.strip_prefix("| ")).map(without_links).collect()
+}
+
+/// The options in this text, behind those of all cases: a log that has only warnings, and no I/O threads, which a
+/// server with shards refuses.
+fn options(text: &str) -> Vec<&str> {
+    "--loglevel warning --io-threads 1".split(' ').chain(text.split_whitespace()).collect()
+}
+
+fn start(text: &str) -> Server {
+    Server::squall(&options(text))
+}
+
+fn call(server: &Server, request: &str) -> Value {
+    server.client().done(&request.split(' ').collect::<Vec<_>>())
+}
+
+/// The names of the previews in a log, sorted.
+fn previews_in(log: &str) -> Vec<String> {
+    let name_in = |line: &str| Some(line.split_once("Preview: ")?.1.split_once(". ")?.0.to_owned());
+    let mut names: Vec<String> = log.lines().filter_map(name_in).collect();
+    names.sort();
+    names
+}
+
+/// Shuts a server down, and returns the previews that it has named in its life.
+fn previews_at_exit(mut server: Server) -> Vec<String> {
+    assert_eq!(server.client().try_ask(&["SHUTDOWN"]), None);
+    assert!(server.await_exit().success());
+    previews_in(&server.log_text())
+}
+
+fn await_preview(server: &Server, name: &str) {
+    eventually(format!("the log names {name}"), || {
+        previews_in(&server.log_text()).iter().any(|it| it == name)
+    });
+}
+
+fn backups(name: &str) {
+    let server = start("");
+    call(&server, "SET key value");
+    call(&server, "SAVE");
+    let data = server.directory();
+    assert!(previews_at_exit(server).is_empty());
+
+    let scratch = tempfile::tempdir().expect("a directory");
+    let target = scratch.path().join("target");
+    let restored = scratch.path().join("restored");
+    for (task, directory) in [("--backup", data.path()), ("--restore", restored.as_path())] {
+        // Standard error is a pipe here, as in a job without a terminal.
+        let output = run(SQUALL, &[task, path_text(&target), "--dir", path_text(directory)], b"");
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(previews_in(&String::from_utf8_lossy(&output.stderr)), [name], "{task}");
     }
-    assert!(rows.is_empty(), "the log says nothing of {rows:?}");
+
+    // The server learns of the backup from the note in its directory.
+    let server = Server::start_in(&data, Program::Squall, &options(""));
+    assert_eq!(previews_at_exit(server), [name]);
+}
+
+fn queries_over_shards(name: &str) {
+    let bus_ports = [free_port(), free_port()];
+    let [asking, answering] =
+        bus_ports.map(|port| start(&format!("--cluster-enabled yes --cluster-port {port}")));
+    call(&asking, "CLUSTER ADDSLOTSRANGE 0 8000");
+    call(&answering, "CLUSTER ADDSLOTSRANGE 8001 16383");
+    call(&asking, &format!("CLUSTER MEET 127.0.0.1 {} {}", answering.port(), bus_ports[1]));
+    eventually("both nodes answer a query", || {
+        !matches!(asking.client().ask(&["TS.MRANGE", "-", "+", "FILTER", "room=hall"]), Value::Error(_))
+    });
+    assert_eq!(previews_at_exit(asking), [name]);
+    assert_eq!(previews_at_exit(answering), [name]);
+}
+
+fn whole_databases(name: &str) {
+    let server = start("--shards 2 --cluster-whole-databases 1");
+    assert_eq!(previews_at_exit(server), ["shards", name]);
+}
+
+fn split_transactions(name: &str) {
+    let server = start("");
+    call(&server, "CONFIG SET proxy-split-transactions yes");
+    // A server that goes on running names it too, and its last look does not repeat the line.
+    await_preview(&server, name);
+    assert_eq!(previews_at_exit(server), [name]);
+}
+
+fn shared_parameters(name: &str) {
+    let proxy_port = free_port();
+    let server = start(&format!("--proxy-port {proxy_port}"));
+    Client::connect(proxy_port).done(&["CONFIG", "SET", "maxmemory", "1gb"]);
+    assert_eq!(previews_at_exit(server), [name]);
+}
+
+fn partial_mesh(name: &str) {
+    let port = free_port();
+    let bus_port = free_port();
+    let text = format!(
+        "--cluster-enabled yes --cluster-port {bus_port} --cluster-seeds 127.0.0.1:{port} --cluster-expect 1 \
+         --cluster-replicas 0 --cluster-full-mesh-nodes-max 0"
+    );
+    await_preview(&Server::start_at(port, &options(&text)), name);
+}
+
+fn shards(name: &str) {
+    assert_eq!(previews_at_exit(start("--shards 3")), [name]);
+    // A replica runs one shard until its promotion, but its operator has already chosen the preview.
+    let primary = start("");
+    let replica = start(&format!("--shards 3 --replicaof 127.0.0.1 {}", primary.port()));
+    assert_eq!(previews_at_exit(replica), [name]);
+    assert!(previews_at_exit(primary).is_empty());
+}
+
+/// The options of a site that uses no preview by its configuration alone.
+fn site_options(id: &str, ports: [u16; 2]) -> String {
+    let [fra, nyc] = ports;
+    format!(
+        "--appendonly yes --site-refuse-writes-at-risk yes --site-id {id} \
+         --site-peers fra=127.0.0.1:{fra} nyc=127.0.0.1:{nyc}"
+    )
+}
+
+/// One site executes a write of `key`. That site, the site that only receives the key, and a server that only loads the
+/// key from the files of the second site all have to name the preview.
+fn check_write_between_sites(name: &str, write: &[&str]) {
+    let ports = [free_port(), free_port()];
+    let receiver_options = site_options("nyc", ports);
+    let writer = Server::start_at(ports[0], &options(&site_options("fra", ports)));
+    let receiver = Server::start_at(ports[1], &options(&receiver_options));
+    eventually("the sites have met", || !matches!(writer.client().ask(write), Value::Error(_)));
+    eventually("the key has arrived", || receiver.client().ask(&["EXISTS", "key"]) == Value::Integer(1));
+    let data = receiver.directory();
+    assert_eq!(previews_at_exit(writer), [name]);
+    assert_eq!(previews_at_exit(receiver), [name]);
+
+    let loader = Server::start_in(&data, Program::Squall, &options(&receiver_options));
+    assert_eq!(previews_at_exit(loader), [name]);
+}
+
+fn expiry_between_sites(name: &str) {
+    check_write_between_sites(name, &["SET", "key", "value", "EX", "1000"]);
+}
+
+fn module_types_between_sites(name: &str) {
+    check_write_between_sites(name, &["JSON.SET", "key", "$", "{}"]);
+}
+
+fn reconciliation(name: &str) {
+    let careful = site_options("fra", [free_port(), free_port()]);
+    assert!(previews_at_exit(start(&careful)).is_empty());
+    let server = start(&careful);
+    call(&server, "CONFIG SET site-refuse-writes-at-risk no");
+    assert_eq!(previews_at_exit(server), [name]);
+}
+
+fn clusters_as_sites(name: &str) {
+    let site = site_options("fra", [free_port(), free_port()]);
+    let server = start(&format!("{site} --cluster-enabled yes --cluster-port {}", free_port()));
+    assert_eq!(previews_at_exit(server), [name]);
+}
+
+fn newest_commands(name: &str) {
+    // The command leaves nothing in the data, and the reset takes it out of the statistics.
+    let server = start("");
+    call(&server, "SPERSIST set MEMBERS 1 member");
+    call(&server, "CONFIG RESETSTAT");
+    assert_eq!(previews_at_exit(server), [name]);
+
+    for write in ["BLESS SET set NO-EVICT", "SEXPIRE set 1000 MEMBERS 1 member"] {
+        let primary = start("");
+        call(&primary, "SADD set member");
+        call(&primary, write);
+        // The replica gets the data in a snapshot, and executes no command.
+        let replica = start(&format!("--replicaof 127.0.0.1 {}", primary.port()));
+        eventually("the key has arrived", || replica.client().ask(&["EXISTS", "set"]) == Value::Integer(1));
+        assert_eq!(previews_at_exit(replica), [name], "{write}");
+    }
+}
+
+fn helm_chart(name: &str) {
+    let notes = include_str!("../../../../packaging/helm/templates/NOTES.txt");
+    assert_eq!(previews_in(notes), [name]);
+    let pod = include_str!("../../../../packaging/helm/templates/statefulset.yaml");
+    assert!(pod.contains("- { name: SQUALL_HELM_CHART, value: \"1\" }"));
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut server = Command::new(SQUALL)
+        .args([
+            "--bind",
+            "127.0.0.1",
+            "--port",
+            &free_port().to_string(),
+            "--dir",
+            path_text(directory.path()),
+        ])
+        .env("SQUALL_HELM_CHART", "1")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the server runs");
+    let lines = BufReader::new(server.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
+    let log_of_start: Vec<String> = lines.take_while(|line| !line.contains("Ready to accept")).collect();
+    server.kill().expect("a child");
+    server.wait().expect("a child");
+    assert_eq!(previews_in(&log_of_start.join("\n")), [name]);
+}
+
+#[test]
+fn a_server_that_is_no_site_may_have_expiry_times_and_module_types() {
+    let server = start("");
+    call(&server, "SET session value EX 1000");
+    call(&server, "JSON.SET cart $ {}");
+    assert!(previews_at_exit(server).is_empty());
+}
+
+#[test]
+fn a_log_that_is_turned_off_stays_empty() {
+    assert!(previews_at_exit(start("--shards 2 --loglevel nothing")).is_empty());
 }

@@ -11,7 +11,7 @@ use super::field_expiry::FieldExpiryIndex;
 use super::series_index::SeriesIndex;
 use crate::collection::Collection;
 use crate::defrag::Defrag;
-use crate::entry::Entry;
+use crate::entry::{Entry, Value};
 use crate::rdb::RDB_VERSION;
 use crate::time_series::Labels;
 
@@ -22,8 +22,37 @@ pub(super) struct DbStats {
     pub expiring_fields: FieldExpiryIndex,
     pub series: SeriesIndex,
     pub blessed: BlessedIndex,
+    pub held_kinds: HeldKinds,
     /// How many entries need each RDB version after the common one.
     newer_entries: BTreeMap<u16, usize>,
+}
+
+/// The kinds of data that a database has ever held, whether a command, a file or another server has brought them.
+/// No flag is cleared, so a caller that looks only now and then also learns of keys that are gone again.
+#[derive(Clone, Copy, Default, Debug)]
+#[non_exhaustive]
+pub struct HeldKinds {
+    /// A key, a field of a hash or a member of a set with an expiry time.
+    pub expiry_times: bool,
+    /// A member of a set with an expiry time.
+    pub expiring_members: bool,
+    /// A JSON document, a time series, a probabilistic type, an array or a vector set.
+    pub module_types: bool,
+}
+
+impl HeldKinds {
+    /// Notes the value of an entry. `field_expiry` is the earliest expiry time among its fields or members.
+    #[inline]
+    fn note_value(&mut self, entry: &Entry, field_expiry: Option<UnixMs>) {
+        match entry.object() {
+            Some(Value::Module(_) | Value::Array(_)) => self.module_types = true,
+            Some(value) if field_expiry.is_some() => {
+                self.expiry_times = true;
+                self.expiring_members |= matches!(value, Value::Set(_));
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Totals over all entries.
@@ -51,7 +80,9 @@ impl DbStats {
         self.blessed.insert(entry);
         self.totals.bytes += entry.memory_bytes();
         self.add_expiry(entry.expire_at());
-        self.expiring_fields.insert(entry.next_field_expiry(), entry.key());
+        let field_expiry = entry.next_field_expiry();
+        self.expiring_fields.insert(field_expiry, entry.key());
+        self.held_kinds.note_value(entry, field_expiry);
         self.count_version(entry.rdb_version());
         if let Some(labels) = entry.series_labels() {
             self.series.replace(None, Some(labels), entry.key());
@@ -91,6 +122,7 @@ impl DbStats {
     #[inline]
     pub fn update(&mut self, before: &EntryStats, after: &EntryStats, entry: &Entry) {
         self.totals.bytes = self.totals.bytes + after.bytes - before.bytes;
+        self.held_kinds.note_value(entry, after.field_expiry);
         if after.field_expiry != before.field_expiry {
             self.update_field_expiry(before, after, entry.key());
         }
@@ -132,6 +164,7 @@ impl DbStats {
 
     fn add_expiry(&mut self, expire_at: Option<UnixMs>) {
         if let Some(at) = expire_at {
+            self.held_kinds.expiry_times = true;
             self.totals.volatile += 1;
             self.totals.expiry_ms_sum += u128::from(at.0);
             self.expiry_sweep.lower_earliest(at);

@@ -19,6 +19,7 @@ mod series_index;
 mod snapshot;
 
 use db_stats::DbStats;
+pub use db_stats::HeldKinds;
 pub use entry_mut::EntryMut;
 pub use expire::SweepProgress;
 use partition_lens::PartitionLens;
@@ -94,13 +95,20 @@ impl Db {
 
     /// An empty database with the same settings.
     pub(crate) fn empty_like(&self) -> Db {
-        Db { new_entry_access: self.new_entry_access, ..Db::empty(self.locator.clone()) }
+        let mut db = Db { new_entry_access: self.new_entry_access, ..Db::empty(self.locator.clone()) };
+        db.stats.held_kinds = self.stats.held_kinds;
+        db
+    }
+
+    /// The kinds of data that this database holds or has held.
+    pub fn held_kinds(&self) -> HeldKinds {
+        self.stats.held_kinds
     }
 
     /// Changes the order of keys. The database is empty.
     pub(crate) fn reseed(&mut self, seed: u64) {
         let locator = KeyLocator::seeded(self.locator.partitioning(), seed);
-        *self = Db { new_entry_access: self.new_entry_access, ..Db::empty(locator) };
+        *self = Db { locator, ..self.empty_like() };
     }
 
     /// Sets the access word for entries that are stored from now on.
