@@ -6,6 +6,21 @@ use std::{env, fs};
 
 const DIGITS: usize = 8;
 
+/// The files that the programs are built from, as patterns of git. `:/` is the root of the checkout, and `:/!` excludes.
+const SOURCES: &[&str] = &[
+    ":/Cargo.*",
+    ":/.cargo",
+    ":/engine",
+    ":/guest",
+    ":/net",
+    ":/scenarios",
+    ":/sim",
+    ":/!*/tests/*",
+    ":/!*/examples/*",
+    ":/!*.md",
+    ":/!scenarios/planted",
+];
+
 fn main() {
     println!("cargo::rerun-if-env-changed=SQUALL_COMMIT");
     println!("cargo::rerun-if-env-changed=SQUALL_VERSION");
@@ -29,9 +44,21 @@ fn of_package() -> Option<String> {
 fn of_checkout() -> Option<String> {
     // Unpacked sources may lie within another project's checkout.
     git(&["rev-parse", "--show-prefix"]).filter(|prefix| prefix == "engine/version/")?;
-    // Each commit and checkout appends to the reflog. Without one, this script runs for every build.
-    println!("cargo::rerun-if-changed={}", git(&["rev-parse", "--git-path", "logs/HEAD"])?);
-    git(&["rev-parse", "HEAD"])
+    let commit = git(&["rev-parse", "HEAD"])?;
+
+    // Whenever this script runs, cargo links the programs again, which takes minutes. So it asks to be run only when the
+    // commit that it has found can become untrue.
+    let changes = git(&[&["--no-optional-locks", "status", "--porcelain", "--"], SOURCES].concat())?;
+    if changes.is_empty() {
+        // The commit has exactly these sources, whatever is committed later, until one of them changes.
+        for source in git(&[&["ls-files", "--"], SOURCES].concat())?.lines() {
+            println!("cargo::rerun-if-changed={source}");
+        }
+    } else {
+        // No commit has these sources yet, but the next one may. Each commit and checkout appends to the reflog.
+        println!("cargo::rerun-if-changed={}", git(&["rev-parse", "--git-path", "logs/HEAD"])?);
+    }
+    Some(commit)
 }
 
 fn git(arguments: &[&str]) -> Option<String> {
