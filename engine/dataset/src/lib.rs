@@ -268,7 +268,9 @@ impl Dataset {
 
     /// The number of keys in a slot, over all databases.
     pub fn keys_in_slot(&self, slot: Slot) -> usize {
-        (0..self.keyspace.databases()).map(|db| self.keyspace.db(db).slot_len(slot)).sum()
+        // Callers ask for thousands of slots in a row, and most databases are empty.
+        let databases = (0..self.keyspace.databases()).map(|db| self.keyspace.db(db));
+        databases.filter(|db| !db.is_empty()).map(|db| db.slot_len(slot)).sum()
     }
 }
 
