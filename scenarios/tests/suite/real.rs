@@ -262,7 +262,10 @@ fn await_that(what: &str, mut is_so: impl FnMut() -> bool) {
 #[test]
 fn an_interrupted_run_leaves_no_process_and_no_file() {
     let server = server_binary();
-    let place = Place::with(&SHORT.replace("lasting = \"4s\"", "lasting = \"60s\""));
+    // The run must not end by itself before the signal arrives.
+    let long = SHORT.replace("duration = \"4s\"", "duration = \"60s\"");
+    assert_ne!(long, SHORT);
+    let place = Place::with(&long);
     let mut run = place
         .command(&["--server", server.to_str().expect("a path of letters")])
         .stdout(Stdio::null())
