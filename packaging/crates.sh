@@ -12,7 +12,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # The crates as they would be published.
-internal=(--exclude squall-bench --exclude squall-oracle --exclude squall-testkit)
+internal=(--exclude squall-bench --exclude squall-fuzz --exclude squall-oracle --exclude squall-testkit)
 CARGO_TARGET_DIR=$work cargo package --quiet --workspace "${internal[@]}" --no-verify --allow-dirty
 mkdir -p "$work/$name/.cargo" "$work/$name/crates"
 cargo vendor --quiet --locked --versioned-dirs "$work/$name/crates" > /dev/null
@@ -30,7 +30,7 @@ done
     echo 'directory = "crates"'
     echo
     # A crate has neither the flags of the checkout nor its profile.
-    cat .cargo/config.toml
+    sed '/^\[target/,$d' .cargo/config.toml
     echo
     sed -n '/^\[profile.release/,$p' Cargo.toml
 } > "$work/$name/.cargo/config.toml"

@@ -8,7 +8,12 @@ use squall_resp::{Output, OwnedArgs};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&choice, bytes)) = data.split_first() else { return };
-    let limits = Limits { value_bytes_max: 64, keys_bytes_max: 4096, keys_per_call: 2, is_authenticated: choice & 1 == 0 };
+    let limits = Limits {
+        value_bytes_max: 64,
+        keys_bytes_max: 4096,
+        keys_per_call: 2,
+        is_authenticated: choice & 1 == 0,
+    };
     let (mut decoder, mut command, mut output) = (Decoder::default(), OwnedArgs::default(), Output::new());
     let (mut start, mut end) = (0, 0);
     while end < bytes.len() {

@@ -5,7 +5,7 @@
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use squall_node::check::shard_in;
-use squall_node::{Config, check_users, CONFIG_READER};
+use squall_node::{CONFIG_READER, Config, check_users};
 
 fuzz_target!(|data: &[u8]| {
     let Some((choice, input)) = data.split_first() else { return };

@@ -301,14 +301,13 @@ fn tls_streams_work_in_both_directions() {
 fn a_stalled_handshake_times_out() {
     in_host(async |host, directory| {
         host.configure_tls(tls_settings(directory)).await.expect("good certificates");
+        host.set_tls_accept_timeout(std::time::Duration::from_millis(10));
         let everywhere = Endpoint::Tls(Address { host: "127.0.0.1".to_owned(), port: 0 });
         let mut listener = host.listen(&everywhere, 16).await.expect("listens");
         let address = Address { host: "127.0.0.1".to_owned(), port: port_of(listener.endpoint()) };
         let mut silent = host.connect(&address, None).await.expect("connects");
         let mut accepted = listener.accept().await.expect("accepts");
         silent.write_all(&[0x16, 3, 1]).await.expect("sent");
-        // From here on, simulated time skips all waiting.
-        tokio::time::pause();
         let error = accepted.read_u8().await.expect_err("nothing was agreed");
         assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
         let error = accepted.write_all(b"more").await.expect_err("it has failed for good");

@@ -2,8 +2,8 @@
 //! client, a failover, and the checker that finds two holders of one lock.
 //!
 //! ```text
-//! cargo run -p squall-sim --example lock_service
-//! cargo test -p squall-sim --example lock_service
+//! cargo run --example lock_service
+//! cargo test --example lock_service
 //! ```
 //!
 //! The service has a common design: a primary grants leases and copies them to its backup from time to time. If a

@@ -71,6 +71,13 @@ impl RealHost {
         Ok(host.block_on(runtime, body))
     }
 
+    /// Sets how long the TLS handshake of an accepted connection may take, until TLS is configured again. It exists so
+    /// that a test need not wait ten seconds, and is no stable interface.
+    #[doc(hidden)]
+    pub fn set_tls_accept_timeout(&self, timeout: std::time::Duration) {
+        self.shared.tls.set_accept_timeout(timeout);
+    }
+
     fn new(start: Instant, disk: RealDisk, tls: SharedTlsConfigs) -> RealHost {
         let mono = Mono::default() + Nanos(elapsed_nanos(start));
         let last_reading = Cell::new(Now { mono, unix_us: wall_us() });

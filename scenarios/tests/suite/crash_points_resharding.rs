@@ -12,6 +12,7 @@ use squall_resp::Value;
 use squall_sim::{
     Client, DiskFault, MachineId, MachineStatus, SimHost, Size, TornTail, World, WorldOptions, run,
 };
+use squall_testkit::{in_parallel, sample};
 
 const LOG: &str = "appendonly yes\nappendfsync always";
 const SNAPSHOT: &str = "save 3600 1";
@@ -197,16 +198,12 @@ fn sweep_restart(files: &'static str, from: u16, to: u16) {
 
 #[test]
 fn snapshots_are_resharded_or_stay() {
-    for (from, to) in [(1, 2), (2, 3), (2, 1)] {
-        sweep_restart(SNAPSHOT, from, to);
-    }
+    in_parallel(sample(3, [(2, 3), (1, 2), (2, 1)]), |(from, to)| sweep_restart(SNAPSHOT, from, to));
 }
 
 #[test]
 fn append_only_files_are_resharded_or_stay() {
-    for (from, to) in [(1, 2), (3, 2), (2, 1)] {
-        sweep_restart(LOG, from, to);
-    }
+    in_parallel(sample(3, [(1, 2), (3, 2), (2, 1)]), |(from, to)| sweep_restart(LOG, from, to));
 }
 
 #[test]

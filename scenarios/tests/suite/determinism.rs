@@ -12,7 +12,7 @@ pub(crate) fn server_binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| {
         let binary = Path::new(env!("CARGO_BIN_EXE_squall")).with_file_name("squall-server");
-        assert!(binary.exists(), "build the server first: cargo test -p squall-server --no-run");
+        assert!(binary.exists(), "build the server first: cargo build --bin squall-server");
         binary
     })
 }

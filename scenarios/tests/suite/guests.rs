@@ -319,7 +319,7 @@ fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_o
     let socket = folder.path().join("real.sock");
     let _real_server = std::os::unix::net::UnixListener::bind(&socket).expect("a socket");
     let unix = format!("socket.socket(socket.AF_UNIX).connect('{}')", socket.display());
-    for (code, status, message) in [
+    let programs = [
         ("while True: pass", 4, "has computed for 1 s without a system call"),
         ("e = os.eventfd(1); os.eventfd_write(e, 2**64 - 2)", 4, "the call `write`"),
         ("while True: os.write(1, b'x' * 9999)", 5, "MB of output"),
@@ -328,7 +328,8 @@ fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_o
         ("socket.gethostbyname('example.invalid')", 6, "looked up `example.invalid`"),
         ("socket.create_connection(('192.0.2.1', 80))", 6, "connected to 192.0.2.1:80"),
         (&unix, 6, "connected to the socket"),
-    ] {
+    ];
+    for (code, status, message) in squall_testkit::sample(3, programs) {
         // Even a program that would hide its error does not pass.
         let exec = format!("{PING}; python3 -S -c \"import os, socket\n{code}\"; true");
         let run = squall(&folder, &["run", "scenario.toml", "--seeds", "1..50", "--exec", &exec]);

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use squall_testkit::{in_parallel, sample};
 use tempfile::TempDir;
 
 use crate::guests::{PING, assert_passes_twice_alike, has, project, report, squall, text};
@@ -108,18 +109,31 @@ fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
         "names": ["c=", "a=o d d/b=n", "a=n d", "a=n", ""], "synced names": ["c="],
         "wal full": ["all"], "delete extra": ["all"], "wal off": ["all", "fewer"],
     });
-    let (soon, late, crashed) =
-        (states_after("power-loss", 12, 1), states_after("power-loss", 1, 31), states_after("crash", 1, 1));
-    for (case, possible) in possible.as_object().expect("a table") {
-        let [possible, found] = [possible, &soon[case]].map(|states| states.as_array().expect("a list"));
-        assert!(found.iter().all(|state| possible.contains(state)), "{case}: {found:?}");
-        assert!(
-            possible.get(1).is_none_or(|lost| found.contains(lost) && found.len() > 1),
-            "{case}: {found:?}"
-        );
-        assert_eq!([&late[case][0], &crashed[case][0]], [&possible[0]; 2], "{case}");
-    }
-    assert_eq!([&soon["memory"], &crashed["memory"]], [&json!(["False False"]), &json!(["True True"])]);
+    // The kind of fault, how often it happens, and its delay in seconds. The sample has one early loss of power and the crash.
+    let faults = [("power-loss", 1, 1), ("power-loss", 12, 1), ("crash", 1, 1), ("power-loss", 1, 31)];
+    in_parallel(sample(2, faults), |(kind, rounds, delay)| {
+        let states = states_after(kind, rounds, delay);
+        let may_lose = kind == "power-loss" && delay == 1;
+        for (case, possible) in possible.as_object().expect("a table") {
+            let possible = possible.as_array().expect("a list");
+            let found = states[case].as_array().expect("a list");
+            if !may_lose {
+                assert_eq!(found[0], possible[0], "{case}, {kind} after {delay} s");
+                continue;
+            }
+            assert!(found.iter().all(|state| possible.contains(state)), "{case}: {found:?}");
+            // What a loss of power takes is drawn, so only many rounds are sure to show the worst state and another one.
+            if rounds > 1 {
+                let has_variety = possible.get(1).is_none_or(|lost| found.contains(lost) && found.len() > 1);
+                assert!(has_variety, "{case}: {found:?}");
+            }
+        }
+        if may_lose {
+            assert_eq!(states["memory"], json!(["False False"]));
+        } else if kind == "crash" {
+            assert_eq!(states["memory"], json!(["True True"]));
+        }
+    });
 }
 
 #[test]

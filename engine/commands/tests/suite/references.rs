@@ -97,7 +97,7 @@ fn check_page(name: &str, tables: &str) {
     }
     assert!(
         shown == tables,
-        "write {name} again: SQUALL_UPDATE_DOCS=1 cargo test -p squall-commands the_page_for"
+        "write {name} again: SQUALL_UPDATE_DOCS=1 cargo test --test commands the_page_for"
     );
 }
 

@@ -3,7 +3,7 @@
 //! that wait. The world checks each state for a second primary in a term, and for a second committed history.
 //!
 //! Of the messages of one kind between two members, the latest is on its way; the others are lost.
-//! `GROUP_WALKS=100000 cargo test -p squall-group order_of_events` tries more than the test does.
+//! `GROUP_WALKS=100000 cargo test --test group order_of_events` tries more than the test does.
 
 use std::collections::{BTreeMap, BTreeSet};
 

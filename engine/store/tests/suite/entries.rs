@@ -1,5 +1,5 @@
 //! Tests of all changes of an entry's block, small enough for Miri:
-//! `cargo +nightly miri test -p squall-store --test suite entries::`.
+//! `cargo +nightly miri test -p squall-store --test store entries::`.
 
 use bytes::Bytes;
 use squall_clock::UnixMs;

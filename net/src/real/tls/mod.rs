@@ -14,6 +14,7 @@ mod verifier;
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::crypto::CryptoProvider;
@@ -41,6 +42,8 @@ pub(super) struct TlsConfigs {
     /// For connections of other servers, which always need a certificate. `None` if no CA is configured.
     mutual: Option<Arc<ServerConfig>>,
     client: Arc<ClientConfig>,
+    /// How long the handshake of an accepted connection may take.
+    accept_timeout: Duration,
 }
 
 /// Who connects to a listener.
@@ -57,6 +60,14 @@ impl SharedTlsConfigs {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(prepared);
     }
 
+    /// Changes the timeout of the current settings, if there are any.
+    pub fn set_accept_timeout(&self, timeout: Duration) {
+        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(prepared) = current.as_mut() {
+            prepared.accept_timeout = timeout;
+        }
+    }
+
     fn current(&self) -> RwLockReadGuard<'_, Option<TlsConfigs>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -69,7 +80,7 @@ impl SharedTlsConfigs {
             Accepts::Clients => &prepared.server,
             Accepts::Servers => prepared.mutual.as_ref().ok_or_else(not_configured)?,
         };
-        Ok(TlsSocket::accept(TlsAcceptor::from(config.clone()), stream))
+        Ok(TlsSocket::accept(TlsAcceptor::from(config.clone()), stream, prepared.accept_timeout))
     }
 
     /// Performs a handshake as the client of `host`.
@@ -120,7 +131,12 @@ impl TlsConfigs {
             None => identity.clone(),
         };
         let client = client(&provider, &versions, &authorities, own, shown)?;
-        Ok(TlsConfigs { server: Arc::new(server), mutual, client: Arc::new(client) })
+        Ok(TlsConfigs {
+            server: Arc::new(server),
+            mutual,
+            client: Arc::new(client),
+            accept_timeout: stream::HANDSHAKE_TIMEOUT,
+        })
     }
 }
 

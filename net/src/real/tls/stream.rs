@@ -19,7 +19,7 @@ use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, TlsStream};
 use super::verifier;
 use crate::CertifiedNames;
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(in crate::real) struct TlsSocket(State);
 
@@ -36,8 +36,8 @@ struct PendingHandshake {
 }
 
 impl TlsSocket {
-    pub fn accept(acceptor: TlsAcceptor, stream: TcpStream) -> TlsSocket {
-        let deadline = Box::pin(tokio::time::sleep(HANDSHAKE_TIMEOUT));
+    pub fn accept(acceptor: TlsAcceptor, stream: TcpStream, timeout: Duration) -> TlsSocket {
+        let deadline = Box::pin(tokio::time::sleep(timeout));
         TlsSocket(State::Handshaking(Box::new(PendingHandshake {
             handshake: acceptor.accept(stream),
             deadline,

@@ -5,7 +5,7 @@ use squall_commands::table::Group;
 use squall_resp::Value;
 use squall_testkit::Request;
 
-use super::corpus::{for_each, key_places, row_of};
+use super::corpus::{for_each, for_sample, key_places, row_of};
 use super::state::{FILLER_DB, SETTINGS, State, assert_same, bytes_of, call, done, keys, play, state};
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
@@ -92,7 +92,7 @@ fn a_rewind_undoes_all_that_the_old_primary_changed() {
 /// later slot. The second half of the requests comes meanwhile.
 #[test]
 fn a_slot_migration_carries_all_that_changes_meanwhile() {
-    for_each(|case, _| {
+    for_sample(5, |case, _| {
         let stays = |request: &&Request| {
             row_of(request)
                 .is_none_or(|row| !row.command.writes_beyond_keys() || row.command.group == Group::Module)

@@ -11,7 +11,7 @@ use squall_oracle::sequence::{CLIENTS, Sequence};
 use squall_oracle::server::{Server, ServerInfo, ServerLocation};
 use squall_oracle::{grammar, show};
 use squall_resp::OwnedArgs;
-use squall_testkit::{Request, parse_command};
+use squall_testkit::{Request, parse_command, sample};
 
 const FAILURES_MAX: usize = 12;
 const SEEDS: u64 = 6;
@@ -44,12 +44,20 @@ pub struct Case {
 }
 
 /// Runs `check` for each case and the one after it, and names all that fail.
+pub fn for_each(check: impl FnMut(&Case, &Case)) {
+    for_sample(1, check);
+}
+
+/// Runs a slow `check` as [`for_each`] does, but outside CI only for every `step`th case. A case that `SQUALL_CASE` names always runs.
 #[allow(clippy::disallowed_methods, reason = "it only chooses the cases")]
-pub fn for_each(mut check: impl FnMut(&Case, &Case)) {
-    let (mut failed, only) = (Vec::new(), std::env::var("SQUALL_CASE").unwrap_or_default());
-    for (case, next) in
-        cases().iter().zip(cases().iter().cycle().skip(1)).filter(|(case, _)| case.name.contains(&only))
-    {
+pub fn for_sample(step: usize, mut check: impl FnMut(&Case, &Case)) {
+    let pairs = cases().iter().zip(cases().iter().cycle().skip(1));
+    let chosen = match std::env::var("SQUALL_CASE") {
+        Ok(only) => pairs.filter(|(case, _)| case.name.contains(&only)).collect(),
+        Err(_) => sample(step, pairs),
+    };
+    let mut failed = Vec::new();
+    for (case, next) in chosen {
         if catch_unwind(AssertUnwindSafe(|| check(case, next))).is_err() {
             let shown =
                 case.requests.iter().map(|request| format!("{:.200}\n", show::format_request(request)));

@@ -5,7 +5,7 @@ use squall_oracle::show::format_request;
 use squall_resp::Value;
 use squall_testkit::Request;
 
-use super::corpus::{args_of, for_each, row_of};
+use super::corpus::{args_of, for_sample, row_of};
 use super::state::{Keys, SETTINGS, bytes_of, call, differences, done, items, keys, send};
 use crate::mesh::{A, B, Mesh};
 
@@ -31,7 +31,7 @@ fn name_of(request: &Request) -> &'static str {
 /// changes a key of database 0, and both get an error or what an empty server would answer.
 #[test]
 fn a_user_neither_changes_nor_sees_keys_without_the_right() {
-    for_each(|case, _| {
+    for_sample(5, |case, _| {
         let mut mesh = Mesh::of(2, SETTINGS);
         for at in [A, B] {
             done(&mut mesh, at, "ACL SETUSER keyless on nopass +@all");

@@ -53,17 +53,8 @@ impl MutantBuild {
 
     /// The output of a test of the node, if it fails with one of the bugs. The first call builds those tests.
     pub fn failure_of_node_test(&self, bug: &str, test: &str) -> Result<Option<String>, String> {
-        let mut command = self.cargo(&[
-            "test",
-            "--profile=quick",
-            "-p",
-            "squall-node",
-            "--test",
-            "suite",
-            "--",
-            "--exact",
-            test,
-        ]);
+        // With `--package`, cargo would select other features of the libraries, and compile the engine again.
+        let mut command = self.cargo(&["test", "--profile=quick", "--test", "node", "--", "--exact", test]);
         let output = command.env(SWITCH, bug).output().map_err(|error| format!("cargo: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         match text.contains("running 1 test") {

@@ -15,6 +15,7 @@ use std::ops::RangeInclusive;
 use squall_scenarios::run::play::record;
 use squall_scenarios::run::run_record::RunRecord;
 use squall_scenarios::{MEASURES, Measures, RunOptions, Scenario};
+use squall_testkit::{in_parallel, sample};
 
 /// A scenario, and the true values of some measures in it.
 struct Calibration {
@@ -26,7 +27,7 @@ struct Calibration {
 }
 
 /// Counts, bytes or nanoseconds.
-type Truth = Box<dyn Fn(&RunRecord) -> RangeInclusive<u64>>;
+type Truth = Box<dyn Fn(&RunRecord) -> RangeInclusive<u64> + Send>;
 
 /// Faults and orders happen for this long. Clients go on until a write after that has been acknowledged.
 fn lasting(seconds: u64) -> Calibration {
@@ -177,7 +178,7 @@ fn every_measure_has_a_calibration() {
 
 #[test]
 fn every_measure_reports_the_truth() {
-    let errors: Vec<String> = all().iter().flat_map(Calibration::errors).collect();
+    let errors = in_parallel(all(), |calibration| calibration.errors()).concat();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
@@ -185,7 +186,7 @@ fn every_measure_reports_the_truth() {
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn every_measure_reports_the_truth_about_programs() {
     if crate::guests::has("python3 -V") {
-        let errors: Vec<String> = programs::all().iter().flat_map(Calibration::errors).collect();
+        let errors = in_parallel(sample(8, programs::all()), |calibration| calibration.errors()).concat();
         assert!(errors.is_empty(), "{}", errors.join("\n"));
     }
 }
