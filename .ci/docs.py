@@ -213,7 +213,7 @@ class Terminal:
             time.sleep(POLL_SECONDS)
 
     def run(self, block: Block) -> None:
-        text = re.sub(r"cargo run --profile quick --bin (\S+) --", r"\1", block.text)
+        text = re.sub(r"cargo run --bin (\S+) --", r"\1", block.text)
         for replacement in block.arguments("replace"):
             old, new = shlex.split(replacement)
             if old not in text:

@@ -2,8 +2,8 @@
 """Counts the instructions of lone requests with Valgrind, and fails if one takes a tenth more than is recorded.
 
 The count covers the task of the connection: reading, the turn, and writing. It leaves out the event loop and the
-timers, whose share depends on the speed of the machine. The recorded counts are those of the dev profile as `.ci/run`
-builds it. They change with the compiler, too.
+timers, whose share depends on the speed of the machine. Counts are recorded for each profile: `.ci/run` checks
+`dev`, and `.ci/weekly` checks `release`, which users get. They change with the compiler, too.
 """
 
 import argparse
@@ -38,11 +38,10 @@ REQUESTS = [
 ]
 
 
-def build() -> Path:
-    settings = {"CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "0"}
-    # For its tests, the server is built with the features that it has in CI.
-    subprocess.run(["cargo", "test", "--no-run", "--test", "interop"], cwd=ROOT, env=os.environ | settings, check=True)
-    return ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/squall-server"
+def build(profile: str) -> Path:
+    subprocess.run(["cargo", "build", f"--profile={profile}", "--bin", "squall-server"], cwd=ROOT, check=True)
+    folder = "debug" if profile == "dev" else profile
+    return ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / folder / "squall-server"
 
 
 @contextlib.contextmanager
@@ -109,21 +108,24 @@ def count(server: Path) -> dict[str, int]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("server", nargs="?", type=Path, help="squall-server; by default it is built as in .ci/run")
+    parser.add_argument("server", nargs="?", type=Path, help="squall-server; by default it is built")
+    parser.add_argument("--profile", choices=["dev", "release"], default="dev", help="the profile of the server")
     parser.add_argument("--record", action="store_true", help=f"write the counts to {RECORDED.name}")
     arguments = parser.parse_args()
-    counts = count(arguments.server or build())
+    counts = count(arguments.server or build(arguments.profile))
+    key = platform.machine() if arguments.profile == "dev" else f"{platform.machine()} {arguments.profile}"
     recorded: dict[str, dict[str, int]] = json.loads(RECORDED.read_text())
     if arguments.record:
-        recorded[platform.machine()] = counts
+        recorded[key] = counts
         RECORDED.write_text(json.dumps(recorded, indent=2) + "\n")
-    if (before := recorded.get(platform.machine())) is None:
-        print(f"{counts}: no counts are recorded for {platform.machine()}")
+    if (before := recorded.get(key)) is None:
+        print(f"{counts}: no counts are recorded for {key}")
         return
     for name, now in counts.items():
         print(f"{name:8} {now:7} instructions, {now / before[name] - 1:+.1%} from {before[name]}")
     if grown := [name for name, now in counts.items() if now > before[name] * (1 + GROWTH_MAX)]:
-        sys.exit(f"grown by over {GROWTH_MAX:.0%}: {', '.join(grown)}. If that is meant: .ci/instructions.py --record")
+        remedy = f".ci/instructions.py --profile {arguments.profile} --record"
+        sys.exit(f"grown by over {GROWTH_MAX:.0%}: {', '.join(grown)}. If that is meant: {remedy}")
 
 
 if __name__ == "__main__":
