@@ -130,7 +130,10 @@ fault = [{ at = "0s", for = "60s", fault = "partition", left = ["east"], right =
 "#,
     );
     let script = r#"ping() { exec 3<>/dev/tcp/${1/://} && printf '*1\r\n$4\r\nPING\r\n' >&3 && read -t $2 <&3; }
-echo "$SQUALL_ZONE asks $1"; ping $1 30 && ! ping $2 1"#;
+echo "$SQUALL_ZONE asks $1"; ping $1 30 || exit
+# The faults begin with the first command, so the other side may answer for another moment.
+while ping $2 1; do ((SECONDS < 10)) || exit; done
+ping $1 30"#;
     fs::write(folder.0.path().join("ask"), script).expect("it can be written");
     let network = 1 + std::process::id() % 250;
     let told = folder.squall(&format!(
