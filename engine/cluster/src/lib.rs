@@ -15,7 +15,8 @@
 //! - `durability`: what must be on disk before it is announced; `nodes_conf`: the file nodes.conf;
 //! - `slot_migration`: atomic migration of whole slots (CLUSTER MIGRATESLOTS);
 //! - `admin`: orders of operators; `status`: answers to CLUSTER INFO, NODES and the like; `probes`: rare events that
-//!   test runs should reach.
+//!   test runs should reach;
+//! - `old_names`: methods of release 0.1.0 that now belong to the parts of a cluster.
 //!
 //! How to call it: after any call, poll events until there are none, then wait for input, or until
 //! `poll_timeout`. The behaviour is that of Redis Cluster as documented, and as observed of redis-server 7.0.
@@ -46,6 +47,7 @@ mod management;
 mod member;
 mod members;
 mod nodes_conf;
+mod old_names;
 mod options;
 mod partial_mesh;
 mod probes;
