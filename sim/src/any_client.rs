@@ -8,7 +8,7 @@ use crate::client::{CallError, Client};
 use crate::cluster_client::ClusterClient;
 use crate::host::SimHost;
 use crate::testbed::{Testbed, TestbedHost};
-use crate::workload::Workload;
+use crate::workload::{WorkSpec, Workload};
 
 /// A client that talks to a list of nodes or to a cluster.
 pub enum AnyClient<H: Host = SimHost> {
@@ -24,6 +24,11 @@ const CLUSTER_ATTEMPTS_MAX: usize = 4;
 impl<H: TestbedHost> AnyClient<H> {
     /// The client that a workload asks for. `nodes` are the addresses that it knows at first.
     pub fn for_workload(host: &H, nodes: &[String], workload: &Workload) -> AnyClient<H> {
+        AnyClient::for_spec(host, nodes, &workload.clone().into())
+    }
+
+    /// Like [`AnyClient::for_workload`], for a [`WorkSpec`].
+    pub fn for_spec(host: &H, nodes: &[String], workload: &WorkSpec) -> AnyClient<H> {
         if workload.proxy {
             let client = Client::logged_in(host, workload.addresses_of(host, nodes), workload.timeout.0);
             return AnyClient::NodeList(client.with_database(workload.database));

@@ -6,7 +6,7 @@
 use std::fmt::Write;
 
 use squall_driver::{CONFIG_READER, Config};
-use squall_sim::WorkloadKind;
+use squall_sim::WorkKind;
 use toml::Spanned;
 
 use crate::format::file::{NodeSpec, Scenario};
@@ -190,7 +190,7 @@ impl Scenario {
     /// A setting with which the simulated nodes could not be judged, or could not reach each other.
     pub(crate) fn lockout(&self) -> Option<String> {
         let mut works = self.clients.iter().map(|group| group.get_ref().work.kind);
-        if works.any(|kind| kind == WorkloadKind::CompareAndSwap) && self.login().is_some() {
+        if works.any(|kind| kind == WorkKind::CompareAndSwap) && self.login().is_some() {
             return Some("the clients of compare-and-swap have no password for memcached-port".to_owned());
         }
         self.judged_nodes().find_map(|node| {

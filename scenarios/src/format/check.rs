@@ -8,7 +8,7 @@ use squall_driver::sentinel::parse_sentinel_file;
 use squall_driver::{CONFIG_READER, Probe};
 use squall_net::Address;
 use squall_sim::is_role;
-use squall_sim::{PROXY_PORT, WorkloadKind};
+use squall_sim::{PROXY_PORT, WorkKind};
 use toml::Spanned;
 
 use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Zone};
@@ -76,7 +76,7 @@ impl Scenario {
     /// The redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
-        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
+        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::KeyspaceEvents) {
             text.push_str("notify-keyspace-events KA\n");
         }
         text.push_str(&self.management_config(node));

@@ -74,7 +74,11 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
             scenario.server.insert("memcached-port".to_owned(), Setting::Number(MEMCACHED_PORT.into()));
         }
         let count = *pick(rng, &[2, 3]);
-        scenario.clients.push(unspanned(ClientGroup { name: format!("plain-{name}"), count, work }));
+        scenario.clients.push(unspanned(ClientGroup {
+            name: format!("plain-{name}"),
+            count,
+            work: work.into(),
+        }));
     }
     zeros.dedup();
     scenario.expectations.extend(zeros.into_iter().map(expect_zero).map(unspanned));

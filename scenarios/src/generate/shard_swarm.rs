@@ -139,7 +139,7 @@ fn writers(names: &[String], wait: Option<WriteConfirmation>) -> ClientGroup {
         wait,
         ..Workload::on_nodes(WorkloadKind::Appends, names.to_vec(), 500)
     };
-    ClientGroup { name: "w".to_owned(), count: 3, work }
+    ClientGroup { name: "w".to_owned(), count: 3, work: work.into() }
 }
 
 fn crash(rng: &mut ChaCha8Rng, node: String, may_lose_power: bool) -> Fault {

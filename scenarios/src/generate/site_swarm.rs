@@ -247,19 +247,22 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], shape: Shape) -> Vec<
             groups.push(ClientGroup {
                 name: format!("{}-{}", site.name, kind.name_and_meaning().0),
                 count: 1,
-                work,
+                work: work.into(),
             });
         }
     }
-    groups.extend(sites.iter().map(|site| ClientGroup {
-        name: format!("{}-sessions", site.name),
-        count: 1,
-        work: Workload {
-            rate: 6.0,
-            keys: 1,
-            lease: Span::from_millis(500),
-            ..Workload::on_nodes(WorkloadKind::Sessions, site.nodes.clone(), 500)
-        },
+    groups.extend(sites.iter().map(|site| {
+        ClientGroup {
+            name: format!("{}-sessions", site.name),
+            count: 1,
+            work: Workload {
+                rate: 6.0,
+                keys: 1,
+                lease: Span::from_millis(500),
+                ..Workload::on_nodes(WorkloadKind::Sessions, site.nodes.clone(), 500)
+            }
+            .into(),
+        }
     }));
     groups
 }
@@ -307,7 +310,7 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         scenario.clients.push(unspanned(ClientGroup {
             name: format!("{}-story", site.name),
             count: 1,
-            work,
+            work: work.into(),
         }));
         if let Some(policy) = policy {
             configure(scenario, &site.nodes, &[("maxmemory", "500kb"), ("maxmemory-policy", policy)]);

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     DiskFault, DiskOp, Fault, FaultPlan, FaultStep, Latency, LinkChange, LinkSettings, LogNormal,
-    RandomPlanOptions, Size, Span, Workload, WorkloadKind, WriteConfirmation,
+    RandomPlanOptions, Size, Span, WorkKind, WorkSpec, Workload, WorkloadKind, WriteConfirmation,
 };
 use toml::Spanned;
 
@@ -258,7 +258,7 @@ pub(super) fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<Clien
         let work = work(rng, kind, names);
         let count = 1 + below(rng, 4) as u32;
         if wanted {
-            groups.push(ClientGroup { name: name.to_owned(), count, work });
+            groups.push(ClientGroup { name: name.to_owned(), count, work: work.into() });
         }
     }
     groups
@@ -296,14 +296,14 @@ pub(super) fn mixed_command_clients(rng: &mut ChaCha8Rng, names: &[String]) -> O
         value: *pick(rng, &[Size(0), Size(64)]),
         ..Workload::on_nodes(WorkloadKind::MixedCommands, names.to_vec(), *pick(rng, &[200, 500, 1_000]))
     };
-    wanted.then(|| ClientGroup { name: "y".to_owned(), count, work })
+    wanted.then(|| ClientGroup { name: "y".to_owned(), count, work: work.into() })
 }
 
 /// Clients that write several times a small `maxmemory`.
 pub(super) fn cache_clients(nodes: Vec<String>, timeout_ms: u64) -> ClientGroup {
     let on_nodes = Workload::on_nodes(WorkloadKind::Registers, nodes, timeout_ms);
     let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_nodes };
-    ClientGroup { name: "cache".to_owned(), count: 2, work }
+    ClientGroup { name: "cache".to_owned(), count: 2, work: work.into() }
 }
 
 /// In half of the families, clients use other databases than the first.
@@ -312,7 +312,7 @@ pub(super) fn spread_over_databases(rng: &mut ChaCha8Rng, clients: &mut [ClientG
     for group in clients.iter_mut().filter(|group| !group.work.kind.is_pubsub()) {
         let database = *pick(rng, &[0, 1, 1, 3]);
         // Mixed commands select databases themselves.
-        if is_wanted && group.work.kind != WorkloadKind::MixedCommands {
+        if is_wanted && group.work.kind != WorkKind::MixedCommands {
             group.work.database = database;
         }
     }
@@ -339,7 +339,7 @@ pub(super) fn maintenance(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
 
 /// In half of the families with `mixed-commands`, expired keys are only removed on access.
 fn lazy_expiry(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) -> Vec<OperatorStep> {
-    if !chance(rng, 0.5) || clients.iter().all(|group| group.work.kind != WorkloadKind::MixedCommands) {
+    if !chance(rng, 0.5) || clients.iter().all(|group| group.work.kind != WorkKind::MixedCommands) {
         return Vec::new();
     }
     let words = ["DEBUG", "SET-ACTIVE-EXPIRE", "0"].map(str::to_owned).to_vec();
@@ -349,24 +349,24 @@ fn lazy_expiry(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) 
 
 /// Differences caused by `mixed-commands` may soon be overwritten, so digests are sampled more often.
 fn observe(clients: &[ClientGroup]) -> Observe {
-    let has_medley = clients.iter().any(|group| group.work.kind == WorkloadKind::MixedCommands);
+    let has_medley = clients.iter().any(|group| group.work.kind == WorkKind::MixedCommands);
     let digest_every = Span::from_millis(if has_medley { 500 } else { 2_000 });
     Observe { digest_every, ..Observe::default() }
 }
 
 /// Some clients wait until replicas or disks have their writes.
-pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut Workload) {
+pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut WorkSpec) {
     let wants = chance(rng, 0.4);
     let (replicas, on_disks) = (1 + below(rng, 2), chance(rng, 0.3));
-    let in_script = work.kind == WorkloadKind::Appends && chance(rng, 0.2);
+    let in_script = work.kind == WorkKind::Appends && chance(rng, 0.2);
     let within = Span::from_millis(work.timeout.0.as_millis() * 3 / 4);
     let writes = [
-        WorkloadKind::Registers,
-        WorkloadKind::Counters,
-        WorkloadKind::Transactions,
-        WorkloadKind::Appends,
-        WorkloadKind::Lists,
-        WorkloadKind::Sets,
+        WorkKind::Registers,
+        WorkKind::Counters,
+        WorkKind::Transactions,
+        WorkKind::Appends,
+        WorkKind::Lists,
+        WorkKind::Sets,
     ];
     if wants && writes.contains(&work.kind) {
         work.wait = Some(WriteConfirmation { replicas, within, on_disks, in_script });

@@ -1,7 +1,7 @@
 //! What a measure is about. A scenario without that subject gets zero whatever happens in it, so it may not expect
 //! anything of the measure, and reports do not show it.
 
-use squall_sim::WorkloadKind::{
+use squall_sim::WorkKind::{
     self, Counters, FencedLocks, Queues, RateLimits, Registers, ReliableQueues, Scripts, Streams,
     Transactions,
 };
@@ -18,13 +18,13 @@ pub(crate) enum Subject {
     /// Clients with `own_user`.
     Users,
     /// Clients with one of these workloads.
-    Work(fn(WorkloadKind) -> bool),
+    Work(fn(WorkKind) -> bool),
     /// The same, with a share of reads.
-    Reads(fn(WorkloadKind) -> bool),
+    Reads(fn(WorkKind) -> bool),
 }
 
-fn counts(kind: WorkloadKind) -> bool {
-    matches!(kind, Counters | Transactions | Scripts | WorkloadKind::CompareAndSwap)
+fn counts(kind: WorkKind) -> bool {
+    matches!(kind, Counters | Transactions | Scripts | WorkKind::CompareAndSwap)
 }
 
 impl Subject {
@@ -35,14 +35,13 @@ impl Subject {
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
     pub(crate) const PAIRS: Subject = Subject::Work(|kind| matches!(kind, Transactions | Scripts));
-    pub(crate) const QUEUES: Subject = Subject::Work(WorkloadKind::is_consumed);
+    pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
-    pub(crate) const CHANNELS: Subject = Subject::Work(WorkloadKind::is_pubsub);
-    pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
-        matches!(kind, WorkloadKind::Promises | WorkloadKind::Caches | WorkloadKind::Sessions)
-    });
-    pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
+    pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
+    pub(crate) const PROMISES: Subject =
+        Subject::Work(|kind| matches!(kind, WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions));
+    pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
     pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);
 
@@ -62,10 +61,10 @@ impl Subject {
 
     /// What a scenario needs to have the subject.
     pub(crate) fn requirement(self) -> String {
-        let clients = |fits: fn(WorkloadKind) -> bool| {
-            let kinds = WorkloadKind::ALL.into_iter().filter(|kind| fits(*kind));
+        let clients = |fits: fn(WorkKind) -> bool| {
+            let kinds = WorkKind::ALL.iter().copied().filter(|kind| fits(*kind));
             let names: Vec<&str> = kinds.map(|kind| kind.name_and_meaning().0).collect();
-            match names.len() == WorkloadKind::ALL.len() {
+            match names.len() == WorkKind::ALL.len() {
                 true => "[[clients]]".to_owned(),
                 false => format!("clients with one of the workloads {}", names.join(", ")),
             }

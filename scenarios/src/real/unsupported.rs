@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use squall_sim::{Fault, FaultStep, WorkloadKind};
+use squall_sim::{Fault, FaultStep, WorkKind};
 
 use crate::format::file::Scenario;
 
@@ -49,7 +49,7 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         found.push(UnsupportedFault { asked: asked.to_owned(), reason, instead: "`squall run`" });
     }
     let mut works = scenario.clients.iter().map(|group| group.get_ref().work.kind);
-    found.extend(works.find(|kind| *kind == WorkloadKind::CompareAndSwap).map(|_| UnsupportedFault {
+    found.extend(works.find(|kind| *kind == WorkKind::CompareAndSwap).map(|_| UnsupportedFault {
         asked: "compare-and-swap".to_owned(),
         reason: "memcached-port is not led through the proxies",
         instead: "`squall run`",

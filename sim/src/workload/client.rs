@@ -14,7 +14,7 @@ use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
-use super::{Workload, WorkloadKind, WriteConfirmation};
+use super::{WorkKind, WorkSpec, Workload, WriteConfirmation};
 use super::{merging, mixed_commands, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
@@ -34,7 +34,7 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     host: H,
     name: String,
     number: u64,
-    workload: Workload,
+    workload: WorkSpec,
     history: History,
     rng: ChaCha8Rng,
     letters: ChaCha8Rng,
@@ -59,8 +59,13 @@ enum AttemptResult {
 impl<H: TestbedHost> WorkloadClient<H> {
     /// Creates the client with this number.
     pub fn new(host: &H, number: u64, workload: &Workload, history: &History) -> WorkloadClient<H> {
+        WorkloadClient::for_spec(host, number, &workload.clone().into(), history)
+    }
+
+    /// Like [`WorkloadClient::new`], for a [`WorkSpec`].
+    pub fn for_spec(host: &H, number: u64, workload: &WorkSpec, history: &History) -> WorkloadClient<H> {
         let seed = host.world().seed();
-        let client = |names: &[String]| AnyClient::for_workload(host, names, workload);
+        let client = |names: &[String]| AnyClient::for_spec(host, names, workload);
         let reader = (!workload.read_from.is_empty()).then(|| {
             // Clients start at different nodes, so reads are spread.
             let mut names = workload.read_from.clone();
@@ -80,7 +85,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             letters: seeded_rng(seed, "letters", number),
             writer: client(&write_to),
             reader,
-            items: (workload.kind == WorkloadKind::CompareAndSwap)
+            items: (workload.kind == WorkKind::CompareAndSwap)
                 .then(|| ItemClient::new(host, &write_to, workload)),
             keys: Keys::new(workload),
             claimed: None,
@@ -147,7 +152,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             let outcome = items.run(&key).await;
             return self.complete(id, &outcome);
         }
-        if self.workload.kind == WorkloadKind::RateLimits {
+        if self.workload.kind == WorkKind::RateLimits {
             let window = self.host.now().unix_us / self.workload.lease.0.as_micros();
             key = format!("{key}:{window}{LIMIT_MARK}{}", self.workload.limit);
         }
@@ -198,7 +203,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             holder: self.name.clone(),
         });
         // A holder that was paused writes to the resource late, which is what its token is for.
-        let is_fenced = self.workload.kind == WorkloadKind::FencedLocks;
+        let is_fenced = self.workload.kind == WorkKind::FencedLocks;
         let since = if is_fenced { self.host.now().mono } else { release };
         self.execute(Action::Release, &key, since).await;
     }
@@ -250,20 +255,20 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(wait) = self.workload.script_wait() {
             return vec![wait.script(key.as_bytes(), &value)];
         }
-        let Workload { kind, lease, timeout, cluster, .. } = self.workload;
-        if kind == WorkloadKind::MixedCommands {
+        let WorkSpec { kind, lease, timeout, cluster, .. } = self.workload;
+        if kind == WorkKind::MixedCommands {
             return mixed_commands::requests(&mut self.rng, key, cluster == Some(true), &value);
         }
         match kind {
-            WorkloadKind::Races | WorkloadKind::EditRaces => {
-                let races = if kind == WorkloadKind::Races { merging::RACES } else { merging::EDIT_RACES };
+            WorkKind::Races | WorkKind::EditRaces => {
+                let races = if kind == WorkKind::Races { merging::RACES } else { merging::EDIT_RACES };
                 return vec![merging::race(&mut self.rng, races, key, id.0, self.host.world().now())];
             }
-            WorkloadKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
-            WorkloadKind::Sessions => {
+            WorkKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
+            WorkKind::Sessions => {
                 return vec![merging::session(&mut self.rng, &self.workload, key, id.0)];
             }
-            WorkloadKind::Promises => {
+            WorkKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
             }
             _ => {}
@@ -296,7 +301,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
         match reply {
             Ok(Value::Error(message))
-                if matches!(kind, WorkloadKind::Races | WorkloadKind::EditRaces)
+                if matches!(kind, WorkKind::Races | WorkKind::EditRaces)
                     && merging::is_lost_race(&message) =>
             {
                 AttemptResult::Completed(Outcome::Done(Answer::Acknowledged))
@@ -374,7 +379,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 }
 
-impl Workload {
+impl WorkSpec {
     /// The WAIT that a writing script runs itself, if the workload asks for it.
     fn script_wait(&self) -> Option<WriteConfirmation> {
         self.wait.filter(|wait| wait.in_script)

@@ -1,15 +1,16 @@
 //! Workloads: the operations of a scenario's clients, and how these are recorded in the history.
 //!
 //! Every written value is unique (the number of its operation), so the history shows which write a read returned.
-//! This file has the settings of a workload and its [`WorkloadKind`]; [`client`] runs the operations, [`requests`]
+//! This file has the settings of a workload and its [`WorkKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
-//! [`user`] gives a client an ACL user.
+//! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
 
 mod client;
 mod items;
 mod keys;
 mod merging;
 mod mixed_commands;
+mod released;
 mod replies;
 mod requests;
 mod subscriber;
@@ -31,6 +32,7 @@ pub use client::WorkloadClient;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::BROKEN_PROMISE;
+pub use released::{Workload, WorkloadKind};
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
 pub use user::is_denial;
 pub use values::{pair_key, parse_appended};
@@ -39,12 +41,18 @@ pub use values::{pair_key, parse_appended};
 pub const PROXY_PORT: u16 = 6380;
 
 /// The workload of a group of clients. Each client runs on a machine of its own.
+///
+/// Later releases may add fields. Begin with [`WorkSpec::on_nodes`] or convert a [`Workload`], and then assign to fields.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Serialize, Deserialize)]
+#[non_exhaustive]
+// Editors and other tools read the schema of scenario files, so it keeps its released names and descriptions.
+#[serde(rename = "Workload")]
+#[schemars(description = "The workload of a group of clients. Each client runs on a machine of its own.")]
 #[serde(deny_unknown_fields, expecting = "a table such as { kind = \"appends\", rate = 20 }")]
-pub struct Workload {
+pub struct WorkSpec {
     /// What the clients do.
     #[serde(default)]
-    pub kind: WorkloadKind,
+    pub kind: WorkKind,
     /// Operations per second of each client. A client runs one operation at a time.
     #[serde(default = "twenty")]
     pub rate: f64,
@@ -128,10 +136,12 @@ pub struct WriteConfirmation {
     pub in_script: bool,
 }
 
-/// The kinds of workloads; see [`WorkloadKind::name_and_meaning`].
+/// The kinds of workloads; see [`WorkKind::name_and_meaning`]. Later releases may add variants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum WorkloadKind {
+#[non_exhaustive]
+#[serde(rename = "WorkloadKind", rename_all = "kebab-case", expecting = "enum WorkloadKind")]
+#[schemars(description = "The kinds of workloads; see [`WorkloadKind::name_and_meaning`].")]
+pub enum WorkKind {
     /// SET and GET.
     Registers,
     /// INCR and GET.
@@ -228,13 +238,13 @@ fn one_second() -> Span {
     Span::from_secs(1)
 }
 
-impl Default for Workload {
-    fn default() -> Workload {
-        Workload::on_nodes(WorkloadKind::default(), Vec::new(), 1_000)
+impl Default for WorkSpec {
+    fn default() -> WorkSpec {
+        WorkSpec::on_nodes(WorkKind::default(), Vec::new(), 1_000)
     }
 }
 
-impl Workload {
+impl WorkSpec {
     /// How long subscribers at `proxy-port` go on reading after the clients have stopped. A message that TCP is still
     /// retransmitting is not a missed one.
     pub fn drain_time(&self) -> Option<Nanos> {
@@ -242,8 +252,8 @@ impl Workload {
     }
 
     /// A default workload: a few writes per second.
-    pub fn on_nodes(kind: WorkloadKind, nodes: Vec<String>, timeout_ms: u64) -> Workload {
-        Workload {
+    pub fn on_nodes(kind: WorkKind, nodes: Vec<String>, timeout_ms: u64) -> WorkSpec {
+        WorkSpec {
             kind,
             rate: 20.0,
             write_to: nodes,
@@ -293,16 +303,16 @@ impl Workload {
         if self.wait.is_some_and(|wait| wait.within >= self.timeout) {
             return Err("wait needs a time below the timeout of the client".to_owned());
         }
-        if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkloadKind::Appends {
+        if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkKind::Appends {
             return Err("in_script needs the workload appends".to_owned());
         }
         if self.proxy && self.replica_reads {
             return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
         }
-        if self.own_user && (!self.proxy || self.kind == WorkloadKind::CompareAndSwap) {
+        if self.own_user && (!self.proxy || self.kind == WorkKind::CompareAndSwap) {
             return Err("own_user needs proxy, and clients of Redis's protocol".to_owned());
         }
-        if self.subscribers_publish && self.kind != WorkloadKind::Channels {
+        if self.subscribers_publish && self.kind != WorkKind::Channels {
             return Err("subscribers_publish needs the workload channels".to_owned());
         }
         if self.keys == 0 {
@@ -320,7 +330,7 @@ impl Workload {
         if (self.kind.is_locking() || self.kind.is_pubsub()) && self.reads > 0.0 {
             return Err("locks and channels have no reads; reads must be 0".to_owned());
         }
-        if self.kind == WorkloadKind::RateLimits && (self.reads > 0.0 || self.limit == 0) {
+        if self.kind == WorkKind::RateLimits && (self.reads > 0.0 || self.limit == 0) {
             return Err("limit must be at least 1 for rate-limits, and reads must be 0".to_owned());
         }
         let waits = self.kind.is_locking() || self.kind.is_consumed() && self.reads > 0.0;
@@ -335,7 +345,7 @@ impl Workload {
             return Err("elements are consumed at the nodes of write_to; read_from must be empty".to_owned());
         }
         let has_options = self.reads > 0.0 || self.retries > 0 || self.database != 0 || self.wait.is_some();
-        if self.kind == WorkloadKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
+        if self.kind == WorkKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
             return Err("compare-and-swap reads before each write, and has no reads, read_from, retries, database or wait".to_owned());
         }
         if self.lease.0.as_millis() < 2 {
@@ -345,105 +355,103 @@ impl Workload {
     }
 }
 
-impl WorkloadKind {
-    /// In the order of the documentation.
-    pub const ALL: [WorkloadKind; 23] = [
-        WorkloadKind::Registers,
-        WorkloadKind::Counters,
-        WorkloadKind::Transactions,
-        WorkloadKind::Scripts,
-        WorkloadKind::Appends,
-        WorkloadKind::Lists,
-        WorkloadKind::Sets,
-        WorkloadKind::Locks,
-        WorkloadKind::FencedLocks,
-        WorkloadKind::RateLimits,
-        WorkloadKind::Queues,
-        WorkloadKind::ReliableQueues,
-        WorkloadKind::Streams,
-        WorkloadKind::Channels,
-        WorkloadKind::ShardChannels,
-        WorkloadKind::KeyspaceEvents,
-        WorkloadKind::MixedCommands,
-        WorkloadKind::Races,
-        WorkloadKind::EditRaces,
-        WorkloadKind::Promises,
-        WorkloadKind::CompareAndSwap,
-        WorkloadKind::Caches,
-        WorkloadKind::Sessions,
+impl WorkKind {
+    /// In the order of the documentation. It is a slice because the length of an array is part of its type.
+    pub const ALL: &[WorkKind] = &[
+        WorkKind::Registers,
+        WorkKind::Counters,
+        WorkKind::Transactions,
+        WorkKind::Scripts,
+        WorkKind::Appends,
+        WorkKind::Lists,
+        WorkKind::Sets,
+        WorkKind::Locks,
+        WorkKind::FencedLocks,
+        WorkKind::RateLimits,
+        WorkKind::Queues,
+        WorkKind::ReliableQueues,
+        WorkKind::Streams,
+        WorkKind::Channels,
+        WorkKind::ShardChannels,
+        WorkKind::KeyspaceEvents,
+        WorkKind::MixedCommands,
+        WorkKind::Races,
+        WorkKind::EditRaces,
+        WorkKind::Promises,
+        WorkKind::CompareAndSwap,
+        WorkKind::Caches,
+        WorkKind::Sessions,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
     pub fn name_and_meaning(self) -> (&'static str, &'static str) {
         match self {
-            WorkloadKind::Registers => {
+            WorkKind::Registers => {
                 ("registers", "SET and GET of strings: linearizability, stale and non-monotonic reads")
             }
-            WorkloadKind::Counters => ("counters", "INCR and GET: lost and repeated increments"),
-            WorkloadKind::Transactions => {
+            WorkKind::Counters => ("counters", "INCR and GET: lost and repeated increments"),
+            WorkKind::Transactions => {
                 ("transactions", "MULTI and EXEC increment or read two counters together: atomicity")
             }
-            WorkloadKind::Scripts => {
-                ("scripts", "a script increments or reads two counters together: atomicity")
-            }
-            WorkloadKind::Appends => {
+            WorkKind::Scripts => ("scripts", "a script increments or reads two counters together: atomicity"),
+            WorkKind::Appends => {
                 ("appends", "APPEND to a string of each client: lost, repeated and resurrected writes")
             }
-            WorkloadKind::Lists => ("lists", "RPUSH to a list of each client: the same"),
-            WorkloadKind::Sets => ("sets", "SADD to a set of each client: the same"),
-            WorkloadKind::Locks => {
+            WorkKind::Lists => ("lists", "RPUSH to a list of each client: the same"),
+            WorkKind::Sets => ("sets", "SADD to a set of each client: the same"),
+            WorkKind::Locks => {
                 ("locks", "SET NX PX, held for half of the lease, then released: mutual exclusion")
             }
-            WorkloadKind::FencedLocks => (
+            WorkKind::FencedLocks => (
                 "fenced-locks",
                 "SET NX PX and INCR of a token, by which a resource refuses earlier holders: one writer at a time",
             ),
-            WorkloadKind::RateLimits => (
+            WorkKind::RateLimits => (
                 "rate-limits",
                 "INCR of a counter for each window of `lease`: at most `limit` requests are admitted",
             ),
-            WorkloadKind::Queues => {
+            WorkKind::Queues => {
                 ("queues", "RPUSH, and BLPOP for the share of reads: no element is delivered twice")
             }
-            WorkloadKind::ReliableQueues => (
+            WorkKind::ReliableQueues => (
                 "reliable-queues",
                 "RPUSH, and BLMOVE to a list of each consumer, then LREM: no element is lost",
             ),
-            WorkloadKind::Streams => {
+            WorkKind::Streams => {
                 ("streams", "XADD, and XREADGROUP or XAUTOCLAIM, then XACK: no entry is lost or skipped")
             }
-            WorkloadKind::Channels => (
+            WorkKind::Channels => (
                 "channels",
                 "PUBLISH, while each client subscribes to all channels: no repeated or reordered message",
             ),
-            WorkloadKind::ShardChannels => {
+            WorkKind::ShardChannels => {
                 ("shard-channels", "SPUBLISH, while each client subscribes to one channel: the same")
             }
-            WorkloadKind::KeyspaceEvents => (
+            WorkKind::KeyspaceEvents => (
                 "keyspace-events",
                 "SET of new keys that live for `lease`, while each client subscribes to their events: none is repeated or made up",
             ),
-            WorkloadKind::Races => {
+            WorkKind::Races => {
                 ("races", "a few writes of all clients to one key after another: equal data at all sites")
             }
-            WorkloadKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
-            WorkloadKind::Promises => (
+            WorkKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
+            WorkKind::Promises => (
                 "promises",
                 "scripts add, delete, and prolong keys of 0.45 `lease`: causes come first, nothing returns or vanishes",
             ),
-            WorkloadKind::Sessions => (
+            WorkKind::Sessions => (
                 "sessions",
                 "scripts write keys before and after their `lease` ends, and prolong some just in time: those keep every write",
             ),
-            WorkloadKind::Caches => (
+            WorkKind::Caches => (
                 "caches",
                 "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
             ),
-            WorkloadKind::CompareAndSwap => (
+            WorkKind::CompareAndSwap => (
                 "compare-and-swap",
                 "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211: linearizability",
             ),
-            WorkloadKind::MixedCommands => (
+            WorkKind::MixedCommands => (
                 "mixed-commands",
                 "random changes of all types, in several databases, with expiry and scripts: equal data on all nodes",
             ),
@@ -452,49 +460,44 @@ impl WorkloadKind {
 
     /// Whether each client appends to its own key, which is read at the end.
     pub fn is_append_only(self) -> bool {
-        matches!(self, WorkloadKind::Appends | WorkloadKind::Lists | WorkloadKind::Sets)
+        matches!(self, WorkKind::Appends | WorkKind::Lists | WorkKind::Sets)
     }
 
     /// Whether clients acquire, hold and release locks.
     pub fn is_locking(self) -> bool {
-        matches!(self, WorkloadKind::Locks | WorkloadKind::FencedLocks)
+        matches!(self, WorkKind::Locks | WorkKind::FencedLocks)
     }
 
     /// Whether clients consume the elements that they put in.
     pub fn is_consumed(self) -> bool {
-        matches!(self, WorkloadKind::Queues | WorkloadKind::ReliableQueues | WorkloadKind::Streams)
+        matches!(self, WorkKind::Queues | WorkKind::ReliableQueues | WorkKind::Streams)
     }
 
     /// Whether the operations cause messages, which subscribers check.
     pub fn is_pubsub(self) -> bool {
-        matches!(self, WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents)
+        matches!(self, WorkKind::Channels | WorkKind::ShardChannels | WorkKind::KeyspaceEvents)
     }
 
     /// The next operation: a read (or pop, or claim) if `reads`, otherwise a write.
     fn action(self, reads: bool) -> Action {
         match self {
-            WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
-            WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents => {
-                Action::Publish
-            }
-            WorkloadKind::Races
-            | WorkloadKind::EditRaces
-            | WorkloadKind::Promises
-            | WorkloadKind::Caches
-            | WorkloadKind::Sessions
-            | WorkloadKind::MixedCommands => Action::Change,
-            WorkloadKind::Queues if reads => Action::Pop,
-            WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
-            WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
+            WorkKind::Locks | WorkKind::FencedLocks | WorkKind::RateLimits => Action::Acquire,
+            WorkKind::Channels | WorkKind::ShardChannels | WorkKind::KeyspaceEvents => Action::Publish,
+            WorkKind::Races
+            | WorkKind::EditRaces
+            | WorkKind::Promises
+            | WorkKind::Caches
+            | WorkKind::Sessions
+            | WorkKind::MixedCommands => Action::Change,
+            WorkKind::Queues if reads => Action::Pop,
+            WorkKind::ReliableQueues | WorkKind::Streams if reads => Action::Claim,
+            WorkKind::Queues | WorkKind::ReliableQueues => Action::Put,
             _ if reads => Action::Read,
-            WorkloadKind::Registers => Action::Write,
-            WorkloadKind::Counters
-            | WorkloadKind::Transactions
-            | WorkloadKind::Scripts
-            | WorkloadKind::CompareAndSwap => Action::Increment,
-            WorkloadKind::Appends | WorkloadKind::Lists | WorkloadKind::Sets | WorkloadKind::Streams => {
-                Action::Append
+            WorkKind::Registers => Action::Write,
+            WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
+                Action::Increment
             }
+            WorkKind::Appends | WorkKind::Lists | WorkKind::Sets | WorkKind::Streams => Action::Append,
         }
     }
 
@@ -502,8 +505,8 @@ impl WorkloadKind {
     /// long time, which is as expensive for the simulation as for a server.
     fn rare_request_share(self) -> f64 {
         match self {
-            WorkloadKind::Streams => 1.0 / 16.0,
-            WorkloadKind::Scripts => 1.0 / 128.0,
+            WorkKind::Streams => 1.0 / 16.0,
+            WorkKind::Scripts => 1.0 / 128.0,
             _ => 0.0,
         }
     }
@@ -511,28 +514,28 @@ impl WorkloadKind {
     /// The prefix of the workload's keys. The final check recognises the type of a key by it.
     fn key_prefix(self) -> &'static str {
         match self {
-            WorkloadKind::Registers => "register",
-            WorkloadKind::Counters | WorkloadKind::CompareAndSwap => "counter",
-            WorkloadKind::Transactions => "pair",
-            WorkloadKind::Scripts => "script",
-            WorkloadKind::Appends => "ledger",
-            WorkloadKind::Lists => "list",
-            WorkloadKind::Sets => "set",
-            WorkloadKind::Locks => "lock",
-            WorkloadKind::FencedLocks => "fenced-lock",
-            WorkloadKind::RateLimits => "rate-limit",
-            WorkloadKind::Queues => "queue",
-            WorkloadKind::ReliableQueues => "jobs",
-            WorkloadKind::Streams => "stream",
-            WorkloadKind::Channels => "channel",
-            WorkloadKind::ShardChannels => "shard-channel",
-            WorkloadKind::KeyspaceEvents => "event",
-            WorkloadKind::MixedCommands => "medley",
-            WorkloadKind::Races => "race",
-            WorkloadKind::EditRaces => "edit",
-            WorkloadKind::Promises => "promise",
-            WorkloadKind::Caches => "cache",
-            WorkloadKind::Sessions => "session",
+            WorkKind::Registers => "register",
+            WorkKind::Counters | WorkKind::CompareAndSwap => "counter",
+            WorkKind::Transactions => "pair",
+            WorkKind::Scripts => "script",
+            WorkKind::Appends => "ledger",
+            WorkKind::Lists => "list",
+            WorkKind::Sets => "set",
+            WorkKind::Locks => "lock",
+            WorkKind::FencedLocks => "fenced-lock",
+            WorkKind::RateLimits => "rate-limit",
+            WorkKind::Queues => "queue",
+            WorkKind::ReliableQueues => "jobs",
+            WorkKind::Streams => "stream",
+            WorkKind::Channels => "channel",
+            WorkKind::ShardChannels => "shard-channel",
+            WorkKind::KeyspaceEvents => "event",
+            WorkKind::MixedCommands => "medley",
+            WorkKind::Races => "race",
+            WorkKind::EditRaces => "edit",
+            WorkKind::Promises => "promise",
+            WorkKind::Caches => "cache",
+            WorkKind::Sessions => "session",
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use squall_resp::Value;
 
-use super::WorkloadKind;
+use super::WorkKind;
 use super::values::leading_number;
 use crate::history::{Action, Answer, LIMIT_REACHED, LOCK_TAKEN, Outcome};
 
@@ -13,23 +13,23 @@ pub(super) struct TakenElement {
     pub value: Vec<u8>,
 }
 
-pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Outcome {
+pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcome {
     match (kind, action, reply) {
-        (WorkloadKind::Promises | WorkloadKind::Caches | WorkloadKind::Sessions, _, Value::Bulk(broken)) => {
+        (WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions, _, Value::Bulk(broken)) => {
             Outcome::Refused(broken.escape_ascii().to_string())
         }
         (_, Action::Change, _) => Outcome::Done(Answer::Acknowledged),
         (_, Action::Write | Action::Acquire | Action::Publish, Value::Simple(ok)) if ok == "OK" => {
             Outcome::Done(Answer::Acknowledged)
         }
-        (WorkloadKind::FencedLocks, Action::Acquire, Value::Integer(token)) => {
+        (WorkKind::FencedLocks, Action::Acquire, Value::Integer(token)) => {
             Outcome::Done(Answer::Count(*token))
         }
-        (WorkloadKind::RateLimits, _, Value::Integer(_)) => Outcome::Done(Answer::Acknowledged),
-        (WorkloadKind::RateLimits, _, Value::Null) => Outcome::Refused(LIMIT_REACHED.to_owned()),
+        (WorkKind::RateLimits, _, Value::Integer(_)) => Outcome::Done(Answer::Acknowledged),
+        (WorkKind::RateLimits, _, Value::Null) => Outcome::Refused(LIMIT_REACHED.to_owned()),
         (_, Action::Acquire, Value::Null) => Outcome::Refused(LOCK_TAKEN.to_owned()),
         (
-            WorkloadKind::Transactions | WorkloadKind::Scripts,
+            WorkKind::Transactions | WorkKind::Scripts,
             Action::Increment | Action::Read,
             Value::Array(both),
         ) => pair_outcome(both),
@@ -38,7 +38,7 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
             Action::Append | Action::Put | Action::Release | Action::Publish | Action::Confirm,
             Value::Integer(_),
         )
-        | (WorkloadKind::Streams, Action::Append, Value::Bulk(_)) => Outcome::Done(Answer::Acknowledged),
+        | (WorkKind::Streams, Action::Append, Value::Bulk(_)) => Outcome::Done(Answer::Acknowledged),
         (_, Action::Pop | Action::Claim, reply) => match taken_element(kind, action, reply) {
             Ok(given) => {
                 Outcome::Done(Answer::Taken(given.map(|given| leading_number(&given.value).unwrap_or(0))))
@@ -46,8 +46,8 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
             Err(odd) => Outcome::Unknown(odd),
         },
         (_, Action::Increment, Value::Integer(count)) => Outcome::Done(Answer::Count(*count)),
-        (WorkloadKind::Counters, Action::Read, Value::Null) => Outcome::Done(Answer::Count(0)),
-        (WorkloadKind::Counters, Action::Read, Value::Bulk(text)) => match leading_number(text) {
+        (WorkKind::Counters, Action::Read, Value::Null) => Outcome::Done(Answer::Count(0)),
+        (WorkKind::Counters, Action::Read, Value::Bulk(text)) => match leading_number(text) {
             Some(count) => Outcome::Done(Answer::Count(count as i64)),
             None => Outcome::Unknown(format!("an odd count: {text:?}")),
         },
@@ -59,14 +59,14 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
 
 /// The element that a pop or claim returned, if any.
 pub(super) fn taken_element(
-    kind: WorkloadKind,
+    kind: WorkKind,
     action: Action,
     reply: &Value,
 ) -> Result<Option<TakenElement>, String> {
     let odd = || format!("an odd reply: {reply:?}");
     match (kind, action, reply) {
         (_, _, Value::Null) => Ok(None),
-        (WorkloadKind::Streams, _, Value::Array(parts)) => match &parts[..] {
+        (WorkKind::Streams, _, Value::Array(parts)) => match &parts[..] {
             // XAUTOCLAIM: the next start ID, the entries, the deleted IDs.
             [Value::Bulk(_), Value::Array(entries), Value::Array(_)] => first_entry(entries).ok_or_else(odd),
             // XREADGROUP: each stream with its entries.
