@@ -1,5 +1,5 @@
-//! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` for those with
-//! an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
+//! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` and `later.rs`
+//! for those with an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`: types of values;
 //! - `tls`: groups of parameters that are applied together; `shards`: several nodes in one server;
@@ -15,6 +15,7 @@ pub mod encoding;
 mod events;
 pub mod file;
 pub mod kinds;
+mod later;
 pub mod modules;
 mod parameters;
 pub mod rewrite;
@@ -38,6 +39,7 @@ pub use command_line::{HIDDEN, shown_arguments};
 pub use events::{EventClass, EventClasses};
 pub use file::{CommandChecks, ConfigError, ConfigReader};
 pub use kinds::{MemoryShare, Words};
+use later::LATER;
 pub use parameters::Config;
 use parameters::PARAMETERS;
 pub use series::{CompactionPolicy, DefaultRule};
@@ -111,7 +113,7 @@ pub struct Parameter {
 impl Parameter {
     /// All parameters: first those with an effect, then the others.
     pub fn all() -> &'static [Parameter] {
-        static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| [PARAMETERS, STORED].concat());
+        static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| [PARAMETERS, LATER, STORED].concat());
         &ALL
     }
 

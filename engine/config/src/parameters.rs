@@ -1,5 +1,7 @@
-//! Every parameter with an effect: field, type, default, name, value type and properties. Names and defaults are those of
-//! Redis 8.2, or of Valkey for parameters that only Valkey has. Those without effect are in `stored.rs`.
+//! The parameters that are fields of `Config`: field, type, default, name, value type and properties. Names and defaults are
+//! those of Redis 8.2, or of Valkey for parameters that only Valkey has. Those without effect are in `stored.rs`.
+//!
+//! Add no row here: a further field would break the struct literals of programs. New parameters go into `later.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +26,7 @@ macro_rules! parameters {
             $( $(#[doc = $meaning])* pub $field: $type, )*
             /// The absolute path of the configuration file, or empty.
             pub config_file: String,
-            /// Values of parameters without effect, if they were set.
+            /// Values of the parameters that have no field, if they were set: those without effect, and those added after 0.2.0.
             pub stored: BTreeMap<&'static str, String>,
             /// The parameters that arguments of `loadmodule` lines have set.
             pub set_by_module_arguments: BTreeSet<&'static str>,

@@ -1,0 +1,67 @@
+//! The parameters with an effect that were added after release 0.2.0.
+//!
+//! Programs build [`Config`] with struct literals, so it cannot get another field, not even a private one. A parameter of
+//! this table keeps its value as text in `Config::stored`, and has a method in place of a field. That method parses the
+//! text at each call, so code that runs for every request should keep a copy of the value.
+#![allow(dead_code, unused_imports, reason = "only rows use them, and the table may be empty")]
+
+use crate::kinds::*;
+use crate::parameters::{BYTES, COUNT, LONG, POSITIVE, has_several_words};
+use crate::{Config, Parameter, Properties, Property};
+
+/// Declares the table, and a method of `Config` for each row. A row has the same format as in `parameters.rs`.
+macro_rules! later_parameters {
+    ($( $(#[doc = $meaning:literal])* $method:ident : $type:ty = $default:expr, $name:literal $( ($alias:literal) )*, $kind:expr $(, $($property:ident)+ )? ; )*) => {
+        impl Config {$(
+            $(#[doc = $meaning])*
+            pub fn $method(&self) -> $type {
+                stored_value(self, $name, &$kind).unwrap_or_else(|| $default)
+            }
+        )*}
+
+        pub(super) static LATER: &[Parameter] = &[$(
+            Parameter {
+                name: $name,
+                aliases: &[$($alias),*],
+                meaning: concat!($($meaning),*).trim_ascii(),
+                properties: Properties::of(&[$( $(Property::$property),+ )?]),
+                has_several_words: has_several_words::<$type, _>(&$kind),
+                set: |config, words| {
+                    let mut value = config.$method();
+                    $kind.parse_onto(&mut value, words)?;
+                    store_value::<$type>(config, $name, &$kind, &value, &$default);
+                    Ok(())
+                },
+                show: |config| $kind.show(&config.$method()),
+                without_effect: None,
+            },
+        )*];
+    };
+}
+
+later_parameters! {
+    // A row looks like this:
+    //
+    // /// Most keys that one call examines.
+    // scan_keys_max: u32 = 1000, "scan-max-keys", COUNT;
+}
+
+/// The value that was set, if any. A program can put any text into the public map, and an invalid one counts as not set.
+fn stored_value<T, K: Kind<T>>(config: &Config, name: &str, kind: &K) -> Option<T> {
+    let text = config.stored.get(name)?;
+    if !K::HAS_SEVERAL_WORDS {
+        return kind.parse(&[text.as_bytes()]).ok();
+    }
+    let words: Vec<&[u8]> = text.split(' ').filter(|word| !word.is_empty()).map(str::as_bytes).collect();
+    kind.parse(&words).ok()
+}
+
+/// Stores a value unless it is the default, so that two configurations with equal values compare as equal.
+fn store_value<T>(config: &mut Config, name: &'static str, kind: &impl Kind<T>, value: &T, default: &T) {
+    let text = kind.show(value);
+    if text == kind.show(default) {
+        config.stored.remove(name);
+    } else {
+        config.stored.insert(name, text);
+    }
+}
