@@ -10,4 +10,9 @@ pub mod previews;
 pub mod shard_directory;
 
 pub use embedded::Embedded;
-pub use squall_driver::*;
+// Each name here is a promise to users, so a new export of the driver must not appear by itself.
+pub use squall_driver::{
+    CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, Launcher, LogLevel, LogLine,
+    MemoryUsage, Node, Observed, Probe, Probes, ProcessInfo, ReplicationStatus, RunningServer, ServerOptions,
+    check_layout, sentinel, start, start_shards, tls_settings,
+};
