@@ -23,6 +23,7 @@ const TOP: &[&str] = &[
     "SECURITY.md",
     "bench",
     "clippy.toml",
+    "compatibility",
     "deny.toml",
     "docs",
     "engine",
@@ -170,6 +171,8 @@ fn the_largest_types_do_not_grow() {
     for (name, folder, max) in METHODS_MAX {
         let opening = format!("\nimpl {name} {{\n");
         let files = sources.iter().filter(|source| source.path.starts_with(folder));
+        // Deprecated forwarders add no behaviour, and a release forbids removing them.
+        let files = files.filter(|source| !source.path.ends_with("/old_names.rs"));
         let blocks = files.flat_map(|source| source.text.split(&opening).skip(1));
         let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "}"));
         let count = lines.filter(|line| is_function(line)).count();
@@ -258,7 +261,9 @@ fn crates_use_only_the_allowed_crates() {
     let metadata = workspace();
     let arrows = allowed_crates();
     let mut faults = Vec::new();
-    for package in &metadata.packages {
+    // The frozen consumers stand for programs of users. Nothing depends on them, and they use all that is released.
+    let consumers = root().join("compatibility");
+    for package in metadata.packages.iter().filter(|package| !package.manifest_path.starts_with(&consumers)) {
         let name = package.name.trim_start_matches("squall-").to_owned();
         let Some(allowed) = arrows.get(name.as_str()) else {
             faults.push(format!("{name}: is missing from the table of docs/architecture.md"));
