@@ -29,7 +29,7 @@ use crate::site::{BesideKeys, Shared, Site, SiteData, is_in};
 /// The author's site begins to remember changed keys.
 const PREPARE: Change<'static> = Change::WithinSite(b"prepare");
 /// The author's site evicts the key.
-const EVICT: Change<'static> = Change::WithinSite(b"evict");
+pub(crate) const EVICT: Change<'static> = Change::WithinSite(b"evict");
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum Phase {
@@ -89,6 +89,11 @@ pub(crate) fn begins_anew(change: Change<'_>) -> bool {
 impl Evictions {
     pub fn has_evicted(&self) -> bool {
         self.phase == Phase::HasEvicted
+    }
+
+    /// Whether any site has evicted a key, as far as this one knows.
+    pub fn is_anywhere(&self) -> bool {
+        self.is_anywhere
     }
 
     fn is_complete(&self, id: u64) -> Option<bool> {

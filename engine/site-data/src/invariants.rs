@@ -13,7 +13,7 @@ use squall_store::{Entry, Set};
 use crate::check::digest;
 use crate::definitions::DEFINITIONS_DB;
 use crate::elements::expiry_of;
-use crate::eviction::id;
+use crate::eviction::{EVICT, id};
 use crate::site::{Shared, Site, is_in};
 
 /// A history with more keys begins anew.
@@ -25,7 +25,17 @@ const BURST_BYTES: usize = 64 << 10;
 
 /// The histories of all writers of a world.
 #[derive(Clone, Default)]
-pub struct Histories(Rc<RefCell<Vec<Weak<RefCell<History>>>>>);
+pub struct Histories {
+    writers: Rc<RefCell<Vec<Weak<RefCell<History>>>>>,
+    evicted_keys: Rc<RefCell<Vec<Vec<u8>>>>,
+}
+
+impl Histories {
+    /// The names of the keys whose evictions have appeared in the log of a writer since the last call.
+    pub fn take_evicted_keys(&self) -> Vec<Vec<u8>> {
+        self.evicted_keys.take()
+    }
+}
 
 /// What the checks remember of the keys of one writer.
 pub struct ObservedKeys {
@@ -36,6 +46,8 @@ pub struct ObservedKeys {
     /// The id of the key that was last read again.
     cursor: u64,
     expiry: ExpiryRule,
+    /// The batches that have been searched for evictions.
+    searched: VersionVector,
 }
 
 /// Which keys the batches after `base` have written, up to `seen`.
@@ -88,10 +100,34 @@ impl ExpiryRule {
 impl ObservedKeys {
     /// It is compared with the others until it is dropped.
     pub fn among(all: &Histories) -> ObservedKeys {
-        let (own, mut histories) = (Rc::default(), all.0.borrow_mut());
+        let own = Rc::default();
+        let mut histories = all.writers.borrow_mut();
         histories.retain(|history| history.strong_count() > 0);
         histories.push(Rc::downgrade(&own));
-        ObservedKeys { own, all: all.clone(), debt_bytes: 0, cursor: 0, expiry: ExpiryRule::default() }
+        ObservedKeys {
+            own,
+            all: all.clone(),
+            debt_bytes: 0,
+            cursor: 0,
+            expiry: ExpiryRule::default(),
+            searched: VersionVector::default(),
+        }
+    }
+
+    /// A site keeps no list of the keys that it has evicted, but a checker must tell them from lost ones. So their names
+    /// are taken from the log.
+    fn note_evictions(&mut self, Shared { state, beside, .. }: &Shared) {
+        let ledger = &state.ledger;
+        if !beside.evictions.is_anywhere() || self.searched.covers(&ledger.seen) {
+            return;
+        }
+        self.searched.unite(&ledger.dropped);
+        let mut evicted_keys = self.all.evicted_keys.borrow_mut();
+        for batch in ledger.batches_beyond(&self.searched).into_iter().flatten() {
+            let evictions = batch.effects().filter(|effect| effect.change == EVICT);
+            evicted_keys.extend(evictions.map(|effect| effect.key.name.to_vec()));
+        }
+        self.searched.unite(&ledger.seen);
     }
 
     /// To call after each turn. With `rereads`, one key is read although no batch has written it. The error states the
@@ -103,6 +139,9 @@ impl ObservedKeys {
         slots: SlotRange,
         rereads: bool,
     ) -> Result<(), &'static str> {
+        if let Some(shared) = site.range(slots).and_then(|range| range.shared.as_ref()) {
+            self.note_evictions(shared);
+        }
         let Some(range) = site.range(slots).filter(|range| !range.is_being_replaced()) else { return Ok(()) };
         // Otherwise the keys are ahead of the log.
         let is_sealed = |it: &&Shared| it.state.open_bytes() == 0 && data.observer.changes.is_empty();
@@ -133,7 +172,7 @@ impl ObservedKeys {
             && let Some(id) = own.unread.pop_front()
         {
             self.debt_bytes += own.keys.get_mut(&id).expect("it was written").read(data, shared)?;
-            let all = self.all.0.borrow();
+            let all = self.all.writers.borrow();
             let mut others = all.iter().filter_map(Weak::upgrade).filter(|it| !Rc::ptr_eq(it, &self.own));
             if others.any(|other| own.contradicts(&other.borrow(), id)) {
                 return Err("sites that have the same writes of a key show the same value");

@@ -56,6 +56,12 @@ impl Observed {
             ..Observed::default()
         }
     }
+
+    /// The names of the keys that the checks have seen a site evict since the last call. A name comes once for each
+    /// primary that learns of the eviction.
+    pub fn take_evicted_keys(&mut self) -> Vec<Vec<u8>> {
+        self.site.take_evicted_keys()
+    }
 }
 
 impl Node {

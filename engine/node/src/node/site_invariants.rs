@@ -35,6 +35,10 @@ impl Observed {
     pub fn for_another_process(&self) -> Observed {
         Observed { histories: self.histories.clone(), ..Observed::default() }
     }
+
+    pub fn take_evicted_keys(&mut self) -> Vec<Vec<u8>> {
+        self.histories.take_evicted_keys()
+    }
 }
 
 pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
