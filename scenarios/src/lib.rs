@@ -6,12 +6,13 @@
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
 //! - `tls`: TLS between those programs and simulated servers;
 //! - [`traffic`]: what those programs send and receive; `anomalies`: what the checkers find in it;
-//! - [`measures`], [`report`]: what a run means, and how it is reported;
+//! - [`measures`], [`report`]: what a run means, and how it is reported; [`excuses`]: what the checkers let pass;
 //! - [`hunt`], [`shrink`], [`study`]: search for failures, reduce them, and run parameter studies.
 #![forbid(unsafe_code)]
 
 mod anomalies;
 pub mod catalog;
+pub mod excuses;
 pub mod format;
 pub mod generate;
 mod guests;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_clock::{Mono, Nanos};
 use squall_sim::OpId;
 
+use crate::excuses::Excuses;
 use crate::measures::amount::Amount;
 use crate::run::run_record::RunRecord;
 
@@ -14,6 +15,7 @@ pub(crate) struct Findings {
     pub(crate) programs: Vec<ProgramFindings>,
     /// The gravest kinds first.
     pub(crate) anomalies: Vec<Anomaly>,
+    pub(crate) excuses: Excuses,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -62,7 +64,7 @@ impl Findings {
     pub(super) fn of(record: &RunRecord) -> Findings {
         let machines = record.programs.iter().map(|program| program.machine.clone());
         let programs = machines.map(|machine| ProgramFindings { machine, ..ProgramFindings::default() });
-        Findings { programs: programs.collect(), anomalies: Vec::new() }
+        Findings { programs: programs.collect(), ..Findings::default() }
     }
 
     pub(super) fn count(&mut self, program: usize, measure: &'static str, count: usize) {

@@ -5,6 +5,7 @@ use squall_resp::Value;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step};
+use crate::excuses::Excuse;
 use crate::measures::amount::Seconds;
 use crate::traffic::consumers::{Consumer, consumers, patience};
 use crate::traffic::shown;
@@ -32,10 +33,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let (mut silent, mut doubtful) = (Vec::new(), Vec::new());
         for consumer in consumers(&program.traffic, calls.scenario, program.ended) {
             let expected_by = consumer.listened_until + consumer.longest_pause + SLACK;
-            if expected_by < trouble
-                || expected_by + consumer.longest_pause >= program.ended
-                || is_standby(calls, number, &consumer)
-            {
+            if expected_by < trouble || expected_by + consumer.longest_pause >= program.ended {
+                continue;
+            }
+            if is_standby(calls, number, &consumer) {
+                findings.excuses.grant(Excuse::StandbyConsumer, 1);
                 continue;
             }
             let silence = program.ended.since(calm.max(consumer.listened_until));

@@ -13,6 +13,7 @@ use squall_driver::{Probe, Probes};
 use squall_guest::HaltKind;
 
 use crate::catalog::Source;
+use crate::excuses::{ExcuseTotals, Excuses};
 use crate::generate::swarm;
 use crate::run::play::{RunOptions, play};
 use crate::run::replay::{ReplayCheck, Replayed};
@@ -27,6 +28,7 @@ pub struct SeedResult {
     pub failures: Vec<String>,
     /// Anomalies of programs, by their measure.
     pub anomalies: BTreeMap<&'static str, String>,
+    pub excuses: Excuses,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
     /// The result of playing a run with guests again.
@@ -54,6 +56,7 @@ pub struct HuntSummary {
     pub findings: Vec<Finding>,
     /// For each kind of anomaly, the number of seeds, and the lowest one with its words.
     pub anomalies: BTreeMap<&'static str, (u64, (u64, String))>,
+    pub excuses: ExcuseTotals,
 }
 
 #[derive(Clone, Debug)]
@@ -117,6 +120,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool) -> SeedResult {
             seed,
             failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
             anomalies: report.remarks(),
+            excuses: report.measures.excuses,
             panicked: false,
             halt: report.halt.map(|halt| halt.kind),
             replayed: report.replayed,
@@ -129,6 +133,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool) -> SeedResult {
             seed,
             failures: vec![format!("the run panicked: {panic}")],
             anomalies: BTreeMap::new(),
+            excuses: Excuses::default(),
             panicked: true,
             halt: None,
             replayed: None,
@@ -241,6 +246,7 @@ impl HuntSummary {
         self.simulated = Nanos(self.simulated.0 + result.simulated.0);
         self.events += result.events;
         self.operations += result.operations;
+        self.excuses.add(result.seed, &result.excuses);
         for probe in result.probes.iter() {
             let (count, first) = self.probes.entry(probe).or_insert((0, result.seed));
             // Parallel runs end in a random order, so the result must not depend on it.
@@ -305,12 +311,16 @@ impl HuntSummary {
         let anomalies = self.anomalies.iter().map(|(measure, (count, (seed, title)))| {
             json!({ "measure": measure, "title": title, "count": count, "seed": seed, "replay": source.replay_command(*seed) })
         });
-        json!({
+        let mut summary = json!({
             "anomalies": anomalies.collect::<Value>(),
             "scenario": source.name(), "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
             "simulated_seconds": self.simulated.0 as f64 / 1e9,
             "events": self.events, "operations": self.operations,
             "findings": findings.collect::<Vec<_>>(), "probes": probes, "marks": probes,
-        })
+        });
+        if !self.excuses.is_empty() {
+            summary["excuses"] = self.excuses.to_json();
+        }
+        summary
     }
 }

@@ -30,7 +30,7 @@ pub(crate) const LINKS_RECOVER_WITHIN: Nanos = Nanos::from_secs(2);
 pub(crate) struct CheckedRun<'a> {
     pub(crate) record: &'a RunRecord,
     /// The final data; empty if it could not be read.
-    final_data: FinalData,
+    pub(super) final_data: FinalData,
     pub(crate) results: Results,
 }
 

@@ -12,6 +12,7 @@ use squall_sim::checkers::{
     replication_cycles, unexpected_members,
 };
 
+use crate::excuses::{Excuse, Excuses};
 use crate::measures::managed_checks;
 use crate::run::run_record::RunRecord;
 
@@ -34,6 +35,7 @@ pub(crate) struct ClusterChecks {
     /// Slots that belong to another shard than at the beginning.
     pub(crate) moved_slots: u64,
     pub(crate) initial_epoch: u64,
+    pub(crate) excuses: Excuses,
 }
 
 /// The members after convergence, as all nodes see them.
@@ -64,6 +66,17 @@ impl ClusterChecks {
         // Claims of nodes outside the cluster do not count.
         let is_member = |one: &&ObservedView| record.initial_members.contains(&one.view.myself);
         let claims: Vec<ObservedView> = views.iter().filter(is_member).cloned().collect();
+        let conflicting_claims = epoch_conflicts(&claims);
+        let mut excuses = Excuses::default();
+        // The clusters of two sites rightly claim the same slots.
+        if record.samples.iter().all(|sample| sample.state.site.is_none()) {
+            let of_all_nodes = epoch_conflicts(&views).len();
+            excuses.grant(Excuse::LaterMember, of_all_nodes.saturating_sub(conflicting_claims.len()));
+        }
+        let suspected = false_suspicions(&views, record, RECONNECTION);
+        let suspected_at_once = false_suspicions(&views, record, Nanos::ZERO);
+        excuses.grant(Excuse::Reconnecting, suspected_at_once.difference(&suspected).count());
+        let harmful_steps = managed_checks::violations(record, &mut excuses);
         let round =
             replication_cycles(&views).into_iter().chain(replicas_of_replicas(&met)).map(|(node, _)| node);
         let round: BTreeSet<String> = round.collect();
@@ -73,7 +86,7 @@ impl ClusterChecks {
                 .into_iter()
                 .map(|(one, other, slot)| format!("{one} and {other} name different owners of slot {slot}"))
                 .collect(),
-            epoch_conflicts: epoch_conflicts(&claims)
+            epoch_conflicts: conflicting_claims
                 .into_iter()
                 .map(|(slot, epoch, one, other)| {
                     format!(
@@ -88,10 +101,12 @@ impl ClusterChecks {
                 .map(|(voter, epoch)| format!("{} voted for two candidates in epoch {epoch}", name(&voter)))
                 .collect(),
             cycles: round.into_iter().map(|node| format!("{node} saw replicas follow replicas")).collect(),
-            false_suspicions: false_suspicions(&views, record)
+            false_suspicions: suspected
+                .into_iter()
                 .map(|id| format!("{} counted as failing when the cluster had recovered", name(id)))
                 .collect(),
-            harmful_steps: managed_checks::violations(record),
+            harmful_steps,
+            excuses,
             members: at_rest.as_ref().map_or(0, |rest| rest.members.len() as u64),
             idle_primaries: at_rest.as_ref().map_or(0, FinalMembership::idle_primaries),
             unexpected_members: unexpected_members(&met, &record.initial_members).len() as u64,
@@ -198,10 +213,10 @@ fn views(record: &RunRecord) -> Vec<ObservedView> {
 const RECONNECTION: Nanos = Nanos::from_secs(2);
 
 /// Nodes that were suspected after all nodes had agreed. From then on no fault is active. Only a ping that has waited since the
-/// last fault may still run out.
-fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord) -> impl Iterator<Item = &'v str> {
+/// last fault may still run out, for the time `grace`.
+fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord, grace: Nanos) -> BTreeSet<&'v str> {
     let reconnected =
-        record.injected_faults.iter().filter_map(|fault| fault.until).max().map(|end| end + RECONNECTION);
+        record.injected_faults.iter().filter_map(|fault| fault.until).max().map(|end| end + grace);
     let later = views.iter().filter(|observed| record.recovered.is_some_and(|at| observed.at > at));
     let silent = later.flat_map(|observed| {
         let is_connected = reconnected.is_none_or(|at| observed.at > at);
@@ -213,7 +228,7 @@ fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord) -> impl I
     });
     // A member that has left for good is rightly suspected.
     let is_running = |id: &&str| record.final_views.iter().any(|last| last.view.myself == *id);
-    silent.map(|(id, _)| id.as_str()).filter(is_running).collect::<BTreeSet<_>>().into_iter()
+    silent.map(|(id, _)| id.as_str()).filter(is_running).collect()
 }
 
 /// Counts the slots whose final owner was never in the shard of the first owner, by the first and the last view.

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use squall_clock::{Mono, Nanos};
 use squall_cluster::{NodeId, ShardId, SlotSet};
 
+use crate::excuses::{Excuse, Excuses};
 use crate::nodes::roles::SLOT_COUNT;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
@@ -30,6 +31,8 @@ struct Change {
     shard: ShardId,
     former: ShardId,
     what: String,
+    /// Why the cluster is not to blame if the step leaves too few copies.
+    excuse: Option<Excuse>,
 }
 
 #[derive(Default)]
@@ -47,7 +50,7 @@ struct Replay {
 }
 
 /// Descriptions of all violations.
-pub(crate) fn violations(record: &RunRecord) -> Vec<String> {
+pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<String> {
     let wanted = record.samples.iter().find_map(|sample| Some(sample.state.managed.as_ref()?.copies));
     let Some(wanted) = wanted else { return Vec::new() };
     let replay = Replay::of(record);
@@ -59,10 +62,19 @@ pub(crate) fn violations(record: &RunRecord) -> Vec<String> {
             .count()
     };
     let mut violations = Vec::new();
-    for Change { at, shard, former, what } in &replay.changes {
+    for Change { at, shard, former, what, excuse } in &replay.changes {
         let (earlier, later) = (Mono(at.0.saturating_sub(TOLERANCE.0)), *at + TOLERANCE);
         let (before, after) = (count(*former, earlier, earlier), count(*shard, later, *at));
-        if after < before.min(wanted) && replay.served_until.get(shard).is_none_or(|until| *until > later) {
+        let needed = before.min(wanted);
+        // A shard that has given away its last slots needs no copies.
+        if replay.served_until.get(shard).is_some_and(|until| *until <= later) {
+            continue;
+        }
+        if after >= needed {
+            excuses.grant(Excuse::LateCopy, usize::from(count(*shard, *at, *at) < needed));
+        } else if let Some(excuse) = excuse {
+            excuses.grant(*excuse, 1);
+        } else {
             violations.push(format!(
                 "{what} at {} ms, which left {after} of {before} copies",
                 at.since(record.begin).as_millis()
@@ -72,8 +84,13 @@ pub(crate) fn violations(record: &RunRecord) -> Vec<String> {
     let sizes = || record.memory.iter().map(|sample| sample.dataset);
     let is_small = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
     let Replay { moved_slots, least_slots, .. } = replay;
-    if is_small && least_slots > 0 && moved_slots * 2 > least_slots * 3 {
-        violations.push(format!("{moved_slots} slots have moved where {least_slots} would have done"));
+    let slots_max = least_slots * 3 / 2;
+    if least_slots > 0 && moved_slots > slots_max {
+        if is_small {
+            violations.push(format!("{moved_slots} slots have moved where {least_slots} would have done"));
+        } else {
+            excuses.grant(Excuse::UnevenData, (moved_slots - slots_max) as usize);
+        }
     }
     violations
 }
@@ -108,10 +125,21 @@ impl Replay {
                     // A group removes a failed member first, which may return before it is forgotten.
                     let was_given_up = part.is_forgotten
                         || before.is_in_group && has_failed(record, part.id, replay.copies[*place].from..=at);
-                    // Under another id it has lost its disk.
-                    if before.id == part.id && !was_given_up && replay.owners.contains(&Some(before.shard)) {
+                    let excuse = if was_given_up {
+                        Some(Excuse::AbandonedMember)
+                    } else {
+                        // Under another id it has lost its disk.
+                        (before.id != part.id).then_some(Excuse::LostDisk)
+                    };
+                    if replay.owners.contains(&Some(before.shard)) {
                         let what = format!("{} left its shard", part.node);
-                        replay.changes.push(Change { at, shard: before.shard, former: before.shard, what });
+                        replay.changes.push(Change {
+                            at,
+                            shard: before.shard,
+                            former: before.shard,
+                            what,
+                            excuse,
+                        });
                     }
                 }
                 _ => {}
@@ -149,7 +177,7 @@ impl Replay {
             self.served_until.remove(&shard);
         }
         for former in formers {
-            self.changes.push(Change { at, shard, former, what: format!("{node} took slots") });
+            self.changes.push(Change { at, shard, former, what: format!("{node} took slots"), excuse: None });
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
         }
         if !self.serving.is_empty() {

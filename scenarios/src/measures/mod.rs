@@ -1,6 +1,7 @@
 //! The measures of a run, one row each. `squall measures`, the summary and the expectations of a scenario use this
 //! table.
 
+mod allowances;
 pub(crate) mod amount;
 pub(crate) mod checked_run;
 pub mod cluster_checks;
@@ -24,6 +25,7 @@ use self::definition::{measure, of_programs};
 use self::failover::failover;
 use self::latency::Latencies;
 use self::subject::Subject;
+use crate::excuses::Excuse;
 use crate::format::file::Scenario;
 
 pub use definition::Measure;
@@ -497,7 +499,7 @@ pub const MEASURES: &[Measure] = &[
     })
     .of(Subject::Sites),
     measure("excused", "lost writes, split pairs and broken promises of such keys", |run| {
-        count(run.record.excused)
+        count(run.record.excuses.count(Excuse::ReconciledKey))
     })
     .of(Subject::Sites),
     measure("site-copies", "the most datasets of other sites that replaced one node's", |run| {

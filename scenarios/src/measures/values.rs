@@ -7,8 +7,9 @@ use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::definition::machines_called;
-use super::{MEASURES, Measure, SILENT_CONSUMERS, measure_by_name};
+use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
 use crate::anomalies::{self, Anomaly, Findings};
+use crate::excuses::Excuses;
 use crate::format::file::{Bound, Expectation, Scenario};
 use crate::measures::amount::Amount;
 use crate::measures::checked_run::{CheckedRun, Outage};
@@ -34,6 +35,8 @@ pub struct Measures {
     pub(crate) impossible_offsets: Vec<ImpossibleOffset>,
     pub(crate) cluster: ClusterChecks,
     pub(crate) findings: Findings,
+    /// The violations that any checker has let pass. They are counted whichever measures are wanted.
+    pub excuses: Excuses,
     pub(crate) begin: Mono,
 }
 
@@ -51,10 +54,16 @@ impl Measures {
         let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
         let since = |at: Mono| at.since(record.begin);
+        let findings = anomalies::find(scenario, record);
+        let mut excuses = allowances::excuses_of(&run);
+        for granted in [&record.excuses, &run.cluster().excuses, &findings.excuses] {
+            excuses.join(granted);
+        }
         Measures {
             amounts,
             proofs,
-            findings: anomalies::find(scenario, record),
+            findings,
+            excuses,
             applicable: applicable.map(|measure| measure.name).collect(),
             lost_between: run
                 .results

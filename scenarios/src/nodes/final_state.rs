@@ -10,6 +10,7 @@ use squall_sim::{
     database_of, pair_key, parse_appended,
 };
 
+use crate::excuses::{Excuse, Excuses};
 use crate::format::file::Scenario;
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, query_states};
@@ -23,6 +24,7 @@ pub(crate) struct FinalState {
     pub(crate) data: FinalData,
     pub(crate) views: Vec<ObservedView>,
     pub(crate) stray_keys: u64,
+    pub(crate) excuses: Excuses,
 }
 
 impl FinalState {
@@ -57,13 +59,9 @@ impl FinalState {
         let offsets =
             datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        let mut excuses = Excuses::default();
         if allows_ping {
-            // Digests are compared at equal offsets, and a PING changes no data.
-            let ends: Vec<_> = datasets.iter().map(|sample| (sample.replid.clone(), sample.offset)).collect();
-            for sample in &mut datasets {
-                let of_history = ends.iter().filter(|(replid, _)| *replid == sample.replid);
-                sample.offset = of_history.map(|(_, offset)| *offset).fold(sample.offset, u64::max);
-            }
+            excuses.grant(Excuse::PingInFlight, level_offsets(&mut datasets));
         }
         if scenario.has_cluster_sites() {
             compare_clusters(scenario, &mut nodes).await?;
@@ -77,6 +75,7 @@ impl FinalState {
             {
                 return Err("the sites still write".to_owned());
             }
+            excuses.grant(Excuse::EvictingSite, differing_caches(&states, &datasets));
             datasets = states
                 .iter()
                 .zip(&datasets)
@@ -112,8 +111,29 @@ impl FinalState {
         let views = states.into_iter().filter(|_| scenario.sites.is_empty()).filter_map(|(node, state)| {
             Some(ObservedView { at, node, view: ClusterView::clone(state.view.as_deref()?) })
         });
-        Ok(FinalState { datasets, data, views: views.collect(), stray_keys })
+        Ok(FinalState { datasets, data, views: views.collect(), stray_keys, excuses })
     }
+}
+
+/// Raises each offset to the end of its history: digests are compared at equal offsets, and a PING changes no data.
+/// Returns the number of nodes that were behind.
+fn level_offsets(datasets: &mut [DatasetSample]) -> usize {
+    let ends: Vec<_> = datasets.iter().map(|sample| (sample.replid.clone(), sample.offset)).collect();
+    let mut behind = 0;
+    for sample in datasets {
+        let of_history = ends.iter().filter(|(replid, _)| *replid == sample.replid);
+        let end = of_history.map(|(_, offset)| *offset).fold(sample.offset, u64::max);
+        behind += usize::from(sample.offset < end);
+        sample.offset = end;
+    }
+    behind
+}
+
+/// Counts the nodes that have evicted keys and whose data differs from another node's. They are compared only within their site.
+fn differing_caches(states: &[(String, NodeState)], datasets: &[DatasetSample]) -> usize {
+    let has_evicted = |state: &NodeState| state.site.as_ref().is_some_and(|site| site.has_evicted);
+    let caches = states.iter().zip(datasets).filter(|((_, state), _)| has_evicted(state));
+    caches.filter(|(_, own)| datasets.iter().any(|other| other.digest != own.digest)).count()
 }
 
 /// All nodes of one shard, or of one primary, must have the same replication ID and offset.

@@ -11,6 +11,7 @@ use squall_sim::{Testbed, TestbedHost};
 
 use crate::format::file::Observe;
 use crate::nodes::dataset_log::DatasetLog;
+use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::roles::RoleDirectory;
@@ -42,7 +43,7 @@ pub struct Samples {
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
     pub(crate) datasets: DatasetLog,
-    pub(crate) invariants: Rc<squall_driver::Observed>,
+    pub(crate) invariants: Rc<InvariantLog>,
 }
 
 impl Samples {

@@ -53,6 +53,9 @@ impl Report {
         if let Some(bound) = self.measures.lag.peak_at_most {
             report["lag"]["peak_at_most"] = Amount::Time(bound).to_json();
         }
+        if !self.measures.excuses.is_empty() {
+            report["excuses"] = self.measures.excuses.to_json();
+        }
         let programs = self.programs_json();
         if let Some(first) = programs.first() {
             report["program"] = first.clone();

@@ -215,6 +215,7 @@ impl Report {
             };
             ("orders", format!("not carried out: {first}{behind}"))
         }));
+        rows.extend(self.measures.excuses.summary_rows());
         if !self.unjudged_probes.is_empty() {
             let probes = self.unjudged_probes.join(", ");
             rows.push((

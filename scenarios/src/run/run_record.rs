@@ -10,6 +10,7 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
 
+use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::dataset_log::Versions;
 use crate::nodes::offset_log::Track;
@@ -72,8 +73,10 @@ pub struct RunRecord {
     pub(crate) stray_keys: u64,
     /// With sites: the number of keys of which a node has recorded that a write may be lost.
     pub reconciled_keys: u64,
-    /// The violations at those keys. The history no longer has them.
-    pub excused: u64,
+    /// The keys that a simulated site has evicted, each with the time of its first eviction.
+    pub(crate) evicted_keys: BTreeMap<String, Mono>,
+    /// The violations that were excused before the measures were computed. The record no longer has them.
+    pub(crate) excuses: Excuses,
     /// All votes on the cluster bus.
     pub votes: Vec<Vote>,
     /// The IDs of the cluster's nodes at the beginning.

@@ -205,6 +205,7 @@ impl<W: Testbed> Runner<W> {
             digests: self.samples.digests(),
             memory: self.samples.memory(),
             injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
+            evicted_keys: self.samples.invariants.evicted_keys.take(),
             votes: self.world.votes(),
             elects_primaries: self.scenario.elects_primaries(),
             ..phases
@@ -226,6 +227,7 @@ impl<W: Testbed> Runner<W> {
         }
         record.guests = self.traced.as_ref().map(Guests::record).unwrap_or_default();
         record.keep_digests_apart();
+        record.excuses.join(&self.samples.invariants.excuses.borrow());
         // A node reports its probes when its process ends.
         self.nodes.iter().for_each(|node| self.world.crash(*node));
         self.world.sleep(Nanos::from_micros(1)).await;
@@ -284,7 +286,8 @@ impl<W: Testbed> Runner<W> {
         if let Some(time) = drain_time {
             self.world.sleep(time).await;
         }
-        let FinalState { datasets, data, views, stray_keys } = self.await_final_state().await?;
+        let FinalState { datasets, data, views, stray_keys, excuses } = self.await_final_state().await?;
+        record.excuses.join(&excuses);
         // A replica that cannot keep up catches up only when the clients have stopped.
         record.agreed = agreed.map(|agreed| agreed.get().unwrap_or(self.world.now()));
         (record.final_datasets, record.final_data) = (datasets, Some(data));

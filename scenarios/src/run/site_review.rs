@@ -1,13 +1,15 @@
 //! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
-//! of those keys only that a node has recorded in its file as reconciled. Nothing excuses a write that is there too often.
+//! of those keys only that a node has recorded in its file as reconciled. An eviction excuses the loss of a prolonged key, if a
+//! site has evicted that very key. Nothing excuses a write that is there too often.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_driver::LOST_VALUES_FILE;
 use squall_resp::Value;
 use squall_sim::checkers::lost_writes;
-use squall_sim::{Action, Answer, BROKEN_PROMISE, Outcome, World, pair_key};
+use squall_sim::{Action, Answer, BROKEN_PROMISE, LOST_PROLONGED_KEY, Outcome, World, pair_key};
 
+use crate::excuses::Excuse;
 use crate::format::file::Scenario;
 use crate::guests::Guests;
 use crate::nodes::node_state::reply_text;
@@ -26,8 +28,43 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
     record.reconciled_keys = keys.len() as u64;
     let keys: BTreeSet<_> =
         keys.into_iter().filter_map(|(key, is_reconciled)| is_reconciled.then_some(key)).collect();
+    excuse_prolonged_keys(record, &keys);
     if !keys.is_empty() {
         excuse(record, &keys);
+    }
+}
+
+/// Judges each lost prolonged key by itself, so that an excused one cannot hide another that the same operation has found.
+fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &BTreeSet<String>) {
+    // The simulator cannot look into a real server, which tells only whether it has evicted any key.
+    let has_unobserved_evictions = record.samples.iter().any(|sample| {
+        record.guests.servers.contains_key(&sample.node)
+            && sample.state.site.as_ref().is_some_and(|site| site.has_evicted)
+    });
+    for operation in &mut record.history {
+        let Outcome::Refused(reason) = &operation.outcome else { continue };
+        if !reason.starts_with(LOST_PROLONGED_KEY) {
+            continue;
+        }
+        let was_evicted =
+            |key: &str| record.evicted_keys.get(key).is_some_and(|at| Some(*at) <= operation.completed);
+        let mut unexcused = Vec::new();
+        for loss in reason.split("; ") {
+            if loss.split(' ').any(was_evicted) {
+                record.excuses.grant(Excuse::EvictedKey, 1);
+            } else if loss.split(' ').any(|key| reconciled.contains(key)) {
+                record.excuses.grant(Excuse::ReconciledKey, 1);
+            } else if has_unobserved_evictions {
+                record.excuses.grant(Excuse::UnobservedEviction, 1);
+            } else {
+                unexcused.push(loss);
+            }
+        }
+        // The operation has made its change before it looked for losses.
+        operation.outcome = match unexcused.is_empty() {
+            true => Outcome::Done(Answer::Acknowledged),
+            false => Outcome::Refused(unexcused.join("; ")),
+        };
     }
 }
 
@@ -72,8 +109,9 @@ fn excuse(record: &mut RunRecord, keys: &BTreeSet<String>) {
         };
         if is_excused {
             operation.outcome = Outcome::Unknown(EXCUSED.to_owned());
-            record.excused += 1;
+            record.excuses.grant(Excuse::ReconciledKey, 1);
         }
     }
-    record.excused += data.split_pairs.extract_if(.., |key| has_pair(key)).count() as u64;
+    let split_pairs = data.split_pairs.extract_if(.., |key| has_pair(key)).count();
+    record.excuses.grant(Excuse::ReconciledKey, split_pairs);
 }

@@ -14,6 +14,7 @@ mod crash_points;
 mod crash_points_full_sync;
 mod crash_points_resharding;
 mod determinism;
+mod excuses;
 mod figures;
 mod first_steps;
 mod format;

@@ -33,6 +33,7 @@ fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
     let failures = failures.iter().map(|text| (*text).to_owned()).collect();
     SeedResult {
         anomalies: Default::default(),
+        excuses: Default::default(),
         halt: None,
         replayed: None,
         seed,

@@ -61,8 +61,9 @@ pub struct MemoryLimitViolation {
     pub bytes_max: u64,
 }
 
-/// Tolerance: the last command may exceed the remaining space, and memory is freed in blocks.
-const SLACK_BYTES: u64 = 256 << 10;
+/// A node may exceed a limit by this much: the last command may not fit into the remaining space, and memory is freed in
+/// blocks.
+pub const MEMORY_SLACK_BYTES: u64 = 256 << 10;
 
 /// Compares memory usage with the configured limits.
 pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
@@ -88,7 +89,7 @@ pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
             ("a link of the bus", sample.bus_link, sample.bus_link_max),
         ];
         for (what, bytes, bytes_max) in bounds {
-            if bytes_max > 0 && bytes > bytes_max + SLACK_BYTES {
+            if bytes_max > 0 && bytes > bytes_max + MEMORY_SLACK_BYTES {
                 let (at, node) = (sample.at, sample.node.clone());
                 report.violations.push(MemoryLimitViolation { at, node, what, bytes, bytes_max });
             }

@@ -33,7 +33,7 @@ pub struct PubSubReport {
 }
 
 /// An acknowledged message reaches all subscribers within this time, unless a fault delays it.
-const DELIVERY_TIME_MAX: Nanos = Nanos::from_millis(500);
+pub const DELIVERY_TIME_MAX: Nanos = Nanos::from_millis(500);
 
 /// The events of a key that is set with a time to live.
 const EVENTS_OF_A_WRITE: [&str; 3] = ["set", "expire", "expired"];

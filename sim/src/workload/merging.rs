@@ -55,8 +55,14 @@ pub(super) const EDIT_RACES: &[&[&str]] = &[
     &["SETRANGE k 50 #", "APPEND k #", "APPEND k #", "APPEND k #", "SETBIT k 400 1", "DEL k"],
 ];
 
-/// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique. Caches
-/// may evict a key before it is prolonged.
+/// A promise that is broken with this reason has lost a prolonged key, or some writes of it. The keys that disagree follow. An operation
+/// that finds several such keys gives this reason for each, with `; ` between them.
+///
+/// A cache may evict a prolonged key. No client can tell which keys it has evicted, so the workloads report every loss, and
+/// leave the excuse to whoever observes the servers. The operation has made its own change all the same.
+pub const LOST_PROLONGED_KEY: &str = "BROKEN: a prolonged key has other writes than were made:";
+
+/// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique.
 const CHECK: &str = "local function k(name) return KEYS[1] .. ':' .. name end
 local call, id = redis.call, ARGV[1]
 local function broken(what, ...)
@@ -70,13 +76,19 @@ if #call('SINTER', k'live', k'dead') > 0 then return broken('a deleted member is
 if call('SCARD', k'live') + call('SCARD', k'dead') ~= tonumber(call('GET', k'added') or 0) then
   return broken('the members are not those that were added:', 'live', 'dead', 'added')
 end
+";
+
+/// Reports each key that was made persistent and is gone. A key is reported once, so this comes after the change, whose error
+/// would otherwise take the place of the report.
+const CHECK_PROLONGED: &str = "
+local lost = {}
 for _, session in ipairs(call('SMEMBERS', k'kept')) do
   if call('EXISTS', k(session)) == 0 then
     call('SREM', k'kept', session)
-    if not call('INFO', 'sites'):find('site_any_has_evicted:1') then return broken('a prolonged key has expired:', session) end
+    lost[#lost + 1] = '$LOST ' .. k(session)
   end
 end
-";
+if #lost > 0 then return table.concat(lost, '; ') end";
 
 const CHANGES: [&str; 5] = [
     "call('SADD', k'live', id) call('INCR', k'added')",
@@ -114,14 +126,6 @@ local function run(name, which)
   return call(words[1], k(name), unpack(words, 2))
 end
 local function visit(name) run(name, 1) call('INCR', k(name .. ':visits')) end
-for _, name in ipairs(call('SRANDMEMBER', k'kept', 6)) do
-  if tonumber(run(name, 2) or 0) ~= tonumber(call('GET', k(name .. ':visits')) or 0) then
-    call('SREM', k'kept', name)
-    if not call('INFO', 'sites'):find('site_any_has_evicted:1') then
-      return 'BROKEN: a prolonged key has other writes than were made: ' .. k(name) .. ' ' .. k(name .. ':visits')
-    end
-  end
-end
 for _, name in ipairs(call('HVALS', k'open')) do
   local left = call('PTTL', k(name))
   if left < 0 or left > lease / 3 then visit(name)
@@ -131,7 +135,15 @@ end
 if ARGV[3] == 'open' then
   local name = ARGV[4] .. id
   visit(name) call('PEXPIRE', k(name), lease) call('HSET', k'open', id % 3, name)
-end"#;
+end
+local lost = {}
+for _, name in ipairs(call('SRANDMEMBER', k'kept', 6)) do
+  if tonumber(run(name, 2) or 0) ~= tonumber(call('GET', k(name .. ':visits')) or 0) then
+    call('SREM', k'kept', name)
+    lost[#lost + 1] = '$LOST ' .. k(name) .. ' ' .. k(name .. ':visits')
+  end
+end
+if #lost > 0 then return table.concat(lost, '; ') end"#;
 
 fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[below(rng, choices.len() as u64) as usize]
@@ -154,7 +166,8 @@ pub(super) fn promise(
 ) -> Request {
     let (key, ttl_ms) = (tagged(key), (workload.lease.0.as_millis() * 9 / 20).max(1));
     let change = pick(rng, &CHANGES).replace("$TTL", &ttl_ms.to_string());
-    words(&["EVAL", &[CHECK, &change].concat(), "1", &key, &id.to_string(), client])
+    let script = [CHECK, &change, &CHECK_PROLONGED.replace("$LOST", LOST_PROLONGED_KEY)].concat();
+    words(&["EVAL", &script, "1", &key, &id.to_string(), client])
 }
 
 pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Request {
@@ -166,7 +179,8 @@ pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Re
 pub(super) fn session(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: u64) -> Request {
     let [id, lease] = [id, workload.lease.0.as_millis()].map(|number| number.to_string());
     let step = pick(rng, &["open", "prolong", "keep", "keep", "keep", "keep"]);
-    words(&["EVAL", SESSION, "1", &tagged(key), &id, &lease, step, pick(rng, &["s", "h", "z", "l", "j"])])
+    let script = SESSION.replace("$LOST", LOST_PROLONGED_KEY);
+    words(&["EVAL", &script, "1", &tagged(key), &id, &lease, step, pick(rng, &["s", "h", "z", "l", "j"])])
 }
 
 /// Whether an error only says that another client has changed the key.

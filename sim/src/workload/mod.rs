@@ -30,7 +30,7 @@ pub use client::WorkloadClient;
 
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
-pub use merging::BROKEN_PROMISE;
+pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
 pub use user::is_denial;
 pub use values::{pair_key, parse_appended};

@@ -218,6 +218,7 @@ impl HuntTimer {
         if summary.skipped > 0 {
             text.push_str(&format!("  skipped    {} seeds that the server cannot run\n", summary.skipped));
         }
+        text.push_str(&summary.excuses.to_string());
         let mut probes: Vec<_> = summary.probes.iter().filter(|_| has_probes).collect();
         probes.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
         let label = |number: usize, title: &str| match number {

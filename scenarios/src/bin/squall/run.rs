@@ -10,6 +10,7 @@ use std::time::Instant;
 use clap::Args;
 use squall_clock::Nanos;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, LoadedScenario, Source, find_source};
+use squall_scenarios::excuses::ExcuseTotals;
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, save_run, write_junit, write_page};
 use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
 use squall_scenarios::run::seeds::{Seeds, Shard};
@@ -206,6 +207,7 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
 struct ScenarioRuns {
     ended: Vec<FinishedRun>,
     figures: SeedFigures,
+    excuses: ExcuseTotals,
     /// The seeds that have been run or skipped.
     seen: usize,
     /// The runs that were played twice: how many were the same, and how many not.
@@ -217,6 +219,7 @@ impl ScenarioRuns {
         if detail != Detail::Verdict && report.halt.is_none() {
             self.figures.add(report);
         }
+        self.excuses.add(report.seed, &report.measures.excuses);
         match &report.replayed {
             Some(Replayed::Same) => self.replayed[0] += 1,
             Some(Replayed::Differs(difference)) => {
@@ -306,6 +309,9 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
         runs.iter().filter_map(|runs| runs.ended.iter().find(|run| !run.passed())).collect();
     if !(arguments.json || arguments.quiet && failed.is_empty()) {
         print_text(&table.to_string());
+        for (variant, runs) in series.sources.iter().zip(runs).filter(|(_, runs)| !runs.excuses.is_empty()) {
+            print_text(&format!("  variant    {}\n{}", variant.name(), runs.excuses));
+        }
         for run in failed {
             print_text(&format!(
                 "  failed     {}\n  replay     {}\n",
@@ -351,6 +357,7 @@ fn summarise(name: &str, runs: &ScenarioRuns, arguments: &RunArguments) {
         [same, 0] => print_text(&format!("  replayed   the same ({same} of the seeds were played twice)\n")),
         [_, other] => print_text(&format!("  replayed   {other} seeds are NOT REPLAYABLE\n")),
     }
+    print_text(&runs.excuses.to_string());
     if ended.len() > 1 {
         print_text(&runs.figures.to_string());
     }

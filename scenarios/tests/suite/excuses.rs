@@ -1,0 +1,98 @@
+//! Excuses: each is granted only for its reason, and is counted in every kind of report.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+use squall_scenarios::excuses::Excuse;
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, play};
+
+/// The site fra evicts the key `victim`. Then the operator tells its client that the keys in `prolonged` were made persistent.
+fn cache_that_lacks(prolonged: &str) -> String {
+    format!(
+        r#"
+site = [{{ name = "fra", nodes = ["a"] }}, {{ name = "nyc", nodes = ["b"] }}]
+server = {{ maxmemory-policy = "volatile-random" }}
+clients = [{{ work = {{ kind = "promises", keys = 1, write_to = ["fra"] }} }}]
+faults.duration = "3s"
+operator = [
+    {{ at = "0s", do = "send", node = "a", words = ["SET", "{{promise:0}}:victim", "1", "EX", "600"] }},
+    {{ at = "1s", do = "send", node = "a", words = ["CONFIG", "SET", "maxmemory", "1"] }},
+    {{ at = "1500ms", do = "send", node = "a", words = ["CONFIG", "SET", "maxmemory", "0"] }},
+    {{ at = "2s", do = "send", node = "a", words = ["SADD", "{{promise:0}}:kept", {prolonged}] }},
+]
+"#
+    )
+}
+
+/// The node stands still for longer than its clients wait, and then executes the requests that they have given up.
+fn lost_replies(work: &str) -> String {
+    format!(
+        r#"
+node = [{{ name = "a" }}]
+clients = [{{ count = 2, work = {{ timeout = "200ms", {work} }} }}]
+fault = [{{ at = "1s", for = "1s", fault = "pause", node = "a" }}]
+faults.duration = "3s"
+"#
+    )
+}
+
+fn played(text: &str) -> Report {
+    let scenario = Scenario::read("test.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+    play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
+}
+
+#[test]
+fn the_loss_of_an_evicted_key_is_excused_and_counted() {
+    let report = played(&cache_that_lacks("'victim'"));
+    assert!(report.passed(), "{report}");
+    assert!(report.to_string().contains("\n  excuses    1 evicted-key: "), "{report}");
+    assert_eq!(report.to_json(None)["excuses"], json!({ "evicted-key": 1, "evicting-site": 1 }));
+}
+
+#[test]
+fn an_eviction_excuses_no_other_key() {
+    let report = played(&cache_that_lacks("'victim', 'never-evicted'"));
+    assert_eq!(report.measures.excuses.count(Excuse::EvictedKey), 1, "{report}");
+    assert_eq!(report.measures.get("broken-promises"), Amount::Count(1), "{report}");
+    assert!(!report.passed(), "{report}");
+}
+
+#[test]
+fn increments_that_were_sent_again_are_counted() {
+    let report = played(&lost_replies("kind = 'counters', retries = 20"));
+    assert!(report.passed(), "{report}");
+    assert!(report.measures.excuses.count(Excuse::ResentOperation) > 0, "{report}");
+}
+
+#[test]
+fn jobs_that_unanswered_pops_have_taken_are_counted() {
+    let report = played(&lost_replies("kind = 'queues', reads = 0.4"));
+    assert_eq!(report.measures.get("missing-deliveries"), Amount::Count(0), "{report}");
+    assert!(report.measures.excuses.count(Excuse::UnansweredPop) > 0, "{report}");
+}
+
+#[test]
+fn a_run_without_excuses_does_not_mention_them() {
+    let report = played(&lost_replies("kind = 'counters'"));
+    assert!(!report.to_string().contains("excuses"), "{report}");
+    assert_eq!(report.to_json(None).get("excuses"), None);
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the binary reads a real file")]
+fn the_excuses_of_many_seeds_add_up() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("cache.toml");
+    std::fs::write(&path, cache_that_lacks("'victim'")).expect("the file can be written");
+    let squall = |command: &str, options: &[&str]| {
+        let mut squall = Command::new(env!("CARGO_BIN_EXE_squall"));
+        squall.arg(command).arg(&path).args(["--seeds", "2..4"]).args(options);
+        String::from_utf8(squall.output().expect("squall can be run").stdout).expect("it prints text")
+    };
+    for command in ["run", "hunt"] {
+        let text = squall(command, &[]);
+        assert!(text.contains("\n  excuses    3 evicted-key in 3 seeds, first 2: "), "{text}");
+    }
+    let hunt: Value = serde_json::from_str(&squall("hunt", &["--json"])).expect("it is JSON");
+    assert_eq!(hunt["excuses"]["evicted-key"], json!({ "count": 3, "seeds": 3, "first_seed": 2 }));
+}
