@@ -221,13 +221,19 @@ class Consumer:
         return qualifier + function(name, parameters, signature, predicates, body)
 
     def shape(self, path: str, item: Item) -> Iterator[str]:
-        """Builds the struct or each variant from all its fields, and matches all variants."""
+        """Builds the struct or each variant from all its fields, and matches all variants.
+
+        Users cannot write a literal or a match of a type that no released crate exports, so such a type may grow.
+        """
+        is_exported = path.split("::")[0] in RELEASED_CRATES
+        is_exhaustive = is_exported and item.is_exhaustive()
         parameters = Spelling(self.api, item).parameters(item.inner["generics"])
         whole = path + angled(names_of(parameters))
         spelling = Spelling(self.api, item, whole)
 
         def use_fields(constructor: str, shape: Item) -> str:
-            fields, is_complete = shape.fields()
+            fields, has_only_public_fields = shape.fields()
+            is_complete = is_exported and has_only_public_fields
             types = {field.name: spelling.type(field.inner) for field in fields}
             if not is_complete and shape.kind == "struct":
                 return " ".join(f"let _: {kind} = it.{name};" for name, kind in types.items())
@@ -251,11 +257,11 @@ class Consumer:
             return function(self.unique(prefix, item.name), parameters, f"(it: &{whole})", predicates, body)
 
         # The check for new exhaustive types looks for this comment.
-        heading = f"/// `{path}` is exhaustive.\n" if item.is_exhaustive() else ""
+        heading = f"/// `{path}` is exhaustive.\n" if is_exhaustive else ""
         if item.kind == "enum":
             variants = item.children(item.inner["variants"])
             arms = [f"{path}::{variant.name} {{ .. }} => {{}}" for variant in variants]
-            arms += [] if item.is_exhaustive() else ["_ => {}"]
+            arms += [] if is_exhaustive else ["_ => {}"]
             yield heading + check("match", f"match *it {{ {' '.join(arms)} }}")
             yield check("variants_of", " ".join(use_fields(f"{path}::{it.name}", it) for it in variants))
         elif body := use_fields(path, item):
@@ -413,9 +419,8 @@ def check_new_types(api: Api) -> None:
     # A type may get a shorter path later, so the paths of its own crate count, too.
     frozen = set(re.findall(r"^/// `(\S+)` is exhaustive\.$", sources, flags=re.MULTILINE))
     known = {key for path, key in api.all_paths if path in frozen}
-    found = [
-        key for key in sorted(api.reached) if api.items[key].is_exhaustive() and key in api.names and key not in known
-    ]
+    exported = {key for _, key in api.exports if key in api.items}
+    found = [key for key in sorted(exported - known) if api.items[key].is_exhaustive()]
     if found:
         lines = (f"{'::'.join(key)} is new and exhaustive: add #[non_exhaustive], so that it can grow" for key in found)
         raise SystemExit("\n".join(lines))

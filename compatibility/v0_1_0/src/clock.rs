@@ -87,9 +87,9 @@ const fn nanos_as_micros(this: squall_sim::Nanos) -> u64 {
     squall_sim::Nanos::as_micros(this)
 }
 
-/// `squall_clock::Now` is exhaustive.
 fn fields_of_now(it: &squall_clock::Now) {
-    let _: squall_clock::Now = squall_clock::Now { mono: any::<squall_sim::Mono>(), unix_us: any::<u64>() };
+    let _: squall_sim::Mono = it.mono;
+    let _: u64 = it.unix_us;
 }
 
 fn traits_of_now(
@@ -106,9 +106,8 @@ fn now_unix_seconds(this: squall_clock::Now) -> u64 {
     squall_clock::Now::unix_seconds(this)
 }
 
-/// `squall_clock::UnixMs` is exhaustive.
 fn fields_of_unix_ms(it: &squall_clock::UnixMs) {
-    let _: squall_clock::UnixMs = squall_clock::UnixMs(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_unix_ms(

@@ -1,20 +1,5 @@
 //! The reachable items that `squall-cluster` defines, part 2.
 
-use crate::any;
-
-fn nameless_vote() {
-    fn find<T>(_: Option<Box<T>>) -> T {
-        any()
-    }
-    let it = find(any::<squall_cluster::Member>().last_vote);
-    let _: squall_cluster::NodeId = it.candidate;
-    let _: squall_sim::Mono = it.granted_at;
-    let _: u32 = it.renewals;
-    let _: u32 = it.earlier_votes;
-    let _: Option<(squall_cluster::NodeId, squall_sim::Mono)> = it.other_candidate;
-}
-
-/// `squall_cluster::ClusterProbe` is exhaustive.
 fn match_cluster_probe(it: &squall_cluster::ClusterProbe) {
     match *it {
         squall_cluster::ClusterProbe::Suspected { .. } => {}
@@ -44,38 +29,11 @@ fn match_cluster_probe(it: &squall_cluster::ClusterProbe) {
         squall_cluster::ClusterProbe::SlotMigrationDone { .. } => {}
         squall_cluster::ClusterProbe::SlotMigrationFailed { .. } => {}
         squall_cluster::ClusterProbe::SlotMigrationCancelled { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_cluster_probe(it: &squall_cluster::ClusterProbe) {
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Suspected;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Failed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::FailMessageReceived;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::FailureCleared;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionStarted;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionWon;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionLost;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::VoteRefused;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::EpochCollision;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ClaimCorrected;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverRequested;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverReady;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverExpired;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverForced;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverTakeover;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Unavailable;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ReplicaMigrated;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::AddressChanged;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ConfigSaveFailed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotOpened;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMoved;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotClosed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationStarted;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationRetried;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationDone;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationFailed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationCancelled;
-}
+fn variants_of_cluster_probe(it: &squall_cluster::ClusterProbe) {}
 
 fn traits_of_cluster_probe(
     it: squall_cluster::ClusterProbe,
@@ -93,10 +51,9 @@ fn cluster_probes_has(this: squall_cluster::ClusterProbes, probe: squall_cluster
     squall_cluster::ClusterProbes::has(this, probe)
 }
 
-// Left out: the whole literal. Release 0.2.0 added the field `seat`.
 fn fields_of_shard_group(it: &squall_cluster::ShardGroup) {
-    let _: squall_cluster::ShardGroup =
-        squall_cluster::ShardGroup { shard: any::<squall_cluster::ShardId>(), leads: any::<bool>(), ..any() };
+    let _: squall_cluster::ShardId = it.shard;
+    let _: bool = it.leads;
 }
 
 fn traits_of_shard_group(
@@ -105,22 +62,20 @@ fn traits_of_shard_group(
     it
 }
 
-/// `squall_cluster::MigrationProtocol` is exhaustive.
 fn match_migration_protocol(it: &squall_cluster::MigrationProtocol) {
     match *it {
         squall_cluster::MigrationProtocol::Squall { .. } => {}
         squall_cluster::MigrationProtocol::Redis { .. } => {}
         squall_cluster::MigrationProtocol::Valkey { .. } => {}
         squall_cluster::MigrationProtocol::Unknown { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_migration_protocol(it: &squall_cluster::MigrationProtocol) {
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Squall;
-    let _: squall_cluster::MigrationProtocol =
-        squall_cluster::MigrationProtocol::Redis(any::<squall_cluster::BusSecret>());
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Valkey;
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Unknown;
+    if let squall_cluster::MigrationProtocol::Redis { 0: field, .. } = it {
+        let _: &squall_cluster::BusSecret = field;
+    }
 }
 
 fn traits_of_migration_protocol(
@@ -129,7 +84,6 @@ fn traits_of_migration_protocol(
     it
 }
 
-/// `squall_cluster::JobState` is exhaustive.
 fn match_job_state(it: &squall_cluster::JobState) {
     match *it {
         squall_cluster::JobState::Waiting { .. } => {}
@@ -142,21 +96,11 @@ fn match_job_state(it: &squall_cluster::JobState) {
         squall_cluster::JobState::Success { .. } => {}
         squall_cluster::JobState::Failed { .. } => {}
         squall_cluster::JobState::Cancelled { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_job_state(it: &squall_cluster::JobState) {
-    let _: squall_cluster::JobState = squall_cluster::JobState::Waiting;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Connecting;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Establishing;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Cleaning;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Copying;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Pausing;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Granted;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Success;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Failed;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Cancelled;
-}
+fn variants_of_job_state(it: &squall_cluster::JobState) {}
 
 fn traits_of_job_state(
     it: squall_cluster::JobState,
@@ -172,22 +116,19 @@ fn job_state_name(this: squall_cluster::JobState) -> &'static str {
     squall_cluster::JobState::name(this)
 }
 
-/// `squall_cluster::JobStatus` is exhaustive.
 fn fields_of_job_status(it: &squall_cluster::JobStatus) {
-    let _: squall_cluster::JobStatus = squall_cluster::JobStatus {
-        id: any::<squall_cluster::JobId>(),
-        operation: any::<squall_cluster::Operation>(),
-        slots: any::<squall_cluster::SlotSet>(),
-        source: any::<squall_cluster::NodeId>(),
-        target: any::<squall_cluster::NodeId>(),
-        state: any::<squall_cluster::JobState>(),
-        created: any::<squall_clock::Now>(),
-        updated: any::<squall_clock::Now>(),
-        heard: any::<squall_clock::Now>(),
-        message: any::<String>(),
-        retries: any::<u64>(),
-        paused_ms: any::<u64>(),
-    };
+    let _: squall_cluster::JobId = it.id;
+    let _: squall_cluster::Operation = it.operation;
+    let _: squall_cluster::SlotSet = it.slots;
+    let _: squall_cluster::NodeId = it.source;
+    let _: squall_cluster::NodeId = it.target;
+    let _: squall_cluster::JobState = it.state;
+    let _: squall_clock::Now = it.created;
+    let _: squall_clock::Now = it.updated;
+    let _: squall_clock::Now = it.heard;
+    let _: String = it.message;
+    let _: u64 = it.retries;
+    let _: u64 = it.paused_ms;
 }
 
 fn traits_of_job_status(
@@ -223,18 +164,15 @@ fn job_status_add_pause(
     squall_cluster::JobStatus::add_pause(this, since, now)
 }
 
-/// `squall_cluster::Operation` is exhaustive.
 fn match_operation(it: &squall_cluster::Operation) {
     match *it {
         squall_cluster::Operation::Export { .. } => {}
         squall_cluster::Operation::Import { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_operation(it: &squall_cluster::Operation) {
-    let _: squall_cluster::Operation = squall_cluster::Operation::Export;
-    let _: squall_cluster::Operation = squall_cluster::Operation::Import;
-}
+fn variants_of_operation(it: &squall_cluster::Operation) {}
 
 fn traits_of_operation(
     it: squall_cluster::Operation,
@@ -323,21 +261,26 @@ fn slot_set_ranges<'this>(this: &'this squall_cluster::SlotSet) -> &'this [squal
     squall_cluster::SlotSet::ranges(this)
 }
 
-/// `squall_cluster::SetSlot` is exhaustive.
 fn match_set_slot(it: &squall_cluster::SetSlot) {
     match *it {
         squall_cluster::SetSlot::Stable { .. } => {}
         squall_cluster::SetSlot::Migrating { .. } => {}
         squall_cluster::SetSlot::Importing { .. } => {}
         squall_cluster::SetSlot::Owner { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_set_slot(it: &squall_cluster::SetSlot) {
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Stable;
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Migrating(any::<squall_cluster::NodeId>());
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Importing(any::<squall_cluster::NodeId>());
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Owner(any::<squall_cluster::NodeId>());
+    if let squall_cluster::SetSlot::Migrating { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
+    if let squall_cluster::SetSlot::Importing { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
+    if let squall_cluster::SetSlot::Owner { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
 }
 
 fn traits_of_set_slot(
@@ -346,21 +289,18 @@ fn traits_of_set_slot(
     it
 }
 
-/// `squall_cluster::ClusterInfo` is exhaustive.
 fn fields_of_cluster_info(it: &squall_cluster::ClusterInfo) {
-    let _: squall_cluster::ClusterInfo = squall_cluster::ClusterInfo {
-        ok: any::<bool>(),
-        slots_assigned: any::<usize>(),
-        slots_ok: any::<usize>(),
-        slots_pfail: any::<usize>(),
-        slots_fail: any::<usize>(),
-        known_nodes: any::<usize>(),
-        size: any::<usize>(),
-        current_epoch: any::<squall_cluster::Epoch>(),
-        my_epoch: any::<squall_cluster::Epoch>(),
-        sent: any::<std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64>>(),
-        received: any::<std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64>>(),
-    };
+    let _: bool = it.ok;
+    let _: usize = it.slots_assigned;
+    let _: usize = it.slots_ok;
+    let _: usize = it.slots_pfail;
+    let _: usize = it.slots_fail;
+    let _: usize = it.known_nodes;
+    let _: usize = it.size;
+    let _: squall_cluster::Epoch = it.current_epoch;
+    let _: squall_cluster::Epoch = it.my_epoch;
+    let _: std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64> = it.sent;
+    let _: std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64> = it.received;
 }
 
 fn traits_of_cluster_info(
@@ -369,7 +309,6 @@ fn traits_of_cluster_info(
     it
 }
 
-/// `squall_cluster::wire::MessageKind` is exhaustive.
 fn match_message_kind(it: &squall_cluster::wire::MessageKind) {
     match *it {
         squall_cluster::wire::MessageKind::Ping { .. } => {}
@@ -385,24 +324,11 @@ fn match_message_kind(it: &squall_cluster::wire::MessageKind) {
         squall_cluster::wire::MessageKind::PublishSharded { .. } => {}
         squall_cluster::wire::MessageKind::Management { .. } => {}
         squall_cluster::wire::MessageKind::Unknown { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_message_kind(it: &squall_cluster::wire::MessageKind) {
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Ping;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Pong;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Meet;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Fail;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Publish;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::VoteRequest;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Vote;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Update;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::ManualFailoverStart;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Module;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::PublishSharded;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Management;
-    let _: squall_cluster::wire::MessageKind = squall_cluster::wire::MessageKind::Unknown;
-}
+fn variants_of_message_kind(it: &squall_cluster::wire::MessageKind) {}
 
 fn traits_of_message_kind(
     it: squall_cluster::wire::MessageKind,
@@ -419,9 +345,8 @@ fn message_kind_name(this: squall_cluster::wire::MessageKind) -> &'static str {
     squall_cluster::wire::MessageKind::name(this)
 }
 
-/// `squall_cluster::wire::NodeFlags` is exhaustive.
 fn fields_of_node_flags(it: &squall_cluster::wire::NodeFlags) {
-    let _: squall_cluster::wire::NodeFlags = squall_cluster::wire::NodeFlags(any::<u16>());
+    let _: u16 = it.0;
 }
 
 fn traits_of_node_flags(
@@ -490,10 +415,10 @@ fn node_flags_with(
     squall_cluster::wire::NodeFlags::with(this, flag, set)
 }
 
-/// `squall_cluster::wire::Ports` is exhaustive.
 fn fields_of_ports(it: &squall_cluster::wire::Ports) {
-    let _: squall_cluster::wire::Ports =
-        squall_cluster::wire::Ports { client: any::<u16>(), bus: any::<u16>(), other_client: any::<u16>() };
+    let _: u16 = it.client;
+    let _: u16 = it.bus;
+    let _: u16 = it.other_client;
 }
 
 fn traits_of_ports(

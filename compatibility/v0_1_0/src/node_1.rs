@@ -2,12 +2,9 @@
 
 use crate::any;
 
-/// `squall_node::DiskDone` is exhaustive.
 fn fields_of_disk_done(it: &squall_node::DiskDone) {
-    let _: squall_node::DiskDone = squall_node::DiskDone {
-        ticket: any::<squall_node::DiskTicket>(),
-        result: any::<Result<squall_node::DiskResult, squall_node::DiskError>>(),
-    };
+    let _: squall_node::DiskTicket = it.ticket;
+    let _: Result<squall_node::DiskResult, squall_node::DiskError> = it.result;
 }
 
 fn traits_of_disk_done(
@@ -16,10 +13,9 @@ fn traits_of_disk_done(
     it
 }
 
-/// `squall_node::DiskError` is exhaustive.
 fn fields_of_disk_error(it: &squall_node::DiskError) {
-    let _: squall_node::DiskError =
-        squall_node::DiskError { kind: any::<std::io::ErrorKind>(), message: any::<String>() };
+    let _: std::io::ErrorKind = it.kind;
+    let _: String = it.message;
 }
 
 fn traits_of_disk_error(
@@ -28,7 +24,6 @@ fn traits_of_disk_error(
     it
 }
 
-/// `squall_node::DiskOp` is exhaustive.
 fn match_disk_op(it: &squall_node::DiskOp) {
     match *it {
         squall_node::DiskOp::Open { .. } => {}
@@ -43,32 +38,68 @@ fn match_disk_op(it: &squall_node::DiskOp) {
         squall_node::DiskOp::List { .. } => {}
         squall_node::DiskOp::CreateDir { .. } => {}
         squall_node::DiskOp::SyncDir { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_disk_op(it: &squall_node::DiskOp) {
-    let _: squall_node::DiskOp = squall_node::DiskOp::Open {
-        file: any::<squall_node::FileId>(),
-        path: any::<String>(),
-        mode: any::<squall_node::OpenFor>(),
-    };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Len { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Read {
-        file: any::<squall_node::FileId>(),
-        offset: any::<u64>(),
-        len: any::<usize>(),
-    };
-    let _: squall_node::DiskOp =
-        squall_node::DiskOp::Append { file: any::<squall_node::FileId>(), data: any::<bytes::Bytes>() };
-    let _: squall_node::DiskOp =
-        squall_node::DiskOp::Truncate { file: any::<squall_node::FileId>(), len: any::<u64>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Sync { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Close { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Rename { from: any::<String>(), to: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Remove { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::List { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::CreateDir { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::SyncDir { path: any::<String>() };
+    if let squall_node::DiskOp::Open { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Open { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Open { mode: field, .. } = it {
+        let _: &squall_node::OpenFor = field;
+    }
+    if let squall_node::DiskOp::Len { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Read { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Read { offset: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskOp::Read { len: field, .. } = it {
+        let _: &usize = field;
+    }
+    if let squall_node::DiskOp::Append { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Append { data: field, .. } = it {
+        let _: &bytes::Bytes = field;
+    }
+    if let squall_node::DiskOp::Truncate { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Truncate { len: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskOp::Sync { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Close { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Rename { from: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Rename { to: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Remove { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::List { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::CreateDir { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::SyncDir { path: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_disk_op(
@@ -77,7 +108,6 @@ fn traits_of_disk_op(
     it
 }
 
-// Left out: the match without a wildcard. Release 0.2.0 added `LostValues`.
 fn match_disk_owner(it: &squall_node::DiskOwner) {
     match *it {
         squall_node::DiskOwner::AclFile { .. } => {}
@@ -94,18 +124,7 @@ fn match_disk_owner(it: &squall_node::DiskOwner) {
     }
 }
 
-fn variants_of_disk_owner(it: &squall_node::DiskOwner) {
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::AclFile;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::AppendLog;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::ConfigFile;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::DatasetLoad;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::FullSync;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::GroupConf;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::LogLoad;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::NodesConf;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::SharedSettings;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::Snapshot;
-}
+fn variants_of_disk_owner(it: &squall_node::DiskOwner) {}
 
 fn traits_of_disk_owner(
     it: squall_node::DiskOwner,
@@ -113,7 +132,6 @@ fn traits_of_disk_owner(
     it
 }
 
-/// `squall_node::DiskQueue` is exhaustive.
 fn match_disk_queue(it: &squall_node::DiskQueue) {
     match *it {
         squall_node::DiskQueue::Load { .. } => {}
@@ -122,17 +140,11 @@ fn match_disk_queue(it: &squall_node::DiskQueue) {
         squall_node::DiskQueue::Log { .. } => {}
         squall_node::DiskQueue::LogSync { .. } => {}
         squall_node::DiskQueue::Meta { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_disk_queue(it: &squall_node::DiskQueue) {
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Load;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Snapshot;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::SnapshotSync;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Log;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::LogSync;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Meta;
-}
+fn variants_of_disk_queue(it: &squall_node::DiskQueue) {}
 
 fn traits_of_disk_queue(
     it: squall_node::DiskQueue,
@@ -141,13 +153,10 @@ fn traits_of_disk_queue(
     it
 }
 
-/// `squall_node::DiskRequest` is exhaustive.
 fn fields_of_disk_request(it: &squall_node::DiskRequest) {
-    let _: squall_node::DiskRequest = squall_node::DiskRequest {
-        ticket: any::<squall_node::DiskTicket>(),
-        queue: any::<squall_node::DiskQueue>(),
-        op: any::<squall_node::DiskOp>(),
-    };
+    let _: squall_node::DiskTicket = it.ticket;
+    let _: squall_node::DiskQueue = it.queue;
+    let _: squall_node::DiskOp = it.op;
 }
 
 fn traits_of_disk_request(
@@ -156,21 +165,26 @@ fn traits_of_disk_request(
     it
 }
 
-/// `squall_node::DiskResult` is exhaustive.
 fn match_disk_result(it: &squall_node::DiskResult) {
     match *it {
         squall_node::DiskResult::Done { .. } => {}
         squall_node::DiskResult::Len { .. } => {}
         squall_node::DiskResult::Bytes { .. } => {}
         squall_node::DiskResult::Names { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_disk_result(it: &squall_node::DiskResult) {
-    let _: squall_node::DiskResult = squall_node::DiskResult::Done;
-    let _: squall_node::DiskResult = squall_node::DiskResult::Len(any::<u64>());
-    let _: squall_node::DiskResult = squall_node::DiskResult::Bytes(any::<bytes::Bytes>());
-    let _: squall_node::DiskResult = squall_node::DiskResult::Names(any::<Vec<String>>());
+    if let squall_node::DiskResult::Len { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskResult::Bytes { 0: field, .. } = it {
+        let _: &bytes::Bytes = field;
+    }
+    if let squall_node::DiskResult::Names { 0: field, .. } = it {
+        let _: &Vec<String> = field;
+    }
 }
 
 fn traits_of_disk_result(
@@ -179,10 +193,9 @@ fn traits_of_disk_result(
     it
 }
 
-/// `squall_node::DiskTicket` is exhaustive.
 fn fields_of_disk_ticket(it: &squall_node::DiskTicket) {
-    let _: squall_node::DiskTicket =
-        squall_node::DiskTicket { owner: any::<squall_node::DiskOwner>(), number: any::<u64>() };
+    let _: squall_node::DiskOwner = it.owner;
+    let _: u64 = it.number;
 }
 
 fn traits_of_disk_ticket(
@@ -191,7 +204,6 @@ fn traits_of_disk_ticket(
     it
 }
 
-// Left out: the match without a wildcard. Release 0.2.0 added `ConnectShard` and `SignalShard`.
 fn match_effect(it: &squall_node::Effect) {
     match *it {
         squall_node::Effect::Listen { .. } => {}
@@ -213,30 +225,63 @@ fn match_effect(it: &squall_node::Effect) {
 }
 
 fn variants_of_effect(it: &squall_node::Effect) {
-    let _: squall_node::Effect = squall_node::Effect::Listen(any::<Vec<squall_node::ListenRequest>>());
-    let _: squall_node::Effect = squall_node::Effect::UseThreads(any::<usize>());
-    let _: squall_node::Effect = squall_node::Effect::RunSlowReads;
-    let _: squall_node::Effect = squall_node::Effect::WakeClient(any::<squall_dataset::ClientId>());
-    let _: squall_node::Effect = squall_node::Effect::CloseClient(any::<squall_dataset::ClientId>());
-    let _: squall_node::Effect = squall_node::Effect::LoadCertificates(any::<Box<squall_server::Config>>());
-    let _: squall_node::Effect = squall_node::Effect::Connect {
-        link: any::<squall_node::LinkId>(),
-        host: any::<String>(),
-        port: any::<u16>(),
-        source: any::<Option<String>>(),
-        tls: any::<bool>(),
-    };
-    let _: squall_node::Effect = squall_node::Effect::Resolve(any::<String>());
-    let _: squall_node::Effect = squall_node::Effect::WakeLink(any::<squall_node::LinkId>());
-    let _: squall_node::Effect = squall_node::Effect::CloseLink(any::<squall_node::LinkId>());
-    let _: squall_node::Effect = squall_node::Effect::Disk(any::<squall_node::DiskRequest>());
-    let _: squall_node::Effect = squall_node::Effect::Log {
-        level: any::<squall_server::LogLevel>(),
-        role: any::<char>(),
-        message: any::<String>(),
-    };
-    let _: squall_node::Effect = squall_node::Effect::Stall(any::<squall_sim::Nanos>());
-    let _: squall_node::Effect = squall_node::Effect::Exit { status: any::<i32>() };
+    if let squall_node::Effect::Listen { 0: field, .. } = it {
+        let _: &Vec<squall_node::ListenRequest> = field;
+    }
+    if let squall_node::Effect::UseThreads { 0: field, .. } = it {
+        let _: &usize = field;
+    }
+    if let squall_node::Effect::WakeClient { 0: field, .. } = it {
+        let _: &squall_dataset::ClientId = field;
+    }
+    if let squall_node::Effect::CloseClient { 0: field, .. } = it {
+        let _: &squall_dataset::ClientId = field;
+    }
+    if let squall_node::Effect::LoadCertificates { 0: field, .. } = it {
+        let _: &Box<squall_server::Config> = field;
+    }
+    if let squall_node::Effect::Connect { link: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::Connect { host: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::Connect { port: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::Effect::Connect { source: field, .. } = it {
+        let _: &Option<String> = field;
+    }
+    if let squall_node::Effect::Connect { tls: field, .. } = it {
+        let _: &bool = field;
+    }
+    if let squall_node::Effect::Resolve { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::WakeLink { 0: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::CloseLink { 0: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::Disk { 0: field, .. } = it {
+        let _: &squall_node::DiskRequest = field;
+    }
+    if let squall_node::Effect::Log { level: field, .. } = it {
+        let _: &squall_server::LogLevel = field;
+    }
+    if let squall_node::Effect::Log { role: field, .. } = it {
+        let _: &char = field;
+    }
+    if let squall_node::Effect::Log { message: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::Stall { 0: field, .. } = it {
+        let _: &squall_sim::Nanos = field;
+    }
+    if let squall_node::Effect::Exit { status: field, .. } = it {
+        let _: &i32 = field;
+    }
 }
 
 fn traits_of_effect(
@@ -245,9 +290,8 @@ fn traits_of_effect(
     it
 }
 
-/// `squall_node::FileId` is exhaustive.
 fn fields_of_file_id(it: &squall_node::FileId) {
-    let _: squall_node::FileId = squall_node::FileId(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_file_id(
@@ -257,22 +301,33 @@ fn traits_of_file_id(
     it
 }
 
-/// `squall_node::ListenAddress` is exhaustive.
 fn match_listen_address(it: &squall_node::ListenAddress) {
     match *it {
         squall_node::ListenAddress::Tcp { .. } => {}
         squall_node::ListenAddress::Unix { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_listen_address(it: &squall_node::ListenAddress) {
-    let _: squall_node::ListenAddress =
-        squall_node::ListenAddress::Tcp { host: any::<String>(), port: any::<u16>(), tls: any::<bool>() };
-    let _: squall_node::ListenAddress = squall_node::ListenAddress::Unix {
-        path: any::<String>(),
-        mode: any::<u32>(),
-        group: any::<String>(),
-    };
+    if let squall_node::ListenAddress::Tcp { host: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::ListenAddress::Tcp { port: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::ListenAddress::Tcp { tls: field, .. } = it {
+        let _: &bool = field;
+    }
+    if let squall_node::ListenAddress::Unix { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::ListenAddress::Unix { mode: field, .. } = it {
+        let _: &u32 = field;
+    }
+    if let squall_node::ListenAddress::Unix { group: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_listen_address(
@@ -281,7 +336,6 @@ fn traits_of_listen_address(
     it
 }
 
-// Left out: the match without a wildcard. Release 0.2.0 added `AllShards`.
 fn match_listen_for(it: &squall_node::ListenFor) {
     match *it {
         squall_node::ListenFor::Clients { .. } => {}
@@ -291,11 +345,7 @@ fn match_listen_for(it: &squall_node::ListenFor) {
     }
 }
 
-fn variants_of_listen_for(it: &squall_node::ListenFor) {
-    let _: squall_node::ListenFor = squall_node::ListenFor::Clients;
-    let _: squall_node::ListenFor = squall_node::ListenFor::Bus;
-    let _: squall_node::ListenFor = squall_node::ListenFor::Metrics;
-}
+fn variants_of_listen_for(it: &squall_node::ListenFor) {}
 
 fn traits_of_listen_for(
     it: squall_node::ListenFor,
@@ -303,15 +353,12 @@ fn traits_of_listen_for(
     it
 }
 
-/// `squall_node::ListenRequest` is exhaustive.
 fn fields_of_listen_request(it: &squall_node::ListenRequest) {
-    let _: squall_node::ListenRequest = squall_node::ListenRequest {
-        address: any::<squall_node::ListenAddress>(),
-        backlog: any::<u32>(),
-        keepalive: any::<Option<squall_sim::Nanos>>(),
-        optional: any::<bool>(),
-        purpose: any::<squall_node::ListenFor>(),
-    };
+    let _: squall_node::ListenAddress = it.address;
+    let _: u32 = it.backlog;
+    let _: Option<squall_sim::Nanos> = it.keepalive;
+    let _: bool = it.optional;
+    let _: squall_node::ListenFor = it.purpose;
 }
 
 fn traits_of_listen_request(
@@ -320,20 +367,16 @@ fn traits_of_listen_request(
     it
 }
 
-/// `squall_node::OpenFor` is exhaustive.
 fn match_open_for(it: &squall_node::OpenFor) {
     match *it {
         squall_node::OpenFor::Reading { .. } => {}
         squall_node::OpenFor::Appending { .. } => {}
         squall_node::OpenFor::Replacing { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_open_for(it: &squall_node::OpenFor) {
-    let _: squall_node::OpenFor = squall_node::OpenFor::Reading;
-    let _: squall_node::OpenFor = squall_node::OpenFor::Appending;
-    let _: squall_node::OpenFor = squall_node::OpenFor::Replacing;
-}
+fn variants_of_open_for(it: &squall_node::OpenFor) {}
 
 fn traits_of_open_for(
     it: squall_node::OpenFor,
@@ -341,7 +384,6 @@ fn traits_of_open_for(
     it
 }
 
-/// `squall_node::LinkId` is exhaustive.
 fn match_link_id(it: &squall_node::LinkId) {
     match *it {
         squall_node::LinkId::Bus { .. } => {}
@@ -354,20 +396,38 @@ fn match_link_id(it: &squall_node::LinkId) {
         squall_node::LinkId::Site { .. } => {}
         squall_node::LinkId::Metrics { .. } => {}
         squall_node::LinkId::Refused { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_link_id(it: &squall_node::LinkId) {
-    let _: squall_node::LinkId = squall_node::LinkId::Bus(any::<squall_cluster::BusLink>());
-    let _: squall_node::LinkId = squall_node::LinkId::Primary(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Shard(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Loopback(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Migrate(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::SlotMigration(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Member(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Site(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Metrics(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Refused;
+    if let squall_node::LinkId::Bus { 0: field, .. } = it {
+        let _: &squall_cluster::BusLink = field;
+    }
+    if let squall_node::LinkId::Primary { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Shard { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Loopback { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Migrate { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::SlotMigration { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Member { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Site { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Metrics { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
 }
 
 fn traits_of_link_id(
@@ -568,70 +628,4 @@ fn node_exchange_long(
     now: squall_clock::Now,
 ) -> squall_node::Exchange {
     squall_server::Node::exchange_long(this, id, unsent, input, output, now)
-}
-
-fn node_look_ahead<'i>(
-    this: &mut squall_server::Node,
-    inputs: impl Iterator<Item = (squall_dataset::ClientId, &'i [u8])> + Clone,
-) {
-    squall_server::Node::look_ahead(this, inputs)
-}
-
-fn node_take_slow_read(this: &mut squall_server::Node) -> Option<squall_commands::slow_reads::SlowRead> {
-    squall_server::Node::take_slow_read(this)
-}
-
-fn node_slow_read_done(
-    this: &mut squall_server::Node,
-    finished: squall_commands::slow_reads::FinishedRead,
-    now: squall_clock::Now,
-) {
-    squall_server::Node::slow_read_done(this, finished, now)
-}
-
-fn node_threads_failed(this: &mut squall_server::Node, threads: usize, reason: &str, now: squall_clock::Now) {
-    squall_server::Node::threads_failed(this, threads, reason, now)
-}
-
-fn node_client_moved(this: &mut squall_server::Node, id: squall_dataset::ClientId, io_thread: usize) {
-    squall_server::Node::client_moved(this, id, io_thread)
-}
-
-fn node_client_certified(
-    this: &mut squall_server::Node,
-    id: squall_dataset::ClientId,
-    common_name: Option<&str>,
-    uris: &[String],
-    now: squall_clock::Now,
-) {
-    squall_server::Node::client_certified(this, id, common_name, uris, now)
-}
-
-fn node_client_refused(
-    this: &mut squall_server::Node,
-    id: squall_dataset::ClientId,
-    reason: &str,
-    now: squall_clock::Now,
-) {
-    squall_server::Node::client_refused(this, id, reason, now)
-}
-
-fn node_client_closed(this: &mut squall_server::Node, id: squall_dataset::ClientId, now: squall_clock::Now) {
-    squall_server::Node::client_closed(this, id, now)
-}
-
-fn node_wants_input(this: &squall_server::Node, id: squall_dataset::ClientId) -> bool {
-    squall_server::Node::wants_input(this, id)
-}
-
-fn node_reads_ahead(this: &squall_server::Node, id: squall_dataset::ClientId) -> bool {
-    squall_server::Node::reads_ahead(this, id)
-}
-
-fn node_lingering(this: &squall_server::Node, id: squall_dataset::ClientId) -> squall_node::Lingering {
-    squall_server::Node::lingering(this, id)
-}
-
-fn node_bytes_wanted(this: &squall_server::Node, id: squall_dataset::ClientId) -> usize {
-    squall_server::Node::bytes_wanted(this, id)
 }

@@ -2,6 +2,72 @@
 
 use crate::any;
 
+fn node_look_ahead<'i>(
+    this: &mut squall_server::Node,
+    inputs: impl Iterator<Item = (squall_dataset::ClientId, &'i [u8])> + Clone,
+) {
+    squall_server::Node::look_ahead(this, inputs)
+}
+
+fn node_take_slow_read(this: &mut squall_server::Node) -> Option<squall_commands::slow_reads::SlowRead> {
+    squall_server::Node::take_slow_read(this)
+}
+
+fn node_slow_read_done(
+    this: &mut squall_server::Node,
+    finished: squall_commands::slow_reads::FinishedRead,
+    now: squall_clock::Now,
+) {
+    squall_server::Node::slow_read_done(this, finished, now)
+}
+
+fn node_threads_failed(this: &mut squall_server::Node, threads: usize, reason: &str, now: squall_clock::Now) {
+    squall_server::Node::threads_failed(this, threads, reason, now)
+}
+
+fn node_client_moved(this: &mut squall_server::Node, id: squall_dataset::ClientId, io_thread: usize) {
+    squall_server::Node::client_moved(this, id, io_thread)
+}
+
+fn node_client_certified(
+    this: &mut squall_server::Node,
+    id: squall_dataset::ClientId,
+    common_name: Option<&str>,
+    uris: &[String],
+    now: squall_clock::Now,
+) {
+    squall_server::Node::client_certified(this, id, common_name, uris, now)
+}
+
+fn node_client_refused(
+    this: &mut squall_server::Node,
+    id: squall_dataset::ClientId,
+    reason: &str,
+    now: squall_clock::Now,
+) {
+    squall_server::Node::client_refused(this, id, reason, now)
+}
+
+fn node_client_closed(this: &mut squall_server::Node, id: squall_dataset::ClientId, now: squall_clock::Now) {
+    squall_server::Node::client_closed(this, id, now)
+}
+
+fn node_wants_input(this: &squall_server::Node, id: squall_dataset::ClientId) -> bool {
+    squall_server::Node::wants_input(this, id)
+}
+
+fn node_reads_ahead(this: &squall_server::Node, id: squall_dataset::ClientId) -> bool {
+    squall_server::Node::reads_ahead(this, id)
+}
+
+fn node_lingering(this: &squall_server::Node, id: squall_dataset::ClientId) -> squall_node::Lingering {
+    squall_server::Node::lingering(this, id)
+}
+
+fn node_bytes_wanted(this: &squall_server::Node, id: squall_dataset::ClientId) -> usize {
+    squall_server::Node::bytes_wanted(this, id)
+}
+
 fn node_has_output(this: &squall_server::Node, id: squall_dataset::ClientId) -> bool {
     squall_server::Node::has_output(this, id)
 }
@@ -84,31 +150,25 @@ fn node_link_output_written(
     squall_server::Node::link_output_written(this, id, count, now)
 }
 
-/// `squall_node::NodeOptions` is exhaustive.
 fn fields_of_node_options(it: &squall_node::NodeOptions) {
-    let _: squall_node::NodeOptions = squall_node::NodeOptions {
-        config: any::<squall_server::Config>(),
-        seed: any::<[u8; 32]>(),
-        environment: any::<squall_server::ProcessInfo>(),
-    };
+    let _: squall_server::Config = it.config;
+    let _: [u8; 32] = it.seed;
+    let _: squall_server::ProcessInfo = it.environment;
 }
 
 fn traits_of_node_options(it: squall_node::NodeOptions) -> impl Send + Sync + Unpin {
     it
 }
 
-/// `squall_node::Exchange` is exhaustive.
 fn fields_of_exchange(it: &squall_node::Exchange) {
-    let _: squall_node::Exchange = squall_node::Exchange {
-        consumed: any::<usize>(),
-        has_to_wait: any::<bool>(),
-        wants_input: any::<bool>(),
-        reads_ahead: any::<bool>(),
-        bytes_wanted: any::<usize>(),
-        closes: any::<bool>(),
-        is_replica: any::<bool>(),
-        lingering: any::<squall_node::Lingering>(),
-    };
+    let _: usize = it.consumed;
+    let _: bool = it.has_to_wait;
+    let _: bool = it.wants_input;
+    let _: bool = it.reads_ahead;
+    let _: usize = it.bytes_wanted;
+    let _: bool = it.closes;
+    let _: bool = it.is_replica;
+    let _: squall_node::Lingering = it.lingering;
 }
 
 fn traits_of_exchange(
@@ -117,20 +177,16 @@ fn traits_of_exchange(
     it
 }
 
-/// `squall_node::Lingering` is exhaustive.
 fn match_lingering(it: &squall_node::Lingering) {
     match *it {
         squall_node::Lingering::No { .. } => {}
         squall_node::Lingering::ForWorkers { .. } => {}
         squall_node::Lingering::Yes { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_lingering(it: &squall_node::Lingering) {
-    let _: squall_node::Lingering = squall_node::Lingering::No;
-    let _: squall_node::Lingering = squall_node::Lingering::ForWorkers;
-    let _: squall_node::Lingering = squall_node::Lingering::Yes;
-}
+fn variants_of_lingering(it: &squall_node::Lingering) {}
 
 fn traits_of_lingering(
     it: squall_node::Lingering,
@@ -138,10 +194,9 @@ fn traits_of_lingering(
     it
 }
 
-// Left out: the whole literal. Release 0.2.0 added the field `reshards`.
 fn fields_of_restart(it: &squall_node::Restart) {
-    let _: squall_node::Restart =
-        squall_node::Restart { delay: any::<squall_sim::Nanos>(), is_orderly: any::<bool>(), ..any() };
+    let _: squall_sim::Nanos = it.delay;
+    let _: bool = it.is_orderly;
 }
 
 fn traits_of_restart(

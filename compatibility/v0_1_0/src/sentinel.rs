@@ -1,14 +1,9 @@
 //! The reachable items that `squall-sentinel` defines.
 
-use crate::any;
-
-/// `squall_sentinel::ConfigError` is exhaustive.
 fn fields_of_config_error_2(it: &squall_sentinel::ConfigError) {
-    let _: squall_sentinel::ConfigError = squall_sentinel::ConfigError {
-        line_number: any::<usize>(),
-        line: any::<String>(),
-        message: any::<String>(),
-    };
+    let _: usize = it.line_number;
+    let _: String = it.line;
+    let _: String = it.message;
 }
 
 fn traits_of_config_error_2(
@@ -42,9 +37,8 @@ fn sentinel_config_groups<'this>(
     squall_sentinel::SentinelConfig::groups(this)
 }
 
-/// `squall_sentinel::ConnectionId` is exhaustive.
 fn fields_of_connection_id(it: &squall_sentinel::ConnectionId) {
-    let _: squall_sentinel::ConnectionId = squall_sentinel::ConnectionId(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_connection_id(
@@ -54,19 +48,19 @@ fn traits_of_connection_id(
     it
 }
 
-/// `squall_sentinel::ScriptEnd` is exhaustive.
 fn match_script_end(it: &squall_sentinel::ScriptEnd) {
     match *it {
         squall_sentinel::ScriptEnd::Exited { .. } => {}
         squall_sentinel::ScriptEnd::Killed { .. } => {}
         squall_sentinel::ScriptEnd::NotStarted { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_script_end(it: &squall_sentinel::ScriptEnd) {
-    let _: squall_sentinel::ScriptEnd = squall_sentinel::ScriptEnd::Exited(any::<i32>());
-    let _: squall_sentinel::ScriptEnd = squall_sentinel::ScriptEnd::Killed;
-    let _: squall_sentinel::ScriptEnd = squall_sentinel::ScriptEnd::NotStarted;
+    if let squall_sentinel::ScriptEnd::Exited { 0: field, .. } = it {
+        let _: &i32 = field;
+    }
 }
 
 fn traits_of_script_end(

@@ -180,7 +180,7 @@ fn cluster_view_difference(
     squall_sim::checkers::ClusterView::difference(this, others)
 }
 
-// Left out: the whole literal. Release 0.2.0 added the fields `is_loading` and `suspected_elsewhere`.
+/// `squall_sim::checkers::Member` is exhaustive.
 fn fields_of_member_2(it: &squall_sim::checkers::Member) {
     let _: squall_sim::checkers::Member = squall_sim::checkers::Member {
         address: any::<String>(),
@@ -192,7 +192,6 @@ fn fields_of_member_2(it: &squall_sim::checkers::Member) {
         epoch: any::<u64>(),
         slots: any::<Vec<(u16, u16)>>(),
         open_slots: any::<Vec<u16>>(),
-        ..any()
     };
 }
 

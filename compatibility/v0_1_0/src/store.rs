@@ -1,7 +1,5 @@
 //! The reachable items that `squall-store` defines.
 
-use crate::any;
-
 fn fields_of_defrag(it: &squall_server::Defrag) {
     let _: squall_store::Moves = it.moves;
 }
@@ -86,14 +84,11 @@ fn defrag_shared<T>(
     squall_server::Defrag::shared::<T>(this, arc, content)
 }
 
-/// `squall_store::Moves` is exhaustive.
 fn fields_of_moves(it: &squall_store::Moves) {
-    let _: squall_store::Moves = squall_store::Moves {
-        hits: any::<u64>(),
-        misses: any::<u64>(),
-        key_hits: any::<u64>(),
-        key_misses: any::<u64>(),
-    };
+    let _: u64 = it.hits;
+    let _: u64 = it.misses;
+    let _: u64 = it.key_hits;
+    let _: u64 = it.key_misses;
 }
 
 fn traits_of_moves(
@@ -128,7 +123,6 @@ fn alias_digest(it: squall_store::Digest) -> [u8; 20] {
     it
 }
 
-/// `squall_store::time_series::DuplicatePolicy` is exhaustive.
 fn match_duplicate_policy(it: &squall_store::time_series::DuplicatePolicy) {
     match *it {
         squall_store::time_series::DuplicatePolicy::Block { .. } => {}
@@ -137,17 +131,11 @@ fn match_duplicate_policy(it: &squall_store::time_series::DuplicatePolicy) {
         squall_store::time_series::DuplicatePolicy::Min { .. } => {}
         squall_store::time_series::DuplicatePolicy::Max { .. } => {}
         squall_store::time_series::DuplicatePolicy::Sum { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_duplicate_policy(it: &squall_store::time_series::DuplicatePolicy) {
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::Block;
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::Last;
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::First;
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::Min;
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::Max;
-    let _: squall_store::time_series::DuplicatePolicy = squall_store::time_series::DuplicatePolicy::Sum;
-}
+fn variants_of_duplicate_policy(it: &squall_store::time_series::DuplicatePolicy) {}
 
 fn traits_of_duplicate_policy(
     it: squall_store::time_series::DuplicatePolicy,
@@ -164,7 +152,6 @@ fn duplicate_policy_name(this: squall_store::time_series::DuplicatePolicy) -> &'
     squall_store::time_series::DuplicatePolicy::name(this)
 }
 
-/// `squall_store::time_series::Aggregation` is exhaustive.
 fn match_aggregation(it: &squall_store::time_series::Aggregation) {
     match *it {
         squall_store::time_series::Aggregation::Min { .. } => {}
@@ -182,26 +169,11 @@ fn match_aggregation(it: &squall_store::time_series::Aggregation) {
         squall_store::time_series::Aggregation::Twa { .. } => {}
         squall_store::time_series::Aggregation::CountNan { .. } => {}
         squall_store::time_series::Aggregation::CountAll { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_aggregation(it: &squall_store::time_series::Aggregation) {
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Min;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Max;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Sum;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Avg;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Count;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::First;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Last;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Range;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::StdP;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::StdS;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::VarP;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::VarS;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::Twa;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::CountNan;
-    let _: squall_store::time_series::Aggregation = squall_store::time_series::Aggregation::CountAll;
-}
+fn variants_of_aggregation(it: &squall_store::time_series::Aggregation) {}
 
 fn traits_of_aggregation(
     it: squall_store::time_series::Aggregation,
@@ -225,10 +197,9 @@ fn aggregation_by_name(name: &[u8]) -> Option<squall_store::time_series::Aggrega
     squall_store::time_series::Aggregation::by_name(name)
 }
 
-/// `squall_store::time_series::Buckets` is exhaustive.
 fn fields_of_buckets(it: &squall_store::time_series::Buckets) {
-    let _: squall_store::time_series::Buckets =
-        squall_store::time_series::Buckets { duration: any::<u64>(), align: any::<u64>() };
+    let _: u64 = it.duration;
+    let _: u64 = it.align;
 }
 
 fn traits_of_buckets(

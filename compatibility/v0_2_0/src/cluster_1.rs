@@ -6,18 +6,15 @@ fn alias_order_result(it: squall_cluster::OrderResult) -> Result<(), std::borrow
     it
 }
 
-/// `squall_cluster::Announced` is exhaustive.
 fn fields_of_announced(it: &squall_cluster::Announced) {
-    let _: squall_cluster::Announced = squall_cluster::Announced {
-        hostname: any::<String>(),
-        human_name: any::<String>(),
-        client_ipv4: any::<String>(),
-        client_ipv6: any::<String>(),
-        client_port: any::<u16>(),
-        client_tls_port: any::<u16>(),
-        zone: any::<String>(),
-        first_shard_port: any::<u16>(),
-    };
+    let _: String = it.hostname;
+    let _: String = it.human_name;
+    let _: String = it.client_ipv4;
+    let _: String = it.client_ipv6;
+    let _: u16 = it.client_port;
+    let _: u16 = it.client_tls_port;
+    let _: String = it.zone;
+    let _: u16 = it.first_shard_port;
 }
 
 fn traits_of_announced(
@@ -243,9 +240,8 @@ fn cluster_membership<'this>(this: &'this squall_cluster::Cluster) -> &'this squ
     squall_cluster::Cluster::membership(this)
 }
 
-/// `squall_cluster::BusLink` is exhaustive.
 fn fields_of_bus_link(it: &squall_cluster::BusLink) {
-    let _: squall_cluster::BusLink = squall_cluster::BusLink(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_bus_link(
@@ -269,9 +265,8 @@ fn bus_secret_text(this: squall_cluster::BusSecret) -> [u8; 40] {
     squall_cluster::BusSecret::text(this)
 }
 
-/// `squall_cluster::ClusterId` is exhaustive.
 fn fields_of_cluster_id(it: &squall_cluster::ClusterId) {
-    let _: squall_cluster::ClusterId = squall_cluster::ClusterId(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_cluster_id(
@@ -304,9 +299,8 @@ fn cluster_id_none_yet() {
     let _: squall_cluster::ClusterId = squall_cluster::ClusterId::NONE_YET;
 }
 
-/// `squall_cluster::Epoch` is exhaustive.
 fn fields_of_epoch(it: &squall_cluster::Epoch) {
-    let _: squall_cluster::Epoch = squall_cluster::Epoch(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_epoch(
@@ -454,18 +448,15 @@ fn traits_of_observed(it: squall_cluster::Observed) -> impl Default + Send + Syn
     it
 }
 
-/// `squall_cluster::Direction` is exhaustive.
 fn match_direction(it: &squall_cluster::Direction) {
     match *it {
         squall_cluster::Direction::Outbound { .. } => {}
         squall_cluster::Direction::Inbound { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_direction(it: &squall_cluster::Direction) {
-    let _: squall_cluster::Direction = squall_cluster::Direction::Outbound;
-    let _: squall_cluster::Direction = squall_cluster::Direction::Inbound;
-}
+fn variants_of_direction(it: &squall_cluster::Direction) {}
 
 fn traits_of_direction(
     it: squall_cluster::Direction,
@@ -473,17 +464,14 @@ fn traits_of_direction(
     it
 }
 
-/// `squall_cluster::Link` is exhaustive.
 fn fields_of_link(it: &squall_cluster::Link) {
-    let _: squall_cluster::Link = squall_cluster::Link {
-        direction: any::<squall_cluster::Direction>(),
-        node: any::<Option<squall_cluster::NodeId>>(),
-        created: any::<squall_clock::Now>(),
-        used: any::<squall_sim::Mono>(),
-        is_from_primary: any::<bool>(),
-        peer_host: any::<String>(),
-        local_host: any::<String>(),
-    };
+    let _: squall_cluster::Direction = it.direction;
+    let _: Option<squall_cluster::NodeId> = it.node;
+    let _: squall_clock::Now = it.created;
+    let _: squall_sim::Mono = it.used;
+    let _: bool = it.is_from_primary;
+    let _: String = it.peer_host;
+    let _: String = it.local_host;
 }
 
 fn traits_of_link(it: squall_cluster::Link) -> impl Send + Sync + Unpin + std::fmt::Debug {
@@ -506,19 +494,19 @@ fn membership_is_drained(this: &squall_cluster::Membership) -> bool {
     squall_cluster::Membership::is_drained(this)
 }
 
-/// `squall_cluster::Health` is exhaustive.
 fn match_health(it: &squall_cluster::Health) {
     match *it {
         squall_cluster::Health::Ok { .. } => {}
         squall_cluster::Health::Suspected { .. } => {}
         squall_cluster::Health::Failed { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_health(it: &squall_cluster::Health) {
-    let _: squall_cluster::Health = squall_cluster::Health::Ok;
-    let _: squall_cluster::Health = squall_cluster::Health::Suspected;
-    let _: squall_cluster::Health = squall_cluster::Health::Failed { since: any::<squall_sim::Mono>() };
+    if let squall_cluster::Health::Failed { since: field, .. } = it {
+        let _: &squall_sim::Mono = field;
+    }
 }
 
 fn traits_of_health(
@@ -527,18 +515,21 @@ fn traits_of_health(
     it
 }
 
-/// `squall_cluster::JoinState` is exhaustive.
 fn match_join_state(it: &squall_cluster::JoinState) {
     match *it {
         squall_cluster::JoinState::Handshake { .. } => {}
         squall_cluster::JoinState::Joined { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_join_state(it: &squall_cluster::JoinState) {
-    let _: squall_cluster::JoinState =
-        squall_cluster::JoinState::Handshake { since: any::<squall_sim::Mono>(), meet: any::<bool>() };
-    let _: squall_cluster::JoinState = squall_cluster::JoinState::Joined;
+    if let squall_cluster::JoinState::Handshake { since: field, .. } = it {
+        let _: &squall_sim::Mono = field;
+    }
+    if let squall_cluster::JoinState::Handshake { meet: field, .. } = it {
+        let _: &bool = field;
+    }
 }
 
 fn traits_of_join_state(
@@ -547,48 +538,45 @@ fn traits_of_join_state(
     it
 }
 
-/// `squall_cluster::Member` is exhaustive.
 fn fields_of_member(it: &squall_cluster::Member) {
-    let _: squall_cluster::Member = squall_cluster::Member {
-        id: any::<squall_cluster::NodeId>(),
-        join_state: any::<squall_cluster::JoinState>(),
-        shard: any::<Option<squall_cluster::ShardId>>(),
-        primary: any::<Option<squall_cluster::NodeId>>(),
-        health: any::<squall_cluster::Health>(),
-        host: any::<String>(),
-        ports: any::<squall_cluster::wire::Ports>(),
-        is_dialled_by_name: any::<bool>(),
-        gossiped_address: any::<Option<Box<(String, squall_cluster::wire::Ports)>>>(),
-        announced: any::<std::sync::Arc<squall_cluster::Announced>>(),
-        no_failover: any::<bool>(),
-        migrate_to: any::<bool>(),
-        is_meet_pending: any::<bool>(),
-        config_epoch: any::<squall_cluster::Epoch>(),
-        latest_epoch: any::<squall_cluster::Epoch>(),
-        repl_offset: any::<u64>(),
-        offset_reported_at: any::<Option<squall_sim::Mono>>(),
-        slots: any::<squall_cluster::SlotSet>(),
-        ping_sent: any::<Option<squall_sim::Mono>>(),
-        pong_received: any::<Option<squall_sim::Mono>>(),
-        data_received: any::<Option<squall_sim::Mono>>(),
-        failure_reports: any::<std::collections::BTreeMap<squall_cluster::NodeId, squall_sim::Mono>>(),
-        outbound_link: any::<Option<squall_cluster::BusLink>>(),
-        outbound_is_open: any::<bool>(),
-        inbound_link: any::<Option<squall_cluster::BusLink>>(),
-        refused_since: any::<Option<squall_sim::Mono>>(),
-        is_squall: any::<bool>(),
-        is_managed: any::<bool>(),
-        leads_group: any::<bool>(),
-        is_loading: any::<bool>(),
-        suspected_elsewhere: any::<Option<squall_sim::Mono>>(),
-        secret: any::<Option<squall_cluster::BusSecret>>(),
-        view_differs_since: any::<Option<squall_sim::Mono>>(),
-        reads_extensions: any::<bool>(),
-        reads_light: any::<bool>(),
-        last_vote: any::<Option<Box<_>>>(),
-        orphaned_since: any::<Option<squall_sim::Mono>>(),
-        replaced_by: any::<Option<squall_cluster::NodeId>>(),
-    };
+    let _: squall_cluster::NodeId = it.id;
+    let _: squall_cluster::JoinState = it.join_state;
+    let _: Option<squall_cluster::ShardId> = it.shard;
+    let _: Option<squall_cluster::NodeId> = it.primary;
+    let _: squall_cluster::Health = it.health;
+    let _: String = it.host;
+    let _: squall_cluster::wire::Ports = it.ports;
+    let _: bool = it.is_dialled_by_name;
+    let _: Option<Box<(String, squall_cluster::wire::Ports)>> = it.gossiped_address;
+    let _: std::sync::Arc<squall_cluster::Announced> = it.announced;
+    let _: bool = it.no_failover;
+    let _: bool = it.migrate_to;
+    let _: bool = it.is_meet_pending;
+    let _: squall_cluster::Epoch = it.config_epoch;
+    let _: squall_cluster::Epoch = it.latest_epoch;
+    let _: u64 = it.repl_offset;
+    let _: Option<squall_sim::Mono> = it.offset_reported_at;
+    let _: squall_cluster::SlotSet = it.slots;
+    let _: Option<squall_sim::Mono> = it.ping_sent;
+    let _: Option<squall_sim::Mono> = it.pong_received;
+    let _: Option<squall_sim::Mono> = it.data_received;
+    let _: std::collections::BTreeMap<squall_cluster::NodeId, squall_sim::Mono> = it.failure_reports;
+    let _: Option<squall_cluster::BusLink> = it.outbound_link;
+    let _: bool = it.outbound_is_open;
+    let _: Option<squall_cluster::BusLink> = it.inbound_link;
+    let _: Option<squall_sim::Mono> = it.refused_since;
+    let _: bool = it.is_squall;
+    let _: bool = it.is_managed;
+    let _: bool = it.leads_group;
+    let _: bool = it.is_loading;
+    let _: Option<squall_sim::Mono> = it.suspected_elsewhere;
+    let _: Option<squall_cluster::BusSecret> = it.secret;
+    let _: Option<squall_sim::Mono> = it.view_differs_since;
+    let _: bool = it.reads_extensions;
+    let _: bool = it.reads_light;
+    let _: Option<Box<_>> = it.last_vote;
+    let _: Option<squall_sim::Mono> = it.orphaned_since;
+    let _: Option<squall_cluster::NodeId> = it.replaced_by;
 }
 
 fn traits_of_member(
@@ -627,4 +615,21 @@ fn member_is_healthy(this: &squall_cluster::Member) -> bool {
 
 fn member_flags(this: &squall_cluster::Member, is_myself: bool) -> squall_cluster::wire::NodeFlags {
     squall_cluster::Member::flags(this, is_myself)
+}
+
+fn nameless_vote() {
+    fn find<T>(_: Option<Box<T>>) -> T {
+        any()
+    }
+    let it = find(any::<squall_cluster::Member>().last_vote);
+    let _: squall_cluster::NodeId = it.candidate;
+    let _: squall_sim::Mono = it.granted_at;
+    let _: bool = it.is_forced;
+    let _: u32 = it.renewals;
+    let _: u32 = it.earlier_votes;
+    let _: Option<(squall_cluster::NodeId, squall_sim::Mono)> = it.other_candidate;
+}
+
+fn traits_of_members(it: squall_cluster::Members) -> impl Default + Send + Sync + Unpin {
+    it
 }

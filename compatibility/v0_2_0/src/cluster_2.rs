@@ -2,23 +2,6 @@
 
 use crate::any;
 
-fn nameless_vote() {
-    fn find<T>(_: Option<Box<T>>) -> T {
-        any()
-    }
-    let it = find(any::<squall_cluster::Member>().last_vote);
-    let _: squall_cluster::NodeId = it.candidate;
-    let _: squall_sim::Mono = it.granted_at;
-    let _: bool = it.is_forced;
-    let _: u32 = it.renewals;
-    let _: u32 = it.earlier_votes;
-    let _: Option<(squall_cluster::NodeId, squall_sim::Mono)> = it.other_candidate;
-}
-
-fn traits_of_members(it: squall_cluster::Members) -> impl Default + Send + Sync + Unpin {
-    it
-}
-
 fn members_is_shard_without_keys(this: &squall_cluster::Members) -> bool {
     squall_cluster::Members::is_shard_without_keys(this)
 }
@@ -229,7 +212,6 @@ fn members_my_shard_primary(this: &squall_cluster::Members) -> squall_cluster::N
     squall_cluster::Members::my_shard_primary(this)
 }
 
-/// `squall_cluster::ClusterProbe` is exhaustive.
 fn match_cluster_probe(it: &squall_cluster::ClusterProbe) {
     match *it {
         squall_cluster::ClusterProbe::Suspected { .. } => {}
@@ -259,38 +241,11 @@ fn match_cluster_probe(it: &squall_cluster::ClusterProbe) {
         squall_cluster::ClusterProbe::SlotMigrationDone { .. } => {}
         squall_cluster::ClusterProbe::SlotMigrationFailed { .. } => {}
         squall_cluster::ClusterProbe::SlotMigrationCancelled { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_cluster_probe(it: &squall_cluster::ClusterProbe) {
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Suspected;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Failed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::FailMessageReceived;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::FailureCleared;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionStarted;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionWon;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ElectionLost;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::VoteRefused;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::EpochCollision;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ClaimCorrected;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverRequested;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverReady;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverExpired;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverForced;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ManualFailoverTakeover;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::Unavailable;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ReplicaMigrated;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::AddressChanged;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::ConfigSaveFailed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotOpened;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMoved;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotClosed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationStarted;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationRetried;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationDone;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationFailed;
-    let _: squall_cluster::ClusterProbe = squall_cluster::ClusterProbe::SlotMigrationCancelled;
-}
+fn variants_of_cluster_probe(it: &squall_cluster::ClusterProbe) {}
 
 fn traits_of_cluster_probe(
     it: squall_cluster::ClusterProbe,
@@ -308,13 +263,10 @@ fn cluster_probes_has(this: squall_cluster::ClusterProbes, probe: squall_cluster
     squall_cluster::ClusterProbes::has(this, probe)
 }
 
-/// `squall_cluster::ShardGroup` is exhaustive.
 fn fields_of_shard_group(it: &squall_cluster::ShardGroup) {
-    let _: squall_cluster::ShardGroup = squall_cluster::ShardGroup {
-        shard: any::<squall_cluster::ShardId>(),
-        leads: any::<bool>(),
-        seat: any::<(usize, usize)>(),
-    };
+    let _: squall_cluster::ShardId = it.shard;
+    let _: bool = it.leads;
+    let _: (usize, usize) = it.seat;
 }
 
 fn traits_of_shard_group(
@@ -354,22 +306,20 @@ fn slot_migrations_is_slot_paused(this: &squall_cluster::SlotMigrations, slot: s
     squall_cluster::SlotMigrations::is_slot_paused(this, slot)
 }
 
-/// `squall_cluster::MigrationProtocol` is exhaustive.
 fn match_migration_protocol(it: &squall_cluster::MigrationProtocol) {
     match *it {
         squall_cluster::MigrationProtocol::Squall { .. } => {}
         squall_cluster::MigrationProtocol::Redis { .. } => {}
         squall_cluster::MigrationProtocol::Valkey { .. } => {}
         squall_cluster::MigrationProtocol::Unknown { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_migration_protocol(it: &squall_cluster::MigrationProtocol) {
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Squall;
-    let _: squall_cluster::MigrationProtocol =
-        squall_cluster::MigrationProtocol::Redis(any::<squall_cluster::BusSecret>());
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Valkey;
-    let _: squall_cluster::MigrationProtocol = squall_cluster::MigrationProtocol::Unknown;
+    if let squall_cluster::MigrationProtocol::Redis { 0: field, .. } = it {
+        let _: &squall_cluster::BusSecret = field;
+    }
 }
 
 fn traits_of_migration_protocol(
@@ -378,7 +328,6 @@ fn traits_of_migration_protocol(
     it
 }
 
-/// `squall_cluster::JobState` is exhaustive.
 fn match_job_state(it: &squall_cluster::JobState) {
     match *it {
         squall_cluster::JobState::Waiting { .. } => {}
@@ -391,21 +340,11 @@ fn match_job_state(it: &squall_cluster::JobState) {
         squall_cluster::JobState::Success { .. } => {}
         squall_cluster::JobState::Failed { .. } => {}
         squall_cluster::JobState::Cancelled { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_job_state(it: &squall_cluster::JobState) {
-    let _: squall_cluster::JobState = squall_cluster::JobState::Waiting;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Connecting;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Establishing;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Cleaning;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Copying;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Pausing;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Granted;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Success;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Failed;
-    let _: squall_cluster::JobState = squall_cluster::JobState::Cancelled;
-}
+fn variants_of_job_state(it: &squall_cluster::JobState) {}
 
 fn traits_of_job_state(
     it: squall_cluster::JobState,
@@ -421,22 +360,19 @@ fn job_state_name(this: squall_cluster::JobState) -> &'static str {
     squall_cluster::JobState::name(this)
 }
 
-/// `squall_cluster::JobStatus` is exhaustive.
 fn fields_of_job_status(it: &squall_cluster::JobStatus) {
-    let _: squall_cluster::JobStatus = squall_cluster::JobStatus {
-        id: any::<squall_cluster::JobId>(),
-        operation: any::<squall_cluster::Operation>(),
-        slots: any::<squall_cluster::SlotSet>(),
-        source: any::<squall_cluster::NodeId>(),
-        target: any::<squall_cluster::NodeId>(),
-        state: any::<squall_cluster::JobState>(),
-        created: any::<squall_clock::Now>(),
-        updated: any::<squall_clock::Now>(),
-        heard: any::<squall_clock::Now>(),
-        message: any::<String>(),
-        retries: any::<u64>(),
-        paused_ms: any::<u64>(),
-    };
+    let _: squall_cluster::JobId = it.id;
+    let _: squall_cluster::Operation = it.operation;
+    let _: squall_cluster::SlotSet = it.slots;
+    let _: squall_cluster::NodeId = it.source;
+    let _: squall_cluster::NodeId = it.target;
+    let _: squall_cluster::JobState = it.state;
+    let _: squall_clock::Now = it.created;
+    let _: squall_clock::Now = it.updated;
+    let _: squall_clock::Now = it.heard;
+    let _: String = it.message;
+    let _: u64 = it.retries;
+    let _: u64 = it.paused_ms;
 }
 
 fn traits_of_job_status(
@@ -472,18 +408,15 @@ fn job_status_add_pause(
     squall_cluster::JobStatus::add_pause(this, since, now)
 }
 
-/// `squall_cluster::Operation` is exhaustive.
 fn match_operation(it: &squall_cluster::Operation) {
     match *it {
         squall_cluster::Operation::Export { .. } => {}
         squall_cluster::Operation::Import { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_operation(it: &squall_cluster::Operation) {
-    let _: squall_cluster::Operation = squall_cluster::Operation::Export;
-    let _: squall_cluster::Operation = squall_cluster::Operation::Import;
-}
+fn variants_of_operation(it: &squall_cluster::Operation) {}
 
 fn traits_of_operation(
     it: squall_cluster::Operation,
@@ -572,21 +505,26 @@ fn slot_set_ranges<'this>(this: &'this squall_cluster::SlotSet) -> &'this [squal
     squall_cluster::SlotSet::ranges(this)
 }
 
-/// `squall_cluster::SetSlot` is exhaustive.
 fn match_set_slot(it: &squall_cluster::SetSlot) {
     match *it {
         squall_cluster::SetSlot::Stable { .. } => {}
         squall_cluster::SetSlot::Migrating { .. } => {}
         squall_cluster::SetSlot::Importing { .. } => {}
         squall_cluster::SetSlot::Owner { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_set_slot(it: &squall_cluster::SetSlot) {
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Stable;
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Migrating(any::<squall_cluster::NodeId>());
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Importing(any::<squall_cluster::NodeId>());
-    let _: squall_cluster::SetSlot = squall_cluster::SetSlot::Owner(any::<squall_cluster::NodeId>());
+    if let squall_cluster::SetSlot::Migrating { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
+    if let squall_cluster::SetSlot::Importing { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
+    if let squall_cluster::SetSlot::Owner { 0: field, .. } = it {
+        let _: &squall_cluster::NodeId = field;
+    }
 }
 
 fn traits_of_set_slot(
@@ -595,21 +533,18 @@ fn traits_of_set_slot(
     it
 }
 
-/// `squall_cluster::ClusterInfo` is exhaustive.
 fn fields_of_cluster_info(it: &squall_cluster::ClusterInfo) {
-    let _: squall_cluster::ClusterInfo = squall_cluster::ClusterInfo {
-        ok: any::<bool>(),
-        slots_assigned: any::<usize>(),
-        slots_ok: any::<usize>(),
-        slots_pfail: any::<usize>(),
-        slots_fail: any::<usize>(),
-        known_nodes: any::<usize>(),
-        size: any::<usize>(),
-        current_epoch: any::<squall_cluster::Epoch>(),
-        my_epoch: any::<squall_cluster::Epoch>(),
-        sent: any::<std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64>>(),
-        received: any::<std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64>>(),
-    };
+    let _: bool = it.ok;
+    let _: usize = it.slots_assigned;
+    let _: usize = it.slots_ok;
+    let _: usize = it.slots_pfail;
+    let _: usize = it.slots_fail;
+    let _: usize = it.known_nodes;
+    let _: usize = it.size;
+    let _: squall_cluster::Epoch = it.current_epoch;
+    let _: squall_cluster::Epoch = it.my_epoch;
+    let _: std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64> = it.sent;
+    let _: std::collections::BTreeMap<squall_cluster::wire::MessageKind, u64> = it.received;
 }
 
 fn traits_of_cluster_info(
@@ -630,4 +565,70 @@ fn nameless_tally() {
     let _: usize = it.failed_owners;
     let _: usize = it.unmanaged;
     let _: u64 = it.digest;
+}
+
+fn match_message_kind(it: &squall_cluster::wire::MessageKind) {
+    match *it {
+        squall_cluster::wire::MessageKind::Ping { .. } => {}
+        squall_cluster::wire::MessageKind::Pong { .. } => {}
+        squall_cluster::wire::MessageKind::Meet { .. } => {}
+        squall_cluster::wire::MessageKind::Fail { .. } => {}
+        squall_cluster::wire::MessageKind::Publish { .. } => {}
+        squall_cluster::wire::MessageKind::VoteRequest { .. } => {}
+        squall_cluster::wire::MessageKind::Vote { .. } => {}
+        squall_cluster::wire::MessageKind::Update { .. } => {}
+        squall_cluster::wire::MessageKind::ManualFailoverStart { .. } => {}
+        squall_cluster::wire::MessageKind::Module { .. } => {}
+        squall_cluster::wire::MessageKind::PublishSharded { .. } => {}
+        squall_cluster::wire::MessageKind::Management { .. } => {}
+        squall_cluster::wire::MessageKind::Unknown { .. } => {}
+        _ => {}
+    }
+}
+
+fn variants_of_message_kind(it: &squall_cluster::wire::MessageKind) {}
+
+fn traits_of_message_kind(
+    it: squall_cluster::wire::MessageKind,
+) -> impl Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash
+{
+    it
+}
+
+fn message_kind_all() {
+    let _: [squall_cluster::wire::MessageKind; 13] = squall_cluster::wire::MessageKind::ALL;
+}
+
+fn message_kind_name(this: squall_cluster::wire::MessageKind) -> &'static str {
+    squall_cluster::wire::MessageKind::name(this)
+}
+
+fn fields_of_node_flags(it: &squall_cluster::wire::NodeFlags) {
+    let _: u16 = it.0;
+}
+
+fn traits_of_node_flags(
+    it: squall_cluster::wire::NodeFlags,
+) -> impl Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn node_flags_primary() {
+    let _: u16 = squall_cluster::wire::NodeFlags::PRIMARY;
+}
+
+fn node_flags_replica() {
+    let _: u16 = squall_cluster::wire::NodeFlags::REPLICA;
+}
+
+fn node_flags_suspected() {
+    let _: u16 = squall_cluster::wire::NodeFlags::SUSPECTED;
+}
+
+fn node_flags_failed() {
+    let _: u16 = squall_cluster::wire::NodeFlags::FAILED;
+}
+
+fn node_flags_myself() {
+    let _: u16 = squall_cluster::wire::NodeFlags::MYSELF;
 }

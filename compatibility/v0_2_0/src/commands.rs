@@ -2,16 +2,13 @@
 
 use crate::any;
 
-/// `squall_commands::ShutdownOptions` is exhaustive.
 fn fields_of_shutdown_options(it: &squall_commands::ShutdownOptions) {
-    let _: squall_commands::ShutdownOptions = squall_commands::ShutdownOptions {
-        save: any::<Option<bool>>(),
-        now: any::<bool>(),
-        force: any::<bool>(),
-        safe: any::<bool>(),
-        failover: any::<bool>(),
-        abort: any::<bool>(),
-    };
+    let _: Option<bool> = it.save;
+    let _: bool = it.now;
+    let _: bool = it.force;
+    let _: bool = it.safe;
+    let _: bool = it.failover;
+    let _: bool = it.abort;
 }
 
 fn traits_of_shutdown_options(

@@ -1,7 +1,5 @@
 //! The reachable items that `squall-config` defines, part 1.
 
-use crate::any;
-
 fn fields_of_parameter(it: &squall_config::Parameter) {
     let _: &'static str = it.name;
     let _: &'static [&'static str] = it.aliases;
@@ -77,20 +75,16 @@ const fn properties_has(this: squall_config::Properties, wanted: squall_config::
     squall_config::Properties::has(this, wanted)
 }
 
-/// `squall_config::Property` is exhaustive.
 fn match_property(it: &squall_config::Property) {
     match *it {
         squall_config::Property::Immutable { .. } => {}
         squall_config::Property::Protected { .. } => {}
         squall_config::Property::Sensitive { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_property(it: &squall_config::Property) {
-    let _: squall_config::Property = squall_config::Property::Immutable;
-    let _: squall_config::Property = squall_config::Property::Protected;
-    let _: squall_config::Property = squall_config::Property::Sensitive;
-}
+fn variants_of_property(it: &squall_config::Property) {}
 
 fn traits_of_property(
     it: squall_config::Property,
@@ -98,18 +92,24 @@ fn traits_of_property(
     it
 }
 
-/// `squall_config::SetError` is exhaustive.
 fn match_set_error(it: &squall_config::SetError) {
     match *it {
         squall_config::SetError::Unknown { .. } => {}
         squall_config::SetError::Refused { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_set_error(it: &squall_config::SetError) {
-    let _: squall_config::SetError = squall_config::SetError::Unknown(any::<String>());
-    let _: squall_config::SetError =
-        squall_config::SetError::Refused { name: any::<String>(), reason: any::<String>() };
+    if let squall_config::SetError::Unknown { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_config::SetError::Refused { name: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_config::SetError::Refused { reason: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_set_error(
@@ -118,20 +118,16 @@ fn traits_of_set_error(
     it
 }
 
-/// `squall_config::AppendFsync` is exhaustive.
 fn match_append_fsync(it: &squall_config::AppendFsync) {
     match *it {
         squall_config::AppendFsync::Everysec { .. } => {}
         squall_config::AppendFsync::Always { .. } => {}
         squall_config::AppendFsync::No { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_append_fsync(it: &squall_config::AppendFsync) {
-    let _: squall_config::AppendFsync = squall_config::AppendFsync::Everysec;
-    let _: squall_config::AppendFsync = squall_config::AppendFsync::Always;
-    let _: squall_config::AppendFsync = squall_config::AppendFsync::No;
-}
+fn variants_of_append_fsync(it: &squall_config::AppendFsync) {}
 
 fn traits_of_append_fsync(
     it: squall_config::AppendFsync,
@@ -139,20 +135,16 @@ fn traits_of_append_fsync(
     it
 }
 
-/// `squall_config::CertificateUser` is exhaustive.
 fn match_certificate_user(it: &squall_config::CertificateUser) {
     match *it {
         squall_config::CertificateUser::Off { .. } => {}
         squall_config::CertificateUser::CommonName { .. } => {}
         squall_config::CertificateUser::Uri { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_certificate_user(it: &squall_config::CertificateUser) {
-    let _: squall_config::CertificateUser = squall_config::CertificateUser::Off;
-    let _: squall_config::CertificateUser = squall_config::CertificateUser::CommonName;
-    let _: squall_config::CertificateUser = squall_config::CertificateUser::Uri;
-}
+fn variants_of_certificate_user(it: &squall_config::CertificateUser) {}
 
 fn traits_of_certificate_user(
     it: squall_config::CertificateUser,
@@ -160,18 +152,15 @@ fn traits_of_certificate_user(
     it
 }
 
-/// `squall_config::ConfigSaveBehavior` is exhaustive.
 fn match_config_save_behavior(it: &squall_config::ConfigSaveBehavior) {
     match *it {
         squall_config::ConfigSaveBehavior::Sync { .. } => {}
         squall_config::ConfigSaveBehavior::BestEffort { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_config_save_behavior(it: &squall_config::ConfigSaveBehavior) {
-    let _: squall_config::ConfigSaveBehavior = squall_config::ConfigSaveBehavior::Sync;
-    let _: squall_config::ConfigSaveBehavior = squall_config::ConfigSaveBehavior::BestEffort;
-}
+fn variants_of_config_save_behavior(it: &squall_config::ConfigSaveBehavior) {}
 
 fn traits_of_config_save_behavior(
     it: squall_config::ConfigSaveBehavior,
@@ -179,22 +168,17 @@ fn traits_of_config_save_behavior(
     it
 }
 
-/// `squall_config::DisklessLoad` is exhaustive.
 fn match_diskless_load(it: &squall_config::DisklessLoad) {
     match *it {
         squall_config::DisklessLoad::Disabled { .. } => {}
         squall_config::DisklessLoad::OnEmptyDb { .. } => {}
         squall_config::DisklessLoad::SwapDb { .. } => {}
         squall_config::DisklessLoad::FlushBeforeLoad { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_diskless_load(it: &squall_config::DisklessLoad) {
-    let _: squall_config::DisklessLoad = squall_config::DisklessLoad::Disabled;
-    let _: squall_config::DisklessLoad = squall_config::DisklessLoad::OnEmptyDb;
-    let _: squall_config::DisklessLoad = squall_config::DisklessLoad::SwapDb;
-    let _: squall_config::DisklessLoad = squall_config::DisklessLoad::FlushBeforeLoad;
-}
+fn variants_of_diskless_load(it: &squall_config::DisklessLoad) {}
 
 fn traits_of_diskless_load(
     it: squall_config::DisklessLoad,
@@ -202,7 +186,6 @@ fn traits_of_diskless_load(
     it
 }
 
-/// `squall_config::EvictionPolicy` is exhaustive.
 fn match_eviction_policy(it: &squall_config::EvictionPolicy) {
     match *it {
         squall_config::EvictionPolicy::VolatileLru { .. } => {}
@@ -216,22 +199,11 @@ fn match_eviction_policy(it: &squall_config::EvictionPolicy) {
         squall_config::EvictionPolicy::AllKeysRandom { .. } => {}
         squall_config::EvictionPolicy::NoEviction { .. } => {}
         squall_config::EvictionPolicy::AllKeysAdaptive { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_eviction_policy(it: &squall_config::EvictionPolicy) {
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::VolatileLru;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::VolatileLfu;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::VolatileLrm;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::VolatileRandom;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::VolatileTtl;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::AllKeysLru;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::AllKeysLfu;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::AllKeysLrm;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::AllKeysRandom;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::NoEviction;
-    let _: squall_config::EvictionPolicy = squall_config::EvictionPolicy::AllKeysAdaptive;
-}
+fn variants_of_eviction_policy(it: &squall_config::EvictionPolicy) {}
 
 fn traits_of_eviction_policy(
     it: squall_config::EvictionPolicy,
@@ -243,20 +215,16 @@ fn eviction_policy_is_volatile(this: squall_config::EvictionPolicy) -> bool {
     squall_config::EvictionPolicy::is_volatile(this)
 }
 
-/// `squall_config::LogFormat` is exhaustive.
 fn match_log_format(it: &squall_config::LogFormat) {
     match *it {
         squall_config::LogFormat::Legacy { .. } => {}
         squall_config::LogFormat::Logfmt { .. } => {}
         squall_config::LogFormat::Json { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_log_format(it: &squall_config::LogFormat) {
-    let _: squall_config::LogFormat = squall_config::LogFormat::Legacy;
-    let _: squall_config::LogFormat = squall_config::LogFormat::Logfmt;
-    let _: squall_config::LogFormat = squall_config::LogFormat::Json;
-}
+fn variants_of_log_format(it: &squall_config::LogFormat) {}
 
 fn traits_of_log_format(
     it: squall_config::LogFormat,
@@ -264,20 +232,16 @@ fn traits_of_log_format(
     it
 }
 
-/// `squall_config::LogTimestampFormat` is exhaustive.
 fn match_log_timestamp_format(it: &squall_config::LogTimestampFormat) {
     match *it {
         squall_config::LogTimestampFormat::Legacy { .. } => {}
         squall_config::LogTimestampFormat::Iso8601 { .. } => {}
         squall_config::LogTimestampFormat::Milliseconds { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_log_timestamp_format(it: &squall_config::LogTimestampFormat) {
-    let _: squall_config::LogTimestampFormat = squall_config::LogTimestampFormat::Legacy;
-    let _: squall_config::LogTimestampFormat = squall_config::LogTimestampFormat::Iso8601;
-    let _: squall_config::LogTimestampFormat = squall_config::LogTimestampFormat::Milliseconds;
-}
+fn variants_of_log_timestamp_format(it: &squall_config::LogTimestampFormat) {}
 
 fn traits_of_log_timestamp_format(
     it: squall_config::LogTimestampFormat,
@@ -285,20 +249,16 @@ fn traits_of_log_timestamp_format(
     it
 }
 
-/// `squall_config::PreferredEndpoint` is exhaustive.
 fn match_preferred_endpoint(it: &squall_config::PreferredEndpoint) {
     match *it {
         squall_config::PreferredEndpoint::Ip { .. } => {}
         squall_config::PreferredEndpoint::Hostname { .. } => {}
         squall_config::PreferredEndpoint::Unknown { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_preferred_endpoint(it: &squall_config::PreferredEndpoint) {
-    let _: squall_config::PreferredEndpoint = squall_config::PreferredEndpoint::Ip;
-    let _: squall_config::PreferredEndpoint = squall_config::PreferredEndpoint::Hostname;
-    let _: squall_config::PreferredEndpoint = squall_config::PreferredEndpoint::Unknown;
-}
+fn variants_of_preferred_endpoint(it: &squall_config::PreferredEndpoint) {}
 
 fn traits_of_preferred_endpoint(
     it: squall_config::PreferredEndpoint,
@@ -306,20 +266,16 @@ fn traits_of_preferred_endpoint(
     it
 }
 
-/// `squall_config::Protection` is exhaustive.
 fn match_protection(it: &squall_config::Protection) {
     match *it {
         squall_config::Protection::No { .. } => {}
         squall_config::Protection::Yes { .. } => {}
         squall_config::Protection::Local { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_protection(it: &squall_config::Protection) {
-    let _: squall_config::Protection = squall_config::Protection::No;
-    let _: squall_config::Protection = squall_config::Protection::Yes;
-    let _: squall_config::Protection = squall_config::Protection::Local;
-}
+fn variants_of_protection(it: &squall_config::Protection) {}
 
 fn traits_of_protection(
     it: squall_config::Protection,
@@ -327,18 +283,15 @@ fn traits_of_protection(
     it
 }
 
-/// `squall_config::choices::PubSubDefault` is exhaustive.
 fn match_pub_sub_default(it: &squall_config::choices::PubSubDefault) {
     match *it {
         squall_config::choices::PubSubDefault::AllChannels { .. } => {}
         squall_config::choices::PubSubDefault::ResetChannels { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_pub_sub_default(it: &squall_config::choices::PubSubDefault) {
-    let _: squall_config::choices::PubSubDefault = squall_config::choices::PubSubDefault::AllChannels;
-    let _: squall_config::choices::PubSubDefault = squall_config::choices::PubSubDefault::ResetChannels;
-}
+fn variants_of_pub_sub_default(it: &squall_config::choices::PubSubDefault) {}
 
 fn traits_of_pub_sub_default(
     it: squall_config::choices::PubSubDefault,
@@ -346,20 +299,16 @@ fn traits_of_pub_sub_default(
     it
 }
 
-/// `squall_config::SearchOnTimeout` is exhaustive.
 fn match_search_on_timeout(it: &squall_config::SearchOnTimeout) {
     match *it {
         squall_config::SearchOnTimeout::Return { .. } => {}
         squall_config::SearchOnTimeout::Fail { .. } => {}
         squall_config::SearchOnTimeout::ReturnStrict { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_search_on_timeout(it: &squall_config::SearchOnTimeout) {
-    let _: squall_config::SearchOnTimeout = squall_config::SearchOnTimeout::Return;
-    let _: squall_config::SearchOnTimeout = squall_config::SearchOnTimeout::Fail;
-    let _: squall_config::SearchOnTimeout = squall_config::SearchOnTimeout::ReturnStrict;
-}
+fn variants_of_search_on_timeout(it: &squall_config::SearchOnTimeout) {}
 
 fn traits_of_search_on_timeout(
     it: squall_config::SearchOnTimeout,
@@ -367,7 +316,6 @@ fn traits_of_search_on_timeout(
     it
 }
 
-/// `squall_config::SearchScorer` is exhaustive.
 fn match_search_scorer(it: &squall_config::SearchScorer) {
     match *it {
         squall_config::SearchScorer::Bm25Std { .. } => {}
@@ -378,19 +326,11 @@ fn match_search_scorer(it: &squall_config::SearchScorer) {
         squall_config::SearchScorer::Bm25 { .. } => {}
         squall_config::SearchScorer::DisMax { .. } => {}
         squall_config::SearchScorer::DocScore { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_search_scorer(it: &squall_config::SearchScorer) {
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::Bm25Std;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::Bm25StdTanh;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::Bm25StdNorm;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::Tfidf;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::TfidfDocNorm;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::Bm25;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::DisMax;
-    let _: squall_config::SearchScorer = squall_config::SearchScorer::DocScore;
-}
+fn variants_of_search_scorer(it: &squall_config::SearchScorer) {}
 
 fn traits_of_search_scorer(
     it: squall_config::SearchScorer,
@@ -398,18 +338,15 @@ fn traits_of_search_scorer(
     it
 }
 
-/// `squall_config::SeriesEncoding` is exhaustive.
 fn match_series_encoding(it: &squall_config::SeriesEncoding) {
     match *it {
         squall_config::SeriesEncoding::Compressed { .. } => {}
         squall_config::SeriesEncoding::Uncompressed { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_series_encoding(it: &squall_config::SeriesEncoding) {
-    let _: squall_config::SeriesEncoding = squall_config::SeriesEncoding::Compressed;
-    let _: squall_config::SeriesEncoding = squall_config::SeriesEncoding::Uncompressed;
-}
+fn variants_of_series_encoding(it: &squall_config::SeriesEncoding) {}
 
 fn traits_of_series_encoding(
     it: squall_config::SeriesEncoding,
@@ -417,22 +354,17 @@ fn traits_of_series_encoding(
     it
 }
 
-/// `squall_config::choices::Supervision` is exhaustive.
 fn match_supervision(it: &squall_config::choices::Supervision) {
     match *it {
         squall_config::choices::Supervision::Upstart { .. } => {}
         squall_config::choices::Supervision::Systemd { .. } => {}
         squall_config::choices::Supervision::Auto { .. } => {}
         squall_config::choices::Supervision::No { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_supervision(it: &squall_config::choices::Supervision) {
-    let _: squall_config::choices::Supervision = squall_config::choices::Supervision::Upstart;
-    let _: squall_config::choices::Supervision = squall_config::choices::Supervision::Systemd;
-    let _: squall_config::choices::Supervision = squall_config::choices::Supervision::Auto;
-    let _: squall_config::choices::Supervision = squall_config::choices::Supervision::No;
-}
+fn variants_of_supervision(it: &squall_config::choices::Supervision) {}
 
 fn traits_of_supervision(
     it: squall_config::choices::Supervision,
@@ -440,7 +372,6 @@ fn traits_of_supervision(
     it
 }
 
-/// `squall_config::choices::SyslogFacility` is exhaustive.
 fn match_syslog_facility(it: &squall_config::choices::SyslogFacility) {
     match *it {
         squall_config::choices::SyslogFacility::User { .. } => {}
@@ -452,20 +383,11 @@ fn match_syslog_facility(it: &squall_config::choices::SyslogFacility) {
         squall_config::choices::SyslogFacility::Local5 { .. } => {}
         squall_config::choices::SyslogFacility::Local6 { .. } => {}
         squall_config::choices::SyslogFacility::Local7 { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_syslog_facility(it: &squall_config::choices::SyslogFacility) {
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::User;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local0;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local1;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local2;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local3;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local4;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local5;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local6;
-    let _: squall_config::choices::SyslogFacility = squall_config::choices::SyslogFacility::Local7;
-}
+fn variants_of_syslog_facility(it: &squall_config::choices::SyslogFacility) {}
 
 fn traits_of_syslog_facility(
     it: squall_config::choices::SyslogFacility,
@@ -473,20 +395,16 @@ fn traits_of_syslog_facility(
     it
 }
 
-/// `squall_config::TlsAuthClients` is exhaustive.
 fn match_tls_auth_clients(it: &squall_config::TlsAuthClients) {
     match *it {
         squall_config::TlsAuthClients::No { .. } => {}
         squall_config::TlsAuthClients::Yes { .. } => {}
         squall_config::TlsAuthClients::Optional { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_tls_auth_clients(it: &squall_config::TlsAuthClients) {
-    let _: squall_config::TlsAuthClients = squall_config::TlsAuthClients::No;
-    let _: squall_config::TlsAuthClients = squall_config::TlsAuthClients::Yes;
-    let _: squall_config::TlsAuthClients = squall_config::TlsAuthClients::Optional;
-}
+fn variants_of_tls_auth_clients(it: &squall_config::TlsAuthClients) {}
 
 fn traits_of_tls_auth_clients(
     it: squall_config::TlsAuthClients,
@@ -494,7 +412,6 @@ fn traits_of_tls_auth_clients(
     it
 }
 
-/// `squall_config::EventClass` is exhaustive.
 fn match_event_class(it: &squall_config::EventClass) {
     match *it {
         squall_config::EventClass::Generic { .. } => {}
@@ -518,32 +435,11 @@ fn match_event_class(it: &squall_config::EventClass) {
         squall_config::EventClass::SubkeyEvent { .. } => {}
         squall_config::EventClass::SubkeySpaceItem { .. } => {}
         squall_config::EventClass::SubkeySpaceEvent { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_event_class(it: &squall_config::EventClass) {
-    let _: squall_config::EventClass = squall_config::EventClass::Generic;
-    let _: squall_config::EventClass = squall_config::EventClass::String;
-    let _: squall_config::EventClass = squall_config::EventClass::List;
-    let _: squall_config::EventClass = squall_config::EventClass::Set;
-    let _: squall_config::EventClass = squall_config::EventClass::Hash;
-    let _: squall_config::EventClass = squall_config::EventClass::ZSet;
-    let _: squall_config::EventClass = squall_config::EventClass::Expired;
-    let _: squall_config::EventClass = squall_config::EventClass::Evicted;
-    let _: squall_config::EventClass = squall_config::EventClass::Stream;
-    let _: squall_config::EventClass = squall_config::EventClass::Module;
-    let _: squall_config::EventClass = squall_config::EventClass::Array;
-    let _: squall_config::EventClass = squall_config::EventClass::Keyspace;
-    let _: squall_config::EventClass = squall_config::EventClass::Keyevent;
-    let _: squall_config::EventClass = squall_config::EventClass::KeyMiss;
-    let _: squall_config::EventClass = squall_config::EventClass::New;
-    let _: squall_config::EventClass = squall_config::EventClass::Overwritten;
-    let _: squall_config::EventClass = squall_config::EventClass::TypeChanged;
-    let _: squall_config::EventClass = squall_config::EventClass::SubkeySpace;
-    let _: squall_config::EventClass = squall_config::EventClass::SubkeyEvent;
-    let _: squall_config::EventClass = squall_config::EventClass::SubkeySpaceItem;
-    let _: squall_config::EventClass = squall_config::EventClass::SubkeySpaceEvent;
-}
+fn variants_of_event_class(it: &squall_config::EventClass) {}
 
 fn traits_of_event_class(
     it: squall_config::EventClass,
@@ -569,27 +465,21 @@ fn event_classes_name_subkeys(this: squall_config::EventClasses) -> bool {
     squall_config::EventClasses::name_subkeys(this)
 }
 
-/// `squall_config::CommandChecks` is exhaustive.
 fn fields_of_command_checks(it: &squall_config::CommandChecks) {
-    let _: squall_config::CommandChecks = squall_config::CommandChecks {
-        is_command: any::<fn(&str) -> bool>(),
-        check_users: any::<fn(&squall_server::Config) -> Result<(), String>>(),
-    };
+    let _: fn(&str) -> bool = it.is_command;
+    let _: fn(&squall_server::Config) -> Result<(), String> = it.check_users;
 }
 
 fn traits_of_command_checks(it: squall_config::CommandChecks) -> impl Clone + Copy + Send + Sync + Unpin {
     it
 }
 
-/// `squall_config::ConfigError` is exhaustive.
 fn fields_of_config_error(it: &squall_config::ConfigError) {
-    let _: squall_config::ConfigError = squall_config::ConfigError {
-        file: any::<String>(),
-        line_number: any::<usize>(),
-        line: any::<String>(),
-        message: any::<String>(),
-        suggestion: any::<Option<&'static str>>(),
-    };
+    let _: String = it.file;
+    let _: usize = it.line_number;
+    let _: String = it.line;
+    let _: String = it.message;
+    let _: Option<&'static str> = it.suggestion;
 }
 
 fn traits_of_config_error(
@@ -599,10 +489,8 @@ fn traits_of_config_error(
     it
 }
 
-/// `squall_config::ConfigReader` is exhaustive.
 fn fields_of_config_reader(it: &squall_config::ConfigReader) {
-    let _: squall_config::ConfigReader =
-        squall_config::ConfigReader { commands: any::<Option<squall_config::CommandChecks>>() };
+    let _: Option<squall_config::CommandChecks> = it.commands;
 }
 
 fn traits_of_config_reader(
@@ -625,4 +513,49 @@ fn config_reader_check_command_line(
     read: squall_config::file::ReadFiles<'_>,
 ) -> (squall_server::Config, Vec<squall_config::ConfigError>) {
     squall_config::ConfigReader::check_command_line(this, args, read)
+}
+
+fn config_reader_text(
+    this: squall_config::ConfigReader,
+    file: &str,
+    text: &[u8],
+) -> Result<squall_server::Config, squall_config::ConfigError> {
+    squall_config::ConfigReader::text(this, file, text)
+}
+
+fn alias_read_files<'a>(
+    it: squall_config::file::ReadFiles<'a>,
+) -> &'a mut dyn FnMut(&str) -> Result<Vec<(String, Vec<u8>)>, String> {
+    it
+}
+
+fn match_memory_share(it: &squall_config::MemoryShare) {
+    match *it {
+        squall_config::MemoryShare::Bytes { .. } => {}
+        squall_config::MemoryShare::Percent { .. } => {}
+        _ => {}
+    }
+}
+
+fn variants_of_memory_share(it: &squall_config::MemoryShare) {
+    if let squall_config::MemoryShare::Bytes { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_config::MemoryShare::Percent { 0: field, .. } = it {
+        let _: &u8 = field;
+    }
+}
+
+fn traits_of_memory_share(
+    it: squall_config::MemoryShare,
+) -> impl Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    it
+}
+
+fn memory_share_bytes_of(this: squall_config::MemoryShare, whole: u64) -> Option<u64> {
+    squall_config::MemoryShare::bytes_of(this, whole)
+}
+
+fn alias_words<'a>(it: squall_config::Words<'a>) -> &'a [&'a [u8]] {
+    it
 }

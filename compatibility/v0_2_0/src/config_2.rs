@@ -2,47 +2,6 @@
 
 use crate::any;
 
-fn config_reader_text(
-    this: squall_config::ConfigReader,
-    file: &str,
-    text: &[u8],
-) -> Result<squall_server::Config, squall_config::ConfigError> {
-    squall_config::ConfigReader::text(this, file, text)
-}
-
-fn alias_read_files<'a>(
-    it: squall_config::file::ReadFiles<'a>,
-) -> &'a mut dyn FnMut(&str) -> Result<Vec<(String, Vec<u8>)>, String> {
-    it
-}
-
-/// `squall_config::MemoryShare` is exhaustive.
-fn match_memory_share(it: &squall_config::MemoryShare) {
-    match *it {
-        squall_config::MemoryShare::Bytes { .. } => {}
-        squall_config::MemoryShare::Percent { .. } => {}
-    }
-}
-
-fn variants_of_memory_share(it: &squall_config::MemoryShare) {
-    let _: squall_config::MemoryShare = squall_config::MemoryShare::Bytes(any::<u64>());
-    let _: squall_config::MemoryShare = squall_config::MemoryShare::Percent(any::<u8>());
-}
-
-fn traits_of_memory_share(
-    it: squall_config::MemoryShare,
-) -> impl Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn memory_share_bytes_of(this: squall_config::MemoryShare, whole: u64) -> Option<u64> {
-    squall_config::MemoryShare::bytes_of(this, whole)
-}
-
-fn alias_words<'a>(it: squall_config::Words<'a>) -> &'a [&'a [u8]] {
-    it
-}
-
 // Long because it names every field or variant.
 /// `squall_server::Config` is exhaustive.
 fn fields_of_config(it: &squall_server::Config) {
@@ -415,13 +374,10 @@ fn traits_of_compaction_policy(
     it
 }
 
-/// `squall_config::DefaultRule` is exhaustive.
 fn fields_of_default_rule(it: &squall_config::DefaultRule) {
-    let _: squall_config::DefaultRule = squall_config::DefaultRule {
-        aggregation: any::<squall_store::time_series::Aggregation>(),
-        buckets: any::<squall_store::time_series::Buckets>(),
-        retention: any::<u64>(),
-    };
+    let _: squall_store::time_series::Aggregation = it.aggregation;
+    let _: squall_store::time_series::Buckets = it.buckets;
+    let _: u64 = it.retention;
 }
 
 fn traits_of_default_rule(
@@ -430,10 +386,10 @@ fn traits_of_default_rule(
     it
 }
 
-/// `squall_config::Shard` is exhaustive.
 fn fields_of_shard(it: &squall_config::Shard) {
-    let _: squall_config::Shard =
-        squall_config::Shard { index: any::<u16>(), count: any::<u16>(), has_fixed_slots: any::<bool>() };
+    let _: u16 = it.index;
+    let _: u16 = it.count;
+    let _: bool = it.has_fixed_slots;
 }
 
 fn traits_of_shard(
@@ -450,10 +406,9 @@ fn shard_others(this: squall_config::Shard) -> impl Iterator<Item = u16> {
     squall_config::Shard::others(this)
 }
 
-/// `squall_config::SitePeer` is exhaustive.
 fn fields_of_site_peer(it: &squall_config::SitePeer) {
-    let _: squall_config::SitePeer =
-        squall_config::SitePeer { site: any::<String>(), addresses: any::<Vec<(String, u16)>>() };
+    let _: String = it.site;
+    let _: Vec<(String, u16)> = it.addresses;
 }
 
 fn traits_of_site_peer(
@@ -462,13 +417,10 @@ fn traits_of_site_peer(
     it
 }
 
-/// `squall_config::OutputLimit` is exhaustive.
 fn fields_of_output_limit(it: &squall_config::OutputLimit) {
-    let _: squall_config::OutputLimit = squall_config::OutputLimit {
-        hard_bytes_max: any::<u64>(),
-        soft_bytes_max: any::<u64>(),
-        soft_seconds_max: any::<u64>(),
-    };
+    let _: u64 = it.hard_bytes_max;
+    let _: u64 = it.soft_bytes_max;
+    let _: u64 = it.soft_seconds_max;
 }
 
 fn traits_of_output_limit(
@@ -477,13 +429,10 @@ fn traits_of_output_limit(
     it
 }
 
-/// `squall_config::OutputLimits` is exhaustive.
 fn fields_of_output_limits(it: &squall_config::OutputLimits) {
-    let _: squall_config::OutputLimits = squall_config::OutputLimits {
-        normal: any::<squall_config::OutputLimit>(),
-        replica: any::<squall_config::OutputLimit>(),
-        pubsub: any::<squall_config::OutputLimit>(),
-    };
+    let _: squall_config::OutputLimit = it.normal;
+    let _: squall_config::OutputLimit = it.replica;
+    let _: squall_config::OutputLimit = it.pubsub;
 }
 
 fn traits_of_output_limits(
@@ -496,10 +445,9 @@ fn output_limits_default() {
     let _: squall_config::OutputLimits = squall_config::OutputLimits::DEFAULT;
 }
 
-/// `squall_config::SavePoint` is exhaustive.
 fn fields_of_save_point(it: &squall_config::SavePoint) {
-    let _: squall_config::SavePoint =
-        squall_config::SavePoint { seconds: any::<u64>(), changes: any::<u64>() };
+    let _: u64 = it.seconds;
+    let _: u64 = it.changes;
 }
 
 fn traits_of_save_point(
@@ -508,16 +456,13 @@ fn traits_of_save_point(
     it
 }
 
-/// `squall_config::ShutdownWish` is exhaustive.
 fn fields_of_shutdown_wish(it: &squall_config::ShutdownWish) {
-    let _: squall_config::ShutdownWish = squall_config::ShutdownWish {
-        save: any::<bool>(),
-        no_save: any::<bool>(),
-        now: any::<bool>(),
-        force: any::<bool>(),
-        safe: any::<bool>(),
-        failover: any::<bool>(),
-    };
+    let _: bool = it.save;
+    let _: bool = it.no_save;
+    let _: bool = it.now;
+    let _: bool = it.force;
+    let _: bool = it.safe;
+    let _: bool = it.failover;
 }
 
 fn traits_of_shutdown_wish(

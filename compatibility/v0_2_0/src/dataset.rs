@@ -1,10 +1,7 @@
 //! The reachable items that `squall-dataset` defines.
 
-use crate::any;
-
-/// `squall_dataset::ClientId` is exhaustive.
 fn fields_of_client_id(it: &squall_dataset::ClientId) {
-    let _: squall_dataset::ClientId = squall_dataset::ClientId(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_client_id(

@@ -2,12 +2,9 @@
 
 use crate::any;
 
-/// `squall_node::DiskDone` is exhaustive.
 fn fields_of_disk_done(it: &squall_node::DiskDone) {
-    let _: squall_node::DiskDone = squall_node::DiskDone {
-        ticket: any::<squall_node::DiskTicket>(),
-        result: any::<Result<squall_node::DiskResult, squall_node::DiskError>>(),
-    };
+    let _: squall_node::DiskTicket = it.ticket;
+    let _: Result<squall_node::DiskResult, squall_node::DiskError> = it.result;
 }
 
 fn traits_of_disk_done(
@@ -16,10 +13,9 @@ fn traits_of_disk_done(
     it
 }
 
-/// `squall_node::DiskError` is exhaustive.
 fn fields_of_disk_error(it: &squall_node::DiskError) {
-    let _: squall_node::DiskError =
-        squall_node::DiskError { kind: any::<std::io::ErrorKind>(), message: any::<String>() };
+    let _: std::io::ErrorKind = it.kind;
+    let _: String = it.message;
 }
 
 fn traits_of_disk_error(
@@ -28,7 +24,6 @@ fn traits_of_disk_error(
     it
 }
 
-/// `squall_node::DiskOp` is exhaustive.
 fn match_disk_op(it: &squall_node::DiskOp) {
     match *it {
         squall_node::DiskOp::Open { .. } => {}
@@ -43,32 +38,68 @@ fn match_disk_op(it: &squall_node::DiskOp) {
         squall_node::DiskOp::List { .. } => {}
         squall_node::DiskOp::CreateDir { .. } => {}
         squall_node::DiskOp::SyncDir { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_disk_op(it: &squall_node::DiskOp) {
-    let _: squall_node::DiskOp = squall_node::DiskOp::Open {
-        file: any::<squall_node::FileId>(),
-        path: any::<String>(),
-        mode: any::<squall_node::OpenFor>(),
-    };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Len { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Read {
-        file: any::<squall_node::FileId>(),
-        offset: any::<u64>(),
-        len: any::<usize>(),
-    };
-    let _: squall_node::DiskOp =
-        squall_node::DiskOp::Append { file: any::<squall_node::FileId>(), data: any::<bytes::Bytes>() };
-    let _: squall_node::DiskOp =
-        squall_node::DiskOp::Truncate { file: any::<squall_node::FileId>(), len: any::<u64>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Sync { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Close { file: any::<squall_node::FileId>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Rename { from: any::<String>(), to: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::Remove { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::List { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::CreateDir { path: any::<String>() };
-    let _: squall_node::DiskOp = squall_node::DiskOp::SyncDir { path: any::<String>() };
+    if let squall_node::DiskOp::Open { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Open { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Open { mode: field, .. } = it {
+        let _: &squall_node::OpenFor = field;
+    }
+    if let squall_node::DiskOp::Len { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Read { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Read { offset: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskOp::Read { len: field, .. } = it {
+        let _: &usize = field;
+    }
+    if let squall_node::DiskOp::Append { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Append { data: field, .. } = it {
+        let _: &bytes::Bytes = field;
+    }
+    if let squall_node::DiskOp::Truncate { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Truncate { len: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskOp::Sync { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Close { file: field, .. } = it {
+        let _: &squall_node::FileId = field;
+    }
+    if let squall_node::DiskOp::Rename { from: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Rename { to: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::Remove { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::List { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::CreateDir { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::DiskOp::SyncDir { path: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_disk_op(
@@ -77,7 +108,6 @@ fn traits_of_disk_op(
     it
 }
 
-/// `squall_node::DiskOwner` is exhaustive.
 fn match_disk_owner(it: &squall_node::DiskOwner) {
     match *it {
         squall_node::DiskOwner::AclFile { .. } => {}
@@ -91,22 +121,11 @@ fn match_disk_owner(it: &squall_node::DiskOwner) {
         squall_node::DiskOwner::NodesConf { .. } => {}
         squall_node::DiskOwner::SharedSettings { .. } => {}
         squall_node::DiskOwner::Snapshot { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_disk_owner(it: &squall_node::DiskOwner) {
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::AclFile;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::AppendLog;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::ConfigFile;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::DatasetLoad;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::FullSync;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::GroupConf;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::LogLoad;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::LostValues;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::NodesConf;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::SharedSettings;
-    let _: squall_node::DiskOwner = squall_node::DiskOwner::Snapshot;
-}
+fn variants_of_disk_owner(it: &squall_node::DiskOwner) {}
 
 fn traits_of_disk_owner(
     it: squall_node::DiskOwner,
@@ -114,7 +133,6 @@ fn traits_of_disk_owner(
     it
 }
 
-/// `squall_node::DiskQueue` is exhaustive.
 fn match_disk_queue(it: &squall_node::DiskQueue) {
     match *it {
         squall_node::DiskQueue::Load { .. } => {}
@@ -123,17 +141,11 @@ fn match_disk_queue(it: &squall_node::DiskQueue) {
         squall_node::DiskQueue::Log { .. } => {}
         squall_node::DiskQueue::LogSync { .. } => {}
         squall_node::DiskQueue::Meta { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_disk_queue(it: &squall_node::DiskQueue) {
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Load;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Snapshot;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::SnapshotSync;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Log;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::LogSync;
-    let _: squall_node::DiskQueue = squall_node::DiskQueue::Meta;
-}
+fn variants_of_disk_queue(it: &squall_node::DiskQueue) {}
 
 fn traits_of_disk_queue(
     it: squall_node::DiskQueue,
@@ -142,13 +154,10 @@ fn traits_of_disk_queue(
     it
 }
 
-/// `squall_node::DiskRequest` is exhaustive.
 fn fields_of_disk_request(it: &squall_node::DiskRequest) {
-    let _: squall_node::DiskRequest = squall_node::DiskRequest {
-        ticket: any::<squall_node::DiskTicket>(),
-        queue: any::<squall_node::DiskQueue>(),
-        op: any::<squall_node::DiskOp>(),
-    };
+    let _: squall_node::DiskTicket = it.ticket;
+    let _: squall_node::DiskQueue = it.queue;
+    let _: squall_node::DiskOp = it.op;
 }
 
 fn traits_of_disk_request(
@@ -157,21 +166,26 @@ fn traits_of_disk_request(
     it
 }
 
-/// `squall_node::DiskResult` is exhaustive.
 fn match_disk_result(it: &squall_node::DiskResult) {
     match *it {
         squall_node::DiskResult::Done { .. } => {}
         squall_node::DiskResult::Len { .. } => {}
         squall_node::DiskResult::Bytes { .. } => {}
         squall_node::DiskResult::Names { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_disk_result(it: &squall_node::DiskResult) {
-    let _: squall_node::DiskResult = squall_node::DiskResult::Done;
-    let _: squall_node::DiskResult = squall_node::DiskResult::Len(any::<u64>());
-    let _: squall_node::DiskResult = squall_node::DiskResult::Bytes(any::<bytes::Bytes>());
-    let _: squall_node::DiskResult = squall_node::DiskResult::Names(any::<Vec<String>>());
+    if let squall_node::DiskResult::Len { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::DiskResult::Bytes { 0: field, .. } = it {
+        let _: &bytes::Bytes = field;
+    }
+    if let squall_node::DiskResult::Names { 0: field, .. } = it {
+        let _: &Vec<String> = field;
+    }
 }
 
 fn traits_of_disk_result(
@@ -180,10 +194,9 @@ fn traits_of_disk_result(
     it
 }
 
-/// `squall_node::DiskTicket` is exhaustive.
 fn fields_of_disk_ticket(it: &squall_node::DiskTicket) {
-    let _: squall_node::DiskTicket =
-        squall_node::DiskTicket { owner: any::<squall_node::DiskOwner>(), number: any::<u64>() };
+    let _: squall_node::DiskOwner = it.owner;
+    let _: u64 = it.number;
 }
 
 fn traits_of_disk_ticket(
@@ -192,7 +205,6 @@ fn traits_of_disk_ticket(
     it
 }
 
-/// `squall_node::Effect` is exhaustive.
 fn match_effect(it: &squall_node::Effect) {
     match *it {
         squall_node::Effect::Listen { .. } => {}
@@ -211,38 +223,80 @@ fn match_effect(it: &squall_node::Effect) {
         squall_node::Effect::Log { .. } => {}
         squall_node::Effect::Stall { .. } => {}
         squall_node::Effect::Exit { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_effect(it: &squall_node::Effect) {
-    let _: squall_node::Effect = squall_node::Effect::Listen(any::<Vec<squall_node::ListenRequest>>());
-    let _: squall_node::Effect = squall_node::Effect::UseThreads(any::<usize>());
-    let _: squall_node::Effect = squall_node::Effect::RunSlowReads;
-    let _: squall_node::Effect = squall_node::Effect::WakeClient(any::<squall_dataset::ClientId>());
-    let _: squall_node::Effect = squall_node::Effect::CloseClient(any::<squall_dataset::ClientId>());
-    let _: squall_node::Effect = squall_node::Effect::LoadCertificates(any::<Box<squall_server::Config>>());
-    let _: squall_node::Effect = squall_node::Effect::Connect {
-        link: any::<squall_node::LinkId>(),
-        host: any::<String>(),
-        port: any::<u16>(),
-        source: any::<Option<String>>(),
-        tls: any::<bool>(),
-    };
-    let _: squall_node::Effect =
-        squall_node::Effect::ConnectShard { link: any::<squall_node::LinkId>(), shard: any::<u16>() };
-    let _: squall_node::Effect =
-        squall_node::Effect::SignalShard { shard: any::<u16>(), signal: any::<squall_node::ShardSignal>() };
-    let _: squall_node::Effect = squall_node::Effect::Resolve(any::<String>());
-    let _: squall_node::Effect = squall_node::Effect::WakeLink(any::<squall_node::LinkId>());
-    let _: squall_node::Effect = squall_node::Effect::CloseLink(any::<squall_node::LinkId>());
-    let _: squall_node::Effect = squall_node::Effect::Disk(any::<squall_node::DiskRequest>());
-    let _: squall_node::Effect = squall_node::Effect::Log {
-        level: any::<squall_server::LogLevel>(),
-        role: any::<char>(),
-        message: any::<String>(),
-    };
-    let _: squall_node::Effect = squall_node::Effect::Stall(any::<squall_sim::Nanos>());
-    let _: squall_node::Effect = squall_node::Effect::Exit { status: any::<i32>() };
+    if let squall_node::Effect::Listen { 0: field, .. } = it {
+        let _: &Vec<squall_node::ListenRequest> = field;
+    }
+    if let squall_node::Effect::UseThreads { 0: field, .. } = it {
+        let _: &usize = field;
+    }
+    if let squall_node::Effect::WakeClient { 0: field, .. } = it {
+        let _: &squall_dataset::ClientId = field;
+    }
+    if let squall_node::Effect::CloseClient { 0: field, .. } = it {
+        let _: &squall_dataset::ClientId = field;
+    }
+    if let squall_node::Effect::LoadCertificates { 0: field, .. } = it {
+        let _: &Box<squall_server::Config> = field;
+    }
+    if let squall_node::Effect::Connect { link: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::Connect { host: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::Connect { port: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::Effect::Connect { source: field, .. } = it {
+        let _: &Option<String> = field;
+    }
+    if let squall_node::Effect::Connect { tls: field, .. } = it {
+        let _: &bool = field;
+    }
+    if let squall_node::Effect::ConnectShard { link: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::ConnectShard { shard: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::Effect::SignalShard { shard: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::Effect::SignalShard { signal: field, .. } = it {
+        let _: &squall_node::ShardSignal = field;
+    }
+    if let squall_node::Effect::Resolve { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::WakeLink { 0: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::CloseLink { 0: field, .. } = it {
+        let _: &squall_node::LinkId = field;
+    }
+    if let squall_node::Effect::Disk { 0: field, .. } = it {
+        let _: &squall_node::DiskRequest = field;
+    }
+    if let squall_node::Effect::Log { level: field, .. } = it {
+        let _: &squall_server::LogLevel = field;
+    }
+    if let squall_node::Effect::Log { role: field, .. } = it {
+        let _: &char = field;
+    }
+    if let squall_node::Effect::Log { message: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::Effect::Stall { 0: field, .. } = it {
+        let _: &squall_sim::Nanos = field;
+    }
+    if let squall_node::Effect::Exit { status: field, .. } = it {
+        let _: &i32 = field;
+    }
 }
 
 fn traits_of_effect(
@@ -251,9 +305,8 @@ fn traits_of_effect(
     it
 }
 
-/// `squall_node::FileId` is exhaustive.
 fn fields_of_file_id(it: &squall_node::FileId) {
-    let _: squall_node::FileId = squall_node::FileId(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_file_id(
@@ -263,22 +316,33 @@ fn traits_of_file_id(
     it
 }
 
-/// `squall_node::ListenAddress` is exhaustive.
 fn match_listen_address(it: &squall_node::ListenAddress) {
     match *it {
         squall_node::ListenAddress::Tcp { .. } => {}
         squall_node::ListenAddress::Unix { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_listen_address(it: &squall_node::ListenAddress) {
-    let _: squall_node::ListenAddress =
-        squall_node::ListenAddress::Tcp { host: any::<String>(), port: any::<u16>(), tls: any::<bool>() };
-    let _: squall_node::ListenAddress = squall_node::ListenAddress::Unix {
-        path: any::<String>(),
-        mode: any::<u32>(),
-        group: any::<String>(),
-    };
+    if let squall_node::ListenAddress::Tcp { host: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::ListenAddress::Tcp { port: field, .. } = it {
+        let _: &u16 = field;
+    }
+    if let squall_node::ListenAddress::Tcp { tls: field, .. } = it {
+        let _: &bool = field;
+    }
+    if let squall_node::ListenAddress::Unix { path: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_node::ListenAddress::Unix { mode: field, .. } = it {
+        let _: &u32 = field;
+    }
+    if let squall_node::ListenAddress::Unix { group: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_listen_address(
@@ -287,22 +351,17 @@ fn traits_of_listen_address(
     it
 }
 
-/// `squall_node::ListenFor` is exhaustive.
 fn match_listen_for(it: &squall_node::ListenFor) {
     match *it {
         squall_node::ListenFor::Clients { .. } => {}
         squall_node::ListenFor::AllShards { .. } => {}
         squall_node::ListenFor::Bus { .. } => {}
         squall_node::ListenFor::Metrics { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_listen_for(it: &squall_node::ListenFor) {
-    let _: squall_node::ListenFor = squall_node::ListenFor::Clients;
-    let _: squall_node::ListenFor = squall_node::ListenFor::AllShards;
-    let _: squall_node::ListenFor = squall_node::ListenFor::Bus;
-    let _: squall_node::ListenFor = squall_node::ListenFor::Metrics;
-}
+fn variants_of_listen_for(it: &squall_node::ListenFor) {}
 
 fn traits_of_listen_for(
     it: squall_node::ListenFor,
@@ -310,15 +369,12 @@ fn traits_of_listen_for(
     it
 }
 
-/// `squall_node::ListenRequest` is exhaustive.
 fn fields_of_listen_request(it: &squall_node::ListenRequest) {
-    let _: squall_node::ListenRequest = squall_node::ListenRequest {
-        address: any::<squall_node::ListenAddress>(),
-        backlog: any::<u32>(),
-        keepalive: any::<Option<squall_sim::Nanos>>(),
-        optional: any::<bool>(),
-        purpose: any::<squall_node::ListenFor>(),
-    };
+    let _: squall_node::ListenAddress = it.address;
+    let _: u32 = it.backlog;
+    let _: Option<squall_sim::Nanos> = it.keepalive;
+    let _: bool = it.optional;
+    let _: squall_node::ListenFor = it.purpose;
 }
 
 fn traits_of_listen_request(
@@ -327,20 +383,16 @@ fn traits_of_listen_request(
     it
 }
 
-/// `squall_node::OpenFor` is exhaustive.
 fn match_open_for(it: &squall_node::OpenFor) {
     match *it {
         squall_node::OpenFor::Reading { .. } => {}
         squall_node::OpenFor::Appending { .. } => {}
         squall_node::OpenFor::Replacing { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_open_for(it: &squall_node::OpenFor) {
-    let _: squall_node::OpenFor = squall_node::OpenFor::Reading;
-    let _: squall_node::OpenFor = squall_node::OpenFor::Appending;
-    let _: squall_node::OpenFor = squall_node::OpenFor::Replacing;
-}
+fn variants_of_open_for(it: &squall_node::OpenFor) {}
 
 fn traits_of_open_for(
     it: squall_node::OpenFor,
@@ -348,13 +400,10 @@ fn traits_of_open_for(
     it
 }
 
-/// `squall_node::Restart` is exhaustive.
 fn fields_of_restart(it: &squall_node::Restart) {
-    let _: squall_node::Restart = squall_node::Restart {
-        delay: any::<squall_sim::Nanos>(),
-        is_orderly: any::<bool>(),
-        reshards: any::<bool>(),
-    };
+    let _: squall_sim::Nanos = it.delay;
+    let _: bool = it.is_orderly;
+    let _: bool = it.reshards;
 }
 
 fn traits_of_restart(
@@ -363,7 +412,6 @@ fn traits_of_restart(
     it
 }
 
-/// `squall_node::ShardSignal` is exhaustive.
 fn match_shard_signal(it: &squall_node::ShardSignal) {
     match *it {
         squall_node::ShardSignal::Engine { .. } => {}
@@ -373,24 +421,32 @@ fn match_shard_signal(it: &squall_node::ShardSignal) {
         squall_node::ShardSignal::ShutdownBegun { .. } => {}
         squall_node::ShardSignal::Stopped { .. } => {}
         squall_node::ShardSignal::ShutdownCancelled { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_shard_signal(it: &squall_node::ShardSignal) {
-    let _: squall_node::ShardSignal =
-        squall_node::ShardSignal::Engine(any::<squall_commands::shards::ShardMessage>());
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::Started;
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::SavePoint;
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::ShutdownAsked(
-        any::<squall_commands::ShutdownOptions>(),
-        any::<Option<squall_node::Restart>>(),
-    );
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::ShutdownBegun {
-        attempt: any::<u64>(),
-        options: any::<squall_commands::ShutdownOptions>(),
-    };
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::Stopped { attempt: any::<u64>() };
-    let _: squall_node::ShardSignal = squall_node::ShardSignal::ShutdownCancelled { attempt: any::<u64>() };
+    if let squall_node::ShardSignal::Engine { 0: field, .. } = it {
+        let _: &squall_commands::shards::ShardMessage = field;
+    }
+    if let squall_node::ShardSignal::ShutdownAsked { 0: field, .. } = it {
+        let _: &squall_commands::ShutdownOptions = field;
+    }
+    if let squall_node::ShardSignal::ShutdownAsked { 1: field, .. } = it {
+        let _: &Option<squall_node::Restart> = field;
+    }
+    if let squall_node::ShardSignal::ShutdownBegun { attempt: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::ShardSignal::ShutdownBegun { options: field, .. } = it {
+        let _: &squall_commands::ShutdownOptions = field;
+    }
+    if let squall_node::ShardSignal::Stopped { attempt: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::ShardSignal::ShutdownCancelled { attempt: field, .. } = it {
+        let _: &u64 = field;
+    }
 }
 
 fn traits_of_shard_signal(
@@ -399,7 +455,6 @@ fn traits_of_shard_signal(
     it
 }
 
-/// `squall_node::LinkId` is exhaustive.
 fn match_link_id(it: &squall_node::LinkId) {
     match *it {
         squall_node::LinkId::Bus { .. } => {}
@@ -412,20 +467,38 @@ fn match_link_id(it: &squall_node::LinkId) {
         squall_node::LinkId::Site { .. } => {}
         squall_node::LinkId::Metrics { .. } => {}
         squall_node::LinkId::Refused { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_link_id(it: &squall_node::LinkId) {
-    let _: squall_node::LinkId = squall_node::LinkId::Bus(any::<squall_cluster::BusLink>());
-    let _: squall_node::LinkId = squall_node::LinkId::Primary(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Shard(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Loopback(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Migrate(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::SlotMigration(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Member(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Site(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Metrics(any::<u64>());
-    let _: squall_node::LinkId = squall_node::LinkId::Refused;
+    if let squall_node::LinkId::Bus { 0: field, .. } = it {
+        let _: &squall_cluster::BusLink = field;
+    }
+    if let squall_node::LinkId::Primary { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Shard { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Loopback { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Migrate { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::SlotMigration { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Member { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Site { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
+    if let squall_node::LinkId::Metrics { 0: field, .. } = it {
+        let _: &u64 = field;
+    }
 }
 
 fn traits_of_link_id(
@@ -553,76 +626,4 @@ fn node_set_environment(this: &mut squall_server::Node, environment: squall_serv
 
 fn node_defragment(this: &mut squall_server::Node, defrag: &mut squall_server::Defrag) -> bool {
     squall_server::Node::defragment(this, defrag)
-}
-
-fn node_report_defrag(
-    this: &mut squall_server::Node,
-    progress: squall_server::DefragProgress,
-    elapsed: squall_sim::Nanos,
-) {
-    squall_server::Node::report_defrag(this, progress, elapsed)
-}
-
-fn node_config<'this>(this: &'this squall_server::Node) -> &'this squall_server::Config {
-    squall_server::Node::config(this)
-}
-
-fn node_replication_status(this: &squall_server::Node) -> Option<squall_server::ReplicationStatus> {
-    squall_server::Node::replication_status(this)
-}
-
-fn node_replication_history(this: &squall_server::Node) -> Option<(bool, squall_replication::History)> {
-    squall_server::Node::replication_history(this)
-}
-
-fn node_unsaved_changes(this: &squall_server::Node) -> u64 {
-    squall_server::Node::unsaved_changes(this)
-}
-
-fn node_memory_usage(this: &squall_server::Node) -> squall_server::MemoryUsage {
-    squall_server::Node::memory_usage(this)
-}
-
-fn node_dataset_digest(this: &squall_server::Node) -> Option<squall_store::Digest> {
-    squall_server::Node::dataset_digest(this)
-}
-
-fn node_site_info(this: &squall_server::Node) -> String {
-    squall_server::Node::site_info(this)
-}
-
-fn node_intake_of_stuck_log(this: &squall_server::Node) -> Option<(u64, u64)> {
-    squall_server::Node::intake_of_stuck_log(this)
-}
-
-fn node_index_names(this: &squall_server::Node) -> Vec<String> {
-    squall_server::Node::index_names(this)
-}
-
-fn node_index_difference(this: &squall_server::Node) -> Option<String> {
-    squall_server::Node::index_difference(this)
-}
-
-fn node_cluster<'this>(this: &'this squall_server::Node) -> Option<&'this squall_cluster::Cluster> {
-    squall_server::Node::cluster(this)
-}
-
-fn node_heartbeat_message(this: &squall_server::Node) -> Option<bytes::Bytes> {
-    squall_server::Node::heartbeat_message(this)
-}
-
-fn node_probes(this: &squall_server::Node) -> squall_server::Probes {
-    squall_server::Node::probes(this)
-}
-
-fn node_is_loading(this: &squall_server::Node) -> bool {
-    squall_server::Node::is_loading(this)
-}
-
-fn node_is_listening(this: &squall_server::Node) -> bool {
-    squall_server::Node::is_listening(this)
-}
-
-fn node_is_ready(this: &squall_server::Node) -> bool {
-    squall_server::Node::is_ready(this)
 }

@@ -2,6 +2,78 @@
 
 use crate::any;
 
+fn node_report_defrag(
+    this: &mut squall_server::Node,
+    progress: squall_server::DefragProgress,
+    elapsed: squall_sim::Nanos,
+) {
+    squall_server::Node::report_defrag(this, progress, elapsed)
+}
+
+fn node_config<'this>(this: &'this squall_server::Node) -> &'this squall_server::Config {
+    squall_server::Node::config(this)
+}
+
+fn node_replication_status(this: &squall_server::Node) -> Option<squall_server::ReplicationStatus> {
+    squall_server::Node::replication_status(this)
+}
+
+fn node_replication_history(this: &squall_server::Node) -> Option<(bool, squall_replication::History)> {
+    squall_server::Node::replication_history(this)
+}
+
+fn node_unsaved_changes(this: &squall_server::Node) -> u64 {
+    squall_server::Node::unsaved_changes(this)
+}
+
+fn node_memory_usage(this: &squall_server::Node) -> squall_server::MemoryUsage {
+    squall_server::Node::memory_usage(this)
+}
+
+fn node_dataset_digest(this: &squall_server::Node) -> Option<squall_store::Digest> {
+    squall_server::Node::dataset_digest(this)
+}
+
+fn node_site_info(this: &squall_server::Node) -> String {
+    squall_server::Node::site_info(this)
+}
+
+fn node_intake_of_stuck_log(this: &squall_server::Node) -> Option<(u64, u64)> {
+    squall_server::Node::intake_of_stuck_log(this)
+}
+
+fn node_index_names(this: &squall_server::Node) -> Vec<String> {
+    squall_server::Node::index_names(this)
+}
+
+fn node_index_difference(this: &squall_server::Node) -> Option<String> {
+    squall_server::Node::index_difference(this)
+}
+
+fn node_cluster<'this>(this: &'this squall_server::Node) -> Option<&'this squall_cluster::Cluster> {
+    squall_server::Node::cluster(this)
+}
+
+fn node_heartbeat_message(this: &squall_server::Node) -> Option<bytes::Bytes> {
+    squall_server::Node::heartbeat_message(this)
+}
+
+fn node_probes(this: &squall_server::Node) -> squall_server::Probes {
+    squall_server::Node::probes(this)
+}
+
+fn node_is_loading(this: &squall_server::Node) -> bool {
+    squall_server::Node::is_loading(this)
+}
+
+fn node_is_listening(this: &squall_server::Node) -> bool {
+    squall_server::Node::is_listening(this)
+}
+
+fn node_is_ready(this: &squall_server::Node) -> bool {
+    squall_server::Node::is_ready(this)
+}
+
 fn node_client_opened(
     this: &mut squall_server::Node,
     peer: String,
@@ -207,13 +279,10 @@ fn node_link_output_written(
     squall_server::Node::link_output_written(this, id, count, now)
 }
 
-/// `squall_node::NodeOptions` is exhaustive.
 fn fields_of_node_options(it: &squall_node::NodeOptions) {
-    let _: squall_node::NodeOptions = squall_node::NodeOptions {
-        config: any::<squall_server::Config>(),
-        seed: any::<[u8; 32]>(),
-        environment: any::<squall_server::ProcessInfo>(),
-    };
+    let _: squall_server::Config = it.config;
+    let _: [u8; 32] = it.seed;
+    let _: squall_server::ProcessInfo = it.environment;
 }
 
 fn traits_of_node_options(it: squall_node::NodeOptions) -> impl Send + Sync + Unpin {
@@ -228,18 +297,15 @@ fn observed_for_another_process(this: &squall_server::Observed) -> squall_server
     squall_server::Observed::for_another_process(this)
 }
 
-/// `squall_node::Exchange` is exhaustive.
 fn fields_of_exchange(it: &squall_node::Exchange) {
-    let _: squall_node::Exchange = squall_node::Exchange {
-        consumed: any::<usize>(),
-        has_to_wait: any::<bool>(),
-        wants_input: any::<bool>(),
-        reads_ahead: any::<bool>(),
-        bytes_wanted: any::<usize>(),
-        closes: any::<bool>(),
-        is_replica: any::<bool>(),
-        lingering: any::<squall_node::Lingering>(),
-    };
+    let _: usize = it.consumed;
+    let _: bool = it.has_to_wait;
+    let _: bool = it.wants_input;
+    let _: bool = it.reads_ahead;
+    let _: usize = it.bytes_wanted;
+    let _: bool = it.closes;
+    let _: bool = it.is_replica;
+    let _: squall_node::Lingering = it.lingering;
 }
 
 fn traits_of_exchange(
@@ -248,20 +314,16 @@ fn traits_of_exchange(
     it
 }
 
-/// `squall_node::Lingering` is exhaustive.
 fn match_lingering(it: &squall_node::Lingering) {
     match *it {
         squall_node::Lingering::No { .. } => {}
         squall_node::Lingering::ForWorkers { .. } => {}
         squall_node::Lingering::Yes { .. } => {}
+        _ => {}
     }
 }
 
-fn variants_of_lingering(it: &squall_node::Lingering) {
-    let _: squall_node::Lingering = squall_node::Lingering::No;
-    let _: squall_node::Lingering = squall_node::Lingering::ForWorkers;
-    let _: squall_node::Lingering = squall_node::Lingering::Yes;
-}
+fn variants_of_lingering(it: &squall_node::Lingering) {}
 
 fn traits_of_lingering(
     it: squall_node::Lingering,

@@ -1,14 +1,9 @@
 //! The reachable items that `squall-replication` defines.
 
-use crate::any;
-
-/// `squall_replication::History` is exhaustive.
 fn fields_of_history(it: &squall_replication::History) {
-    let _: squall_replication::History = squall_replication::History {
-        id: any::<squall_replication::ReplId>(),
-        offset: any::<squall_replication::ReplOffset>(),
-        secondary: any::<Option<squall_replication::Position>>(),
-    };
+    let _: squall_replication::ReplId = it.id;
+    let _: squall_replication::ReplOffset = it.offset;
+    let _: Option<squall_replication::Position> = it.secondary;
 }
 
 fn traits_of_history(
@@ -33,12 +28,9 @@ fn history_change_id(this: &mut squall_replication::History, id: squall_replicat
     squall_replication::History::change_id(this, id)
 }
 
-/// `squall_replication::Position` is exhaustive.
 fn fields_of_position(it: &squall_replication::Position) {
-    let _: squall_replication::Position = squall_replication::Position {
-        id: any::<squall_replication::ReplId>(),
-        offset: any::<squall_replication::ReplOffset>(),
-    };
+    let _: squall_replication::ReplId = it.id;
+    let _: squall_replication::ReplOffset = it.offset;
 }
 
 fn traits_of_position(
@@ -76,9 +68,8 @@ fn repl_id_as_str<'this>(this: &'this squall_replication::ReplId) -> &'this str 
     squall_replication::ReplId::as_str(this)
 }
 
-/// `squall_replication::ReplOffset` is exhaustive.
 fn fields_of_repl_offset(it: &squall_replication::ReplOffset) {
-    let _: squall_replication::ReplOffset = squall_replication::ReplOffset(any::<u64>());
+    let _: u64 = it.0;
 }
 
 fn traits_of_repl_offset(

@@ -1,7 +1,5 @@
 //! The reachable items that `squall-resp` defines.
 
-use crate::any;
-
 fn fields_of_loan(it: &squall_resp::Loan) {
     let _: Option<Box<[u8]>> = it.key;
     let _: usize = it.address;
@@ -144,7 +142,6 @@ fn traits_of_output_position(
     it
 }
 
-/// `squall_resp::Value` is exhaustive.
 fn match_value(it: &squall_resp::Value) {
     match *it {
         squall_resp::Value::Simple { .. } => {}
@@ -160,25 +157,50 @@ fn match_value(it: &squall_resp::Value) {
         squall_resp::Value::Boolean { .. } => {}
         squall_resp::Value::BigNumber { .. } => {}
         squall_resp::Value::Verbatim { .. } => {}
+        _ => {}
     }
 }
 
 fn variants_of_value(it: &squall_resp::Value) {
-    let _: squall_resp::Value = squall_resp::Value::Simple(any::<String>());
-    let _: squall_resp::Value = squall_resp::Value::Error(any::<String>());
-    let _: squall_resp::Value = squall_resp::Value::Integer(any::<i64>());
-    let _: squall_resp::Value = squall_resp::Value::Bulk(any::<bytes::Bytes>());
-    let _: squall_resp::Value = squall_resp::Value::Null;
-    let _: squall_resp::Value = squall_resp::Value::Array(any::<Vec<squall_resp::Value>>());
-    let _: squall_resp::Value =
-        squall_resp::Value::Map(any::<Vec<(squall_resp::Value, squall_resp::Value)>>());
-    let _: squall_resp::Value = squall_resp::Value::Set(any::<Vec<squall_resp::Value>>());
-    let _: squall_resp::Value = squall_resp::Value::Push(any::<Vec<squall_resp::Value>>());
-    let _: squall_resp::Value = squall_resp::Value::Double(any::<f64>());
-    let _: squall_resp::Value = squall_resp::Value::Boolean(any::<bool>());
-    let _: squall_resp::Value = squall_resp::Value::BigNumber(any::<String>());
-    let _: squall_resp::Value =
-        squall_resp::Value::Verbatim { format: any::<String>(), text: any::<String>() };
+    if let squall_resp::Value::Simple { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_resp::Value::Error { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_resp::Value::Integer { 0: field, .. } = it {
+        let _: &i64 = field;
+    }
+    if let squall_resp::Value::Bulk { 0: field, .. } = it {
+        let _: &bytes::Bytes = field;
+    }
+    if let squall_resp::Value::Array { 0: field, .. } = it {
+        let _: &Vec<squall_resp::Value> = field;
+    }
+    if let squall_resp::Value::Map { 0: field, .. } = it {
+        let _: &Vec<(squall_resp::Value, squall_resp::Value)> = field;
+    }
+    if let squall_resp::Value::Set { 0: field, .. } = it {
+        let _: &Vec<squall_resp::Value> = field;
+    }
+    if let squall_resp::Value::Push { 0: field, .. } = it {
+        let _: &Vec<squall_resp::Value> = field;
+    }
+    if let squall_resp::Value::Double { 0: field, .. } = it {
+        let _: &f64 = field;
+    }
+    if let squall_resp::Value::Boolean { 0: field, .. } = it {
+        let _: &bool = field;
+    }
+    if let squall_resp::Value::BigNumber { 0: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_resp::Value::Verbatim { format: field, .. } = it {
+        let _: &String = field;
+    }
+    if let squall_resp::Value::Verbatim { text: field, .. } = it {
+        let _: &String = field;
+    }
 }
 
 fn traits_of_value(it: squall_resp::Value) -> impl Clone + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
