@@ -1,6 +1,7 @@
 //! Generates a random scenario with sites from each seed: two to four of them, each one server, a primary with a
 //! replica or a group, or all of them clusters; their links, clocks and clients, and faults. Most seeds also tell a story of
-//! the last site. Every seed has all workloads. Only a key that a site has recorded as reconciled excuses a loss.
+//! the last site. Every seed has all workloads. A loss is excused only at a key that a site has recorded as reconciled,
+//! or at a prolonged key that a site has evicted.
 
 use std::collections::BTreeMap;
 
