@@ -63,11 +63,18 @@ pub(super) const EDIT_RACES: &[&[&str]] = &[
 pub const LOST_PROLONGED_KEY: &str = "BROKEN: a prolonged key has other writes than were made:";
 
 /// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique.
+///
+/// A member leaves `live` only for `dead`. A reconciliation may bring deleted members back, and may lose increments of `added`.
+/// But it unites two sets, and a rebased DEL removes only what its site had seen, so it takes no member from both. The reason
+/// for a vanished member therefore names no key that a reconciliation could excuse, and that check comes first.
 const CHECK: &str = "local function k(name) return KEYS[1] .. ':' .. name end
 local call, id = redis.call, ARGV[1]
 local function broken(what, ...)
   for _, name in ipairs{...} do what = what .. ' ' .. k(name) end
   return 'BROKEN: ' .. what
+end
+if #call('SUNION', k'live', k'dead') < tonumber(call('GET', k'added') or 0) then
+  return broken('a member that nobody has deleted has vanished from ' .. KEYS[1])
 end
 for _, seen in ipairs(call('HVALS', k'effects')) do
   if tonumber(seen) > tonumber(call('GET', k'added') or 0) then return broken('an effect without its cause:', 'added') end
