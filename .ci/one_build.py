@@ -93,7 +93,9 @@ def selection(subcommand: str, rest: str) -> tuple[str, ...]:
 def documented_commands() -> dict[tuple[str, ...], str]:
     """Each distinct selection, with the first place that has it."""
     places: dict[tuple[str, ...], str] = {}
-    found = output_of("git", "grep", "--line-number", "-I", "-E", "cargo (build|run|test)")
+    # Two scripts have only patterns of such commands.
+    files = [":!.ci/docs.py", ":!.ci/one_build.py"]
+    found = output_of("git", "grep", "--line-number", "-I", "-E", "cargo (build|run|test)", "--", *files)
     for line in found.splitlines():
         path, number, text = line.split(":", 2)
         for command in COMMAND.finditer(text):
@@ -136,7 +138,7 @@ def scripts_with_another_profile() -> Iterator[str]:
 
 
 def needless_or_missing_recompilations() -> Iterator[str]:
-    """Tries commits in a copy of the repository. Only the crate that knows the commit is built, which takes a second."""
+    """Tries commits in a copy of the repository. It builds only the small crate that knows the commit."""
     with tempfile.TemporaryDirectory() as name:
         copy = Path(name)
         author = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
@@ -152,7 +154,12 @@ def needless_or_missing_recompilations() -> Iterator[str]:
 
         def build(profile: str) -> tuple[bool, str | None]:
             """Whether anything was compiled, and the commit that the programs would print."""
-            options = [f"--profile={profile}", "--package=squall-version", "--message-format=json", "--target-dir=target"]
+            options = [
+                f"--profile={profile}",
+                "--package=squall-version",
+                "--message-format=json",
+                "--target-dir=target",
+            ]
             messages = [json.loads(line) for line in output_of("cargo", "build", *options, folder=copy).splitlines()]
             has_compiled = any(message.get("fresh") is False for message in messages)
             variables = dict(pair for message in messages for pair in message.get("env", []))
