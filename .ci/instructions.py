@@ -122,8 +122,9 @@ def main() -> None:
         print(f"{counts}: no counts are recorded for {key}")
         return
     for name, now in counts.items():
-        print(f"{name:8} {now:7} instructions, {now / before[name] - 1:+.1%} from {before[name]}")
-    if grown := [name for name, now in counts.items() if now > before[name] * (1 + GROWTH_MAX)]:
+        change = f"{now / before[name] - 1:+.1%} from {before[name]}" if name in before else "and none are recorded"
+        print(f"{name:8} {now:7} instructions, {change}")
+    if grown := [name for name, then in before.items() if counts[name] > then * (1 + GROWTH_MAX)]:
         remedy = f".ci/instructions.py --profile {arguments.profile} --record"
         sys.exit(f"grown by over {GROWTH_MAX:.0%}: {', '.join(grown)}. If that is meant: {remedy}")
 
