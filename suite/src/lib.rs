@@ -1,0 +1,2 @@
+//! Turns an existing test suite into tests of crashes, retries and races.
+#![forbid(unsafe_code)]
