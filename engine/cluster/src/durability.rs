@@ -98,6 +98,12 @@ impl Durability {
         }
     }
 
+    /// Whether that generation, or a later one, is on disk.
+    pub fn has_written(&self, generation: u64) -> bool {
+        let last_ended = self.generation - u64::from(self.in_flight.is_some());
+        last_ended >= generation && !self.is_failing
+    }
+
     /// Does `then` once the state at the end of the current call is on disk.
     pub fn defer(&mut self, then: Deferred) {
         self.save_now();

@@ -92,6 +92,11 @@ impl Cluster {
         self.durability.pending_generation()
     }
 
+    /// Whether it makes sense to wait longer for that generation of nodes.conf: it is not on disk, and writes succeed.
+    pub fn is_saving(&self, generation: u64) -> bool {
+        !self.durability.has_written(generation) && !self.durability.is_failing
+    }
+
     /// Migrating slots with their targets, and importing slots with their sources.
     pub fn open_slots(&self) -> (&BTreeMap<Slot, NodeId>, &BTreeMap<Slot, NodeId>) {
         (&self.migrating, &self.importing)

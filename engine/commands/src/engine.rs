@@ -96,6 +96,9 @@ pub struct Engine {
     /// Set by a flush of all databases if save points are configured, so that a restart does not bring the
     /// old dataset back.
     pub snapshot_requested: bool,
+    /// The current batch of requests has brought a key of a slot that is being imported. Its replies wait until the key
+    /// is secured.
+    pub has_taken_moved_key: bool,
     /// How long the current request has slept (DEBUG SLEEP). Time goes on when the request ends, since a
     /// transaction has one time.
     pub(crate) slept: Nanos,
@@ -171,6 +174,7 @@ impl Engine {
             routing: None,
             migrating_keys: BTreeSet::new(),
             snapshot_requested: false,
+            has_taken_moved_key: false,
             slept: Nanos::ZERO,
             monitors: Vec::new(),
             command_log: CommandLog::default(),

@@ -344,6 +344,11 @@ impl Effects {
         self.queue.extend(self.gate.committed.reach(offset).map(Effect::WakeClient));
     }
 
+    /// Replies that waited for this request to secure the dataset, or for an earlier one, may leave.
+    pub fn release_secured(&mut self, request: u64) {
+        self.queue.extend(self.gate.secured.reach(request).map(Effect::WakeClient));
+    }
+
     /// Writes the reply that a blocked client waits for, and lets the client continue.
     pub fn answer(
         &mut self,

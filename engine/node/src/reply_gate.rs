@@ -1,5 +1,5 @@
-//! The gate behind which replies wait until what they show is safe: written to the append-only file, and in a group
-//! committed. A session says how far each of these has to come, and the gate knows how far they are.
+//! The gate behind which replies wait until what they show is safe: written to the append-only file, in a group
+//! committed, and secured if it is a key that has moved here. A session says how far each of these has to come, and the gate knows how far they are.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -12,6 +12,8 @@ pub(crate) struct ReplyGate {
     pub log: Progress,
     /// Replication offsets that the group has committed.
     pub committed: Progress,
+    /// The numbers of requests to secure the dataset.
+    pub secured: Progress,
 }
 
 /// How far one of the things has come that replies wait for, and who waits for it.
@@ -28,21 +30,26 @@ pub(crate) struct Progress {
 impl ReplyGate {
     pub fn new() -> ReplyGate {
         let open = || Progress { reached: u64::MAX, clients: VecDeque::new() };
-        ReplyGate { log: open(), committed: open() }
+        ReplyGate { log: open(), committed: open(), secured: Progress { reached: 0, ..open() } }
     }
 
     /// Holds the session's output back until the append-only file and the group have come that far.
     pub fn hold(&mut self, session: &mut Session, log: Option<u64>, committed: Option<u64>) {
-        let ReplyWait { log: awaited_log, committed: awaited_commit } = &mut session.reply_wait;
+        let ReplyWait { log: awaited_log, committed: awaited_commit, .. } = &mut session.reply_wait;
         self.log.hold(session.id, awaited_log, log);
         self.committed.hold(session.id, awaited_commit, committed);
+    }
+
+    /// Holds the session's output back until the request of this number to secure the dataset is answered.
+    pub fn hold_until_secured(&mut self, session: &mut Session, request: u64) {
+        self.secured.hold(session.id, &mut session.reply_wait.secured, Some(request));
     }
 
     /// Whether the session's output has to wait.
     #[inline]
     pub fn holds(&self, session: &Session) -> bool {
-        let ReplyWait { log, committed } = session.reply_wait;
-        self.log.is_before(log) || self.committed.is_before(committed)
+        let ReplyWait { log, committed, secured } = session.reply_wait;
+        self.log.is_before(log) || self.committed.is_before(committed) || self.secured.is_before(secured)
     }
 }
 

@@ -46,7 +46,8 @@ pub use history::{History, Position, ReplId, ReplOffset, last_common_position};
 pub use lag::Lag;
 pub use primary::{
     EofMark, Framing, OutputLimit, Primary, PrimaryEvent, PrimaryOptions, PsyncReply, ReplconfError,
-    ReplconfReply, ReplicaInfo, ReplicaKey, SyncCounts, SyncRequest, WantedDataset,
+    ReplconfReply, ReplicaInfo, ReplicaKey, SecuringReplica, SyncCounts, SyncRequest, ToSecure,
+    WantedDataset,
 };
 pub use replica::{
     EXPECT_NODE, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE, check_plaintext,

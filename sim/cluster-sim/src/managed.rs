@@ -64,6 +64,7 @@ impl World {
         let (now, subject) = (self.time(), &mut self.machines[machine]);
         let cluster = subject.cluster.as_mut().expect("it lives");
         match order {
+            ManagementOrder::SecureCopies => return cluster.copies_secured(now),
             ManagementOrder::LeaveShard => cluster.leave_shard(now),
             ManagementOrder::Retire => cluster.retired(now),
             _ => unreachable!("there are neither names nor groups"),

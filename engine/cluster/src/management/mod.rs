@@ -102,6 +102,8 @@ pub enum ManagementOrder {
     RemoveMember(Address),
     /// Take the place of the group's primary.
     LeadGroup,
+    /// Make the dataset survive a loss of power at this primary and at its replicas, then call `copies_secured`.
+    SecureCopies,
     /// Leave the group, if there is one, call `leave_shard`, and delete the dataset.
     LeaveShard,
     /// This node was forgotten. Save its keys under another name, do as for `LeaveShard`, and call `retired` when that is
@@ -250,6 +252,12 @@ impl Cluster {
     pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
         self.now = now;
         self.manage(|management, _| management.seeds.resolved(name, hosts, now));
+    }
+
+    /// The answer to [`ManagementOrder::SecureCopies`].
+    pub fn copies_secured(&mut self, now: Now) {
+        self.now = now;
+        self.manage(|management, cluster| management.resume_held_order(cluster));
     }
 
     /// CLUSTER PLAN. Each line begins with its kind: `settled`, `step`, `wait`, `warning` or `drained`.

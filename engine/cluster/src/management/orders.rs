@@ -1,6 +1,6 @@
 //! How a node checks an order of the manager, and takes it. The manager's view may be old, and there may be two. So all
 //! that changes the copies of a shard passes its primary, which takes one such order at a time: it lets a replica go
-//! only if enough stay, and takes slots only with enough replicas and enough memory.
+//! only if enough stay and these have the data on disk, and takes slots only with enough replicas and enough memory.
 
 use rand_core::Rng;
 use squall_base::{Address, LogLevel};
@@ -23,6 +23,8 @@ pub(super) struct Duties {
     /// No further slots are taken before this, for `cluster-rebalance-rate`.
     pub(super) rests_until: Mono,
     group_search_until: Mono,
+    /// The order that takes a copy from the shard, with its sender and its ticket, until the other copies are secured.
+    held_order: Option<(NodeId, Ticket, Order)>,
 }
 
 /// The error says which assumption does not hold.
@@ -70,6 +72,34 @@ impl Management {
     }
 
     pub(super) fn take_order(&mut self, cluster: &mut Cluster, sender: NodeId, ticket: Ticket, order: Order) {
+        // The node that leaves deletes its files. Its successor may have got the dataset moments ago, into memory alone.
+        if self.takes_copy_away(&order) && self.check_ticket(cluster, ticket).is_ok() {
+            self.duties.held_order = Some((sender, ticket, order));
+            return cluster.ask_server(ManagementOrder::SecureCopies);
+        }
+        self.check_and_obey(cluster, sender, ticket, order);
+    }
+
+    /// The copies are secured. If that took so long that the ticket has expired, the manager repeats its order, and the
+    /// second time little is left to write.
+    pub(super) fn resume_held_order(&mut self, cluster: &mut Cluster) {
+        if let Some((sender, ticket, order)) = self.duties.held_order.take() {
+            self.check_and_obey(cluster, sender, ticket, order);
+        }
+    }
+
+    fn takes_copy_away(&self, order: &Order) -> bool {
+        let group = self.facts.as_ref().and_then(|facts| facts.group.as_ref());
+        match order {
+            Order::Release { is_copy, .. } => *is_copy,
+            Order::RemoveMember(address) => {
+                group.is_some_and(|it| it.listed.contains(&(address.clone(), true)))
+            }
+            _ => false,
+        }
+    }
+
+    fn check_and_obey(&mut self, cluster: &mut Cluster, sender: NodeId, ticket: Ticket, order: Order) {
         match self.check_ticket(cluster, ticket).and_then(|()| self.obey(cluster, sender, order)) {
             Ok(()) => self.duties.turn = Some(ticket.turn.wrapping_add(1)),
             Err(reason) => {

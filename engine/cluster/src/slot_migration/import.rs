@@ -19,6 +19,8 @@ pub(crate) struct Import {
     /// Whether an operator ordered the migration at this node. Then this node requests it again after a failure.
     pub ordered_here: bool,
     pub(super) state: State,
+    /// Whether the record that announces the copy has yet to be secured.
+    awaits_record: bool,
     /// When the source last accepted the migration or was connected.
     last_progress: Mono,
 }
@@ -37,8 +39,11 @@ pub(super) enum State {
     DeletingKeys {
         then: AfterDeletion,
     },
+    /// No such keys are left. The source may begin when the record of the import is secured. The first time, that can take
+    /// as long as a snapshot, which must not happen later, while requests are paused.
+    Preparing,
     Receiving,
-    /// The copy is complete; the replicas have to acknowledge that.
+    /// The copy is complete, and has to be secured with the record that says so.
     Recording,
     Ready,
     /// The slots are taken once nodes.conf is on disk.
@@ -79,7 +84,7 @@ impl Import {
         self.state = state;
         let job_state = match state {
             State::Requesting { .. } | State::AwaitingSource { .. } => JobState::Waiting,
-            State::DeletingKeys { .. } => JobState::Cleaning,
+            State::DeletingKeys { .. } | State::Preparing => JobState::Cleaning,
             State::Receiving => JobState::Copying,
             State::Recording | State::Ready => JobState::Pausing,
             State::Claiming | State::Asking { .. } => JobState::Granted,
@@ -102,8 +107,16 @@ impl Cluster {
     fn insert_import(&mut self, name: JobId, slots: SlotSet, source: NodeId, state: State) {
         let now = self.now;
         let status = JobStatus::new(name, Operation::Import, slots.clone(), source, self.my_id(), now);
-        let mut import =
-            Import { slots, source, link: None, status, ordered_here: false, state, last_progress: now.mono };
+        let mut import = Import {
+            slots,
+            source,
+            link: None,
+            status,
+            ordered_here: false,
+            state,
+            awaits_record: false,
+            last_progress: now.mono,
+        };
         import.enter(state, now);
         self.migrations.imports.insert(name, import);
         self.durability.bump_version();
@@ -115,10 +128,14 @@ impl Cluster {
         if self.members.common_owner(&record.slots) == Some(self.my_id()) {
             return self.push_migration_order(MigrationOrder::Record { job: name, record: None });
         }
-        let MigrationRecord { kind, peer, mut slots } = record;
-        if kind == RecordKind::Importing {
-            // The end of an import by Redis or Valkey is not in the append-only file, so its record may be outdated.
-            slots.subtract(&self.members.me().slots);
+        let MigrationRecord { mut kind, peer, mut slots } = record;
+        // The record may be outdated: the end of an import by Redis or Valkey is not in the append-only file, and a loss of
+        // power can take the end of any. Slots that are this node's by now must not be deleted with the copy.
+        let count = slots.len();
+        slots.subtract(&self.members.me().slots);
+        if slots.len() < count {
+            // Slots are taken all at once, so the others have been taken too, and have moved on since.
+            kind = RecordKind::Importing;
         }
         let state = match kind {
             RecordKind::Taking => State::Asking { next: now.mono },
@@ -158,6 +175,7 @@ impl Cluster {
         let import = self.migrations.import_mut(name);
         (import.source, import.status.source, import.status.heard) = (source, source, now);
         import.slots = slots.clone();
+        import.awaits_record = true;
         import.enter(State::DeletingKeys { then: AfterDeletion::Receive }, now);
         let previous = import.link.replace(link);
         if let Some(previous) = previous.filter(|previous| *previous != link) {
@@ -200,9 +218,9 @@ impl Cluster {
         let Some(import) = self.migrations.imports.get_mut(&name) else { return };
         let State::DeletingKeys { then } = import.state else { return };
         match (then, import.link) {
-            (AfterDeletion::Receive, Some(link)) => {
-                import.enter(State::Receiving, now);
-                self.send_migration_message(link, MigrationMessage::Accepted);
+            (AfterDeletion::Receive, Some(_)) => {
+                import.enter(State::Preparing, now);
+                self.accept_if_prepared(name);
             }
             (AfterDeletion::End(state), _) => {
                 self.push_migration_order(MigrationOrder::Record { job: name, record: None });
@@ -213,6 +231,16 @@ impl Cluster {
                 self.push_migration_order(MigrationOrder::Record { job: name, record: None });
                 self.await_source(name);
             }
+        }
+    }
+
+    /// Lets the source begin, if the old keys are gone and the record is secured. These may happen in either order.
+    fn accept_if_prepared(&mut self, name: JobId) {
+        let now = self.now;
+        let import = self.migrations.import_mut(name);
+        if let (State::Preparing, Some(link), false) = (import.state, import.link, import.awaits_record) {
+            import.enter(State::Receiving, now);
+            self.send_migration_message(link, MigrationMessage::Accepted);
         }
     }
 
@@ -250,12 +278,28 @@ impl Cluster {
         let now = self.now;
         let lacks_replica = self.has_replica_out_of_step();
         let Some(import) = self.migrations.imports.get_mut(&name) else { return };
+        import.awaits_record = false;
         if let (State::Recording, Some(link)) = (import.state, import.link) {
             if lacks_replica {
                 return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
             }
             import.enter(State::Ready, now);
             self.send_migration_message(link, MigrationMessage::Ready);
+        }
+        self.accept_if_prepared(name);
+    }
+
+    /// This node cannot make the copy durable. The source keeps the slots, and learns why.
+    pub(super) fn import_not_secured(&mut self, name: JobId, cause: &str) {
+        let Some(import) = self.migrations.imports.get(&name) else { return };
+        let is_waiting = matches!(
+            import.state,
+            State::DeletingKeys { then: AfterDeletion::Receive } | State::Preparing | State::Recording
+        );
+        if let Some(link) = import.link.filter(|_| is_waiting) {
+            let reason = format!("the target cannot write the keys to its disk: {cause}");
+            self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
+            self.drop_copy(name, AfterDeletion::Retry, &reason);
         }
     }
 
@@ -332,7 +376,7 @@ impl Cluster {
                 import.state = State::DeletingKeys { then: AfterDeletion::Retry };
             }
             State::DeletingKeys { .. } => {}
-            State::Receiving | State::Recording | State::Ready => {
+            State::Preparing | State::Receiving | State::Recording | State::Ready => {
                 self.drop_copy(name, AfterDeletion::Retry, "the connection to the source is lost");
             }
         }

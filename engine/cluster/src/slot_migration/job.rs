@@ -30,7 +30,8 @@ pub enum MigrationOrder {
     /// Delete the keys of these slots, then call `migration_keys_deleted`.
     DeleteKeys { job: JobId, slots: SlotSet },
     /// Write the record into the replication stream; `None` deletes it. Call `migration_recorded` when the
-    /// replicas that are online have acknowledged it.
+    /// replicas that are online have acknowledged it. The records of an import also have to be secured first, with all
+    /// that precedes them; if that is impossible, call `migration_not_secured`.
     Record { job: JobId, record: Option<MigrationRecord> },
 }
 

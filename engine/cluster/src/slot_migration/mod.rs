@@ -4,16 +4,19 @@
 //! ```text
 //!   source (owns the slots)                         target
 //!   ESTABLISH job slots        ->     deletes keys it may have of them; record for its replicas: Importing
-//!                              <-     ACCEPTED
+//!                              <-     ACCEPTED, once that record is secured
 //!   keys, and later writes     ->
 //!   pauses requests for the slots
 //!   COMPLETE                   ->     has applied everything; record for its replicas: Taking
-//!                              <-     READY, once the replicas have acknowledged the record
+//!                              <-     READY, once the copy and that record are secured
 //!   stops claiming the slots: in nodes.conf, and by a record for its replicas: Granted
 //!   GRANT                      ->     takes the slots under a new epoch, in nodes.conf
 //!                              <-     OWNED
 //!   redirects clients to the target; deletes the keys, then the record
 //! ```
+//!
+//! *Secured* means that the target and its replicas would still have it after a loss of power. Without that, the
+//! slots could change hands while the only saved copy of their keys is at the source, which deletes it.
 //!
 //! Until GRANT the source decides alone: after any error it keeps the slots, and the target deletes its copy.
 //! After GRANT only the target's shard knows whether it took them. If the connection breaks then, the source,
@@ -154,6 +157,13 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// A record of an import cannot be secured, because this node's disk fails.
+    pub fn migration_not_secured(&mut self, job: JobId, cause: &str, now: Now) {
+        self.now = now;
+        self.import_not_secured(job, cause);
+        self.save_if_due(false);
+    }
+
     /// The whole dataset was deleted or replaced, so what was copied does not match it.
     pub fn dataset_replaced(&mut self, now: Now) {
         self.now = now;
@@ -270,6 +280,11 @@ impl SlotMigrations {
         self.records.values().any(|record| record.kind == RecordKind::Taking)
     }
 
+    /// Whether this node's shard has a copy of slots that it does not own yet.
+    pub fn is_importing(&self) -> bool {
+        self.records.values().any(|record| record.kind != RecordKind::Granted)
+    }
+
     fn add_link(&mut self, job: Option<JobId>) -> MigrationLink {
         self.last_link += 1;
         let link = MigrationLink(self.last_link);
@@ -307,6 +322,12 @@ impl SlotMigrations {
     /// deletes them.
     pub fn recorded_slots(&self) -> SlotSet {
         self.records.values().flat_map(|record| record.slots.iter()).collect()
+    }
+
+    /// The slots that this shard has granted to another one, according to its records.
+    pub fn recorded_grants(&self) -> impl Iterator<Item = crate::Slot> {
+        let grants = self.records.values().filter(|record| record.kind == RecordKind::Granted);
+        grants.flat_map(|record| record.slots.iter())
     }
 
     /// Whether a record leaves open that its slots end up at this node's shard. A primary that has died leaves other records

@@ -85,8 +85,7 @@ impl Cluster {
                     SetSlot::Stable => {}
                     _ => self.probes.insert(ClusterProbe::SlotOpened),
                 }
-                // Nothing is claimed yet, so nodes.conf can wait for the next tick.
-                self.durability.save_soon();
+                self.save_open_slots(step);
             }
             SetSlot::Owner(owner) => {
                 match owner == self.my_id() {
@@ -123,14 +122,29 @@ impl Cluster {
             SetSlot::Importing(_) => owner == self.members.me().primary && !was_unconfirmed,
             SetSlot::Stable | SetSlot::Owner(_) => false,
         };
+        let imported_from = self.importing.get(&slot).copied();
         self.set_open_slot(slot, if is_over { SetSlot::Stable } else { step });
         if let SetSlot::Owner(new_owner) = step
             && owner != Some(new_owner)
         {
             self.unconfirmed_owners.insert(slot, UnconfirmedOwner { owner: new_owner, since: now.mono });
+            // nodes.conf has no unconfirmed owners. If it called the slot stable before the primary's claim arrives, this
+            // node would take the imported keys for strays after a restart.
+            if let Some(source) = imported_from.filter(|_| Some(new_owner) == self.members.me().primary) {
+                self.importing.insert(slot, source);
+            }
         }
-        self.durability.save_soon();
+        self.save_open_slots(step);
         self.save_if_due(false);
+    }
+
+    /// Keys begin to move as soon as a slot is open. A node that forgot the open slot in a crash would delete those that
+    /// it has got, or deny those that it has given away.
+    fn save_open_slots(&mut self, step: SetSlot) {
+        match step {
+            SetSlot::Migrating(_) | SetSlot::Importing(_) => self.durability.save_now(),
+            SetSlot::Stable | SetSlot::Owner(_) => self.durability.save_soon(),
+        }
     }
 
     /// At a replica that may have missed steps: its primary is going to send the open slots again.

@@ -98,6 +98,9 @@ impl Engine {
             && (!session.frontend.uses_proxy() || !call.row.placement.is_routed_by_proxy())
         {
             self.routed_slot = self.route(request, session, db, session.asking)?;
+            if session.asking || call.row.command.flags.has(Flag::Asking) {
+                self.note_moved_key(call.row);
+            }
         }
         self.check_server_state(request, session)?;
         if self.data.is_held(Hold::Pause)
@@ -119,6 +122,16 @@ impl Engine {
             self.note_whole_databases();
         }
         Ok(())
+    }
+
+    /// MIGRATE, or a tool that does its work with DUMP and RESTORE, deletes its own key when it gets the reply.
+    #[cold]
+    fn note_moved_key(&mut self, row: &Row) {
+        let routing = self.routing.as_deref();
+        let is_imported =
+            routing.zip(self.routed_slot).is_some_and(|(it, slot)| it.importing.contains(&slot));
+        let brings_key = row.command.flags.has(Flag::Asking) || row.full_name == "restore";
+        self.has_taken_moved_key |= is_imported && brings_key;
     }
 
     /// The preconditions that the current state of the server and of the session does not meet.

@@ -266,6 +266,8 @@ impl Engine {
         self.data.propagation.set_muted(false);
         let dropped = delete_keys_in_slot(&mut self.data, slot, keys_max);
         self.data.propagation.finish_request();
+        // The save points count these deletions, so that the snapshot on disk does not keep the keys for ever.
+        self.data.dirty += dropped as u64;
         dropped
     }
 

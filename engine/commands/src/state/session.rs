@@ -135,6 +135,8 @@ pub struct ReplyWait {
     pub log: u64,
     /// The group has committed this replication offset.
     pub committed: u64,
+    /// The server has answered its request of this number to secure the dataset.
+    pub secured: u64,
 }
 
 impl Session {

@@ -1,10 +1,14 @@
 //! Keys in slots that this node does not own: found after a load, and deleted in slices.
+//!
+//! A migration deletes keys only when their target has secured them. Of all other keys in foreign slots, this node cannot
+//! know whether their owner has them: it may be Redis, an earlier release, or a node that has lost its files. So a node
+//! that keeps files first sets its dataset aside, in `foreign-keys-<time>-<node>.rdb`.
 
 use squall_cluster::{Member, SlotSet};
 use squall_commands::Engine;
 use squall_store::Slot;
 
-use super::ClusterPart;
+use super::{ClusterPart, ClusterState};
 use crate::effect::Effects;
 
 impl ClusterPart {
@@ -49,6 +53,8 @@ impl ClusterPart {
             effects.warning(format!("Deleting {}, which belong to other nodes", described(&foreign)));
             state.lost_slots.extend(foreign.iter());
         }
+        let has_granted_keys =
+            cluster.migrations().recorded_grants().any(|slot| engine.data.keys_in_slot(slot) > 0);
         // The members of a group would each take them.
         // In a cluster that runs itself, they are left over from a former shard.
         let may_take = !unowned.is_empty()
@@ -57,6 +63,9 @@ impl ClusterPart {
         if may_take && cluster.add_slots(&unowned, engine.data.now).is_ok() {
             effects
                 .warning(format!("There are {} without an owner: this node takes them", described(&unowned)));
+        }
+        if !foreign.is_empty() || has_granted_keys {
+            state.set_aside_before_purge(engine);
         }
     }
 
@@ -74,6 +83,17 @@ impl ClusterPart {
             }
             budget -= dropped.max(1);
         }
+        if state.lost_slots.is_empty() && std::mem::take(&mut state.saves_after_purge) {
+            engine.snapshot_requested = true;
+        }
+    }
+}
+
+impl ClusterState {
+    /// No keys are deleted until the dataset is in a file of its own.
+    pub fn set_aside_before_purge(&mut self, engine: &Engine) {
+        let (seconds, id) = (engine.data.now.unix_seconds(), self.cluster.myself().id.to_string());
+        self.foreign_keys.get_or_insert_with(|| format!("foreign-keys-{seconds}-{}.rdb", &id[..8]));
     }
 }
 

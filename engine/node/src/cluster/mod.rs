@@ -55,6 +55,12 @@ pub(crate) struct ClusterState {
     pub is_dataset_reported: bool,
     /// Slots whose keys are to be deleted, in slices.
     pub lost_slots: VecDeque<Slot>,
+    /// The file in which the dataset has to be set aside before any keys are deleted.
+    pub foreign_keys: Option<String>,
+    /// A snapshot is due when they are deleted. Otherwise the next start would find them, and set them aside again.
+    pub saves_after_purge: bool,
+    /// The request to secure the shard's copies that the management waits for.
+    pub securing_copies: Option<u64>,
     /// Clients that wait until the nodes.conf of that generation is durable.
     pub waiting_for_save: Vec<(u64, ClientId)>,
     pub routes_version: Option<(u64, bool, bool)>,
@@ -183,6 +189,9 @@ impl ClusterState {
             assigned_role: None,
             is_dataset_reported: false,
             lost_slots: VecDeque::new(),
+            foreign_keys: None,
+            saves_after_purge: false,
+            securing_copies: None,
             waiting_for_save: Vec::new(),
             routes_version: None,
             routes_changes: 0,

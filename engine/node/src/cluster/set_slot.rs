@@ -15,6 +15,8 @@ use super::commands;
 #[derive(Default)]
 pub(crate) struct SetSlotRequests {
     pub waiting: Vec<WaitingRequest>,
+    /// Requests that have opened a slot, and wait until the shard would still know that after a crash.
+    pub opened: Vec<OpenedSlot>,
     /// Replicas that know which slots are open.
     pub informed_replicas: Vec<ReplicaKey>,
 }
@@ -25,6 +27,14 @@ pub(crate) struct WaitingRequest {
     pub client: ClientId,
     /// Position of the change in the replication stream.
     pub offset: u64,
+    pub until: Mono,
+}
+
+pub(crate) struct OpenedSlot {
+    pub client: ClientId,
+    /// The request to secure it.
+    pub securing: u64,
+    /// The slot is open in any case, so the client gets OK by then. Each key that moves is secured by itself.
     pub until: Mono,
 }
 

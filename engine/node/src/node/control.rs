@@ -96,6 +96,10 @@ impl ReplicationControl for Subsystems {
         {
             return Err(CommandError::line("ERR This server belongs to another site"));
         }
+        if self.securing.is_busy() {
+            // This may be the answer that a round waits for.
+            self.due.mark(Phase::Persist);
+        }
         self.replication.replconf(engine, &mut self.effects, session, args, reply)
     }
 
@@ -155,9 +159,10 @@ impl ReplicationControl for Subsystems {
 
 impl PersistenceControl for Subsystems {
     fn save(&mut self, engine: &mut Engine, session: &mut Session, _: &mut Reply<'_>) -> CommandResult {
+        self.persistence.yield_to_client(engine, &mut self.effects);
         let aux = self.replication.snapshot_aux(engine);
         self.persistence
-            .start_saving(engine, &mut self.effects, &aux, SaveFor::Client(session.ticket()))
+            .start_saving(engine, &mut self.effects, aux, SaveFor::Client(session.ticket()))
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
         session.reply_later();
         Ok(())
@@ -175,11 +180,12 @@ impl PersistenceControl for Subsystems {
                  schedule a BGSAVE whenever possible.",
             ));
         }
+        self.persistence.yield_to_client(engine, &mut self.effects);
         if self.persistence.is_saving() && !self.persistence.log.is_rewriting() {
             return Err(CommandError::line("ERR Background save already in progress"));
         }
         let aux = self.replication.snapshot_aux(engine);
-        match self.persistence.start_saving(engine, &mut self.effects, &aux, SaveFor::Background) {
+        match self.persistence.start_saving(engine, &mut self.effects, aux, SaveFor::Background) {
             Ok(()) => reply.simple("Background saving started"),
             Err(_) if schedule => {
                 self.persistence.scheduled = true;

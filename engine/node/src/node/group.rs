@@ -234,13 +234,8 @@ impl Subsystems {
 
     /// The outcome of the requests whose replies wait is unknown, and an error would claim that nothing has happened.
     pub(super) fn close_unanswered_clients(&mut self, engine: &mut Engine) {
-        for id in self.effects.gate.committed.take_clients() {
-            if let Some(client) = engine.clients.get_mut(id) {
-                client.output.clear();
-                client.session.close_after_reply = true;
-                self.effects.push(Effect::CloseClient(id));
-            }
-        }
+        let unanswered = self.effects.gate.committed.take_clients();
+        self.close_without_reply(engine, unanswered);
     }
 
     /// This member has stopped being the primary. Client libraries look for the next one when their connections end. An

@@ -24,6 +24,7 @@ mod requests;
 mod resharding;
 mod scheduler;
 mod scripts;
+mod securing;
 mod shards;
 mod shared_settings;
 mod shutdown;

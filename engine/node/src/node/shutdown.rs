@@ -256,7 +256,7 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);
     let started =
-        subsystems.persistence.start_saving(engine, &mut subsystems.effects, &aux, SaveFor::Shutdown);
+        subsystems.persistence.start_saving(engine, &mut subsystems.effects, aux, SaveFor::Shutdown);
     if let Err(reason) = started {
         saved(engine, subsystems, Err(reason));
     }

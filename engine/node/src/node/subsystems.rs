@@ -17,6 +17,7 @@ use super::loopback::Loopbacks;
 use super::resharding::Promotion;
 use super::scheduler::Scheduler;
 use super::scripts::SlowScript;
+use super::securing::Securing;
 use super::shared_settings::SharedFile;
 use super::shutdown::{self, Restart, Shutdown};
 use super::turn::Due;
@@ -52,6 +53,7 @@ pub(crate) struct Subsystems {
     /// With `cluster-enabled`.
     pub cluster_state: ClusterPart,
     pub slot_migrator: SlotMigrator,
+    pub securing: Securing,
     /// With `group-members`.
     pub group_state: GroupPart,
     /// With `site-id`, at a primary.
@@ -103,6 +105,7 @@ impl Subsystems {
             index_notes: None,
             cluster_state: ClusterPart::Absent,
             slot_migrator: SlotMigrator::default(),
+            securing: Securing::default(),
             group_state: GroupPart::Absent,
             site: None,
             lost_values: LostValues::default(),
@@ -351,6 +354,9 @@ impl Subsystems {
         let Subsystems { replication, persistence, effects, .. } = self;
         replication.stream_applied(engine, persistence, effects, (applier, progress), &mut unapplied);
         drop(unapplied);
+        if let Some(what) = self.replication.take_securing_request() {
+            self.secure_for_primary(what, id);
+        }
         if let Some(record) = record {
             self.record_applied(engine, record, begin, self.replication.offset());
         }
@@ -405,9 +411,14 @@ impl Subsystems {
                     false => self.loaded(engine),
                 }
             }
-            Outcome::LoadFailed | Outcome::LogCommands(_) => {}
+            Outcome::LoadFailed | Outcome::HasImportLog(_) | Outcome::LogCommands(_) => {}
             Outcome::Saved {
-                purpose: SaveFor::Background | SaveFor::LogBase | SaveFor::BackupBase | SaveFor::SetAside,
+                purpose:
+                    SaveFor::Background
+                    | SaveFor::LogBase
+                    | SaveFor::BackupBase
+                    | SaveFor::ImportLog
+                    | SaveFor::SetAside,
                 ..
             } => {}
             Outcome::Saved { purpose: SaveFor::Client(id), result } => {

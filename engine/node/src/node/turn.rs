@@ -133,6 +133,7 @@ impl Subsystems {
                 Phase::Cluster => self.poll_cluster(engine),
                 Phase::Role if self.replication.has_role_change() => {
                     self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
+                    self.cancel_securing(engine);
                     self.follow_role_in_site(engine);
                     self.exit_if_promoted(engine);
                     self.due.mark(Phase::Flush);
@@ -227,12 +228,18 @@ impl Subsystems {
                 session.wrote(offset, position);
             }
             self.effects.gate.hold(session, log, commit);
+            if engine.has_taken_moved_key {
+                self.hold_until_secured(engine, session);
+            }
         }
     }
 
     fn persist(&mut self, engine: &mut Engine) {
         self.save_shared_settings(engine);
-        self.persistence.log.note_position(self.replication.position());
+        self.persistence.note_position(self.replication.position());
+        if self.securing.is_busy() {
+            self.poll_securing(engine);
+        }
         self.persistence.poll_log(engine, &mut self.effects);
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
@@ -248,6 +255,9 @@ impl Subsystems {
         self.close_unlogged_clients();
         if self.persistence.wants_base(engine) {
             self.queue_for_cursor(CursorUser::Base);
+        }
+        if self.persistence.wants_snapshot_for_imports(engine) {
+            self.queue_for_cursor(CursorUser::Save);
         }
         if self.log_reload.is_some() {
             self.queue_for_cursor(CursorUser::LogReload);

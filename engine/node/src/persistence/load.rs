@@ -12,7 +12,8 @@ use crate::effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effect, Effects, FileId,
     OpenFor,
 };
-use crate::persistence::Outcome;
+use crate::persistence::aof::LogName;
+use crate::persistence::{Mark, Outcome};
 use crate::probes::Probe;
 
 pub(crate) struct Load {
@@ -104,7 +105,14 @@ impl Load {
         data: &[u8],
     ) -> Option<Outcome> {
         self.input.extend_from_slice(data);
-        match self.loader.feed(&mut self.input, &mut engine.data.keyspace) {
+        let fed = self.loader.feed(&mut self.input, &mut engine.data.keyspace);
+        let read = if let Ok(Loading::Done(loaded)) = &fed { loaded } else { self.loader.progress() };
+        // The mark precedes the keys, so little has been read in vain.
+        if let Some(first) = Mark::ImportLog.of(&read.aux).and_then(LogName::parse) {
+            effects.disk(DiskOwner::DatasetLoad, DiskQueue::Load, DiskOp::Close { file: self.file });
+            return Some(Outcome::HasImportLog(first));
+        }
+        match fed {
             Ok(Loading::Done(loaded)) => {
                 if let Err(reason) = engine.adopt(&loaded.aux.attachments) {
                     return Some(self.fail(effects, &reason));

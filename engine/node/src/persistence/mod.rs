@@ -1,5 +1,6 @@
 //! The dataset on disk: loading at start (`load`, or `aof` with an append-only file), snapshots (`save`), the
-//! append-only file (`aof`), BACKUP (`backup`), and their part of INFO. `squall-store` defines the RDB format.
+//! append-only file (`aof`), BACKUP (`backup`), keys that move between nodes (`securing`, `set_aside`), and their part of
+//! INFO. `squall-store` defines the RDB format, and `marks` what this server adds to a snapshot for itself.
 //!
 //! The keyspace has one snapshot cursor, for a save to disk, a base of the append-only file, or a full synchronisation.
 //! While it is in use, `BGSAVE` and `BGREWRITEAOF` are refused or scheduled, and replicas wait.
@@ -11,7 +12,9 @@ pub mod check;
 mod debug_reload;
 mod info;
 mod load;
+mod marks;
 mod save;
+mod securing;
 mod set_aside;
 mod snapshot_reader;
 pub(crate) mod test_delays;
@@ -19,21 +22,24 @@ pub(crate) mod test_delays;
 use squall_clock::{Mono, UnixMs, soonest};
 use squall_commands::Engine;
 use squall_commands::config::AppendFsync;
+use squall_replication::Position;
 use squall_store::rdb::{Aux, Loaded, NO_DATASET_ID};
 
 use crate::effect::{DiskDone, Effects};
 use crate::probes::Probe;
 pub use aof::first_log;
 pub(crate) use aof::{AppendLog, LogPosition, Recorded};
-use aof::{LoadStep, LogLoad, LogLoaded, Replayed};
+use aof::{ImportLog, LoadStep, LogLoad, LogLoaded, LogName, Replayed};
 use backup::Backup;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;
 pub(crate) use load::NOTE_PERIOD;
+pub(crate) use marks::Mark;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
-pub(crate) use set_aside::SetAside;
+pub(crate) use securing::DiskGoal;
+use set_aside::SetAside;
 use test_delays::DelayedLoad;
 
 /// What finished disk work means for the node.
@@ -42,6 +48,8 @@ pub(crate) enum Outcome {
     Loaded(Option<Box<Loaded>>),
     /// The file exists and cannot be used. The reason has been logged.
     LoadFailed,
+    /// The snapshot has to be loaded together with the import log that begins with this file.
+    HasImportLog(LogName),
     /// Commands of the append-only file have been read: the node executes them, then calls `log_commands_executed`.
     LogCommands(Box<LogLoad>),
     /// A snapshot ended.
@@ -50,6 +58,7 @@ pub(crate) enum Outcome {
 
 pub(crate) struct Persistence {
     pub log: AppendLog,
+    import_log: ImportLog,
     pub backup: Backup,
     log_loading: Option<Box<LogLoad>>,
     loading: Option<Load>,
@@ -72,7 +81,9 @@ pub(crate) struct Persistence {
     loading_since: UnixMs,
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
-    pub set_aside: SetAside,
+    /// This process has loaded a snapshot, or saved one.
+    has_snapshot: bool,
+    set_aside: Option<SetAside>,
 }
 
 /// Empties the dataset when it is read from the append-only file.
@@ -85,6 +96,7 @@ impl Persistence {
     pub fn new(engine: &Engine) -> Persistence {
         Persistence {
             log: AppendLog::new(&engine.config),
+            import_log: ImportLog::new(engine),
             backup: Backup::new(&engine.config),
             log_loading: None,
             loading: None,
@@ -101,7 +113,8 @@ impl Persistence {
             loading_since: engine.data.now.unix_ms(),
             loading_from: engine.data.now.mono,
             delayed_load: None,
-            set_aside: SetAside::default(),
+            has_snapshot: false,
+            set_aside: None,
         }
     }
 
@@ -141,24 +154,44 @@ impl Persistence {
         self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::Background)
     }
 
+    /// Aborts a snapshot that no client has asked for, so that SAVE and BGSAVE are not refused because of it. Theirs serves
+    /// the import log as well.
+    pub fn yield_to_client(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::ImportLog) {
+            self.abort_snapshot(engine, effects);
+        }
+    }
+
     /// Starts a snapshot to `dbfilename`. The error is the text after `ERR `.
     pub fn start_saving(
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
-        aux: &Aux,
+        mut aux: Aux,
         purpose: SaveFor,
     ) -> Result<(), String> {
         if self.is_saving() {
             return Err("Background save already in progress".to_string());
         }
         self.last_attempt = engine.data.now.mono;
+        if engine.data.keyspace.snapshot_running() {
+            return Err("A snapshot for a replica is in progress".to_string());
+        }
+        let is_last = purpose == SaveFor::Shutdown;
+        if let Some(file) = self.import_log.snapshot_begins(engine, effects, is_last) {
+            Mark::ImportLog.put(&mut aux, &file.mark());
+            // The field tells a reader that this server wrote the commands after the snapshot.
+            aux.dataset_id.get_or_insert_with(|| NO_DATASET_ID.to_owned());
+        }
+        if !is_last && aux.replication.is_some() {
+            Mark::Interim.put(&mut aux, "yes");
+        }
         let target = SaveTarget {
             path: engine.config.dbfilename.clone(),
             as_commands: false,
             sync_often: engine.config.rdb_save_incremental_fsync,
         };
-        let save = Save::begin(engine, effects, aux, purpose, target)?;
+        let save = Save::begin(engine, effects, &aux, purpose, target)?;
         self.dirty_at_start = engine.data.dirty;
         self.saving = Some(save);
         self.scheduled = false;
@@ -221,11 +254,16 @@ impl Persistence {
         if let Some(point) = due {
             effects.notice(format!("{} changes in {} seconds. Saving...", point.changes, point.seconds));
             effects.signal_other_shards(&engine.config, &crate::effect::ShardSignal::SavePoint);
-        } else if !self.scheduled {
-            return;
         }
+        let purpose = if due.is_some() || self.scheduled {
+            SaveFor::Background
+        } else if self.wants_snapshot_for_imports(engine) {
+            SaveFor::ImportLog
+        } else {
+            return;
+        };
         let aux = aux(engine);
-        if let Err(reason) = self.start_saving(engine, effects, &aux, SaveFor::Background) {
+        if let Err(reason) = self.start_saving(engine, effects, aux, purpose) {
             effects.warning(format!("Can't save in background: {reason}"));
         }
     }
@@ -244,7 +282,10 @@ impl Persistence {
     /// When the append-only file has to be synced.
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let log = self.log.next_timeout(&engine.config, self.is_saving());
-        if self.delayed_load.is_none() { log } else { soonest([log, self.next_delayed_load(engine)]) }
+        if self.delayed_load.is_none() && !self.import_log.is_recording() {
+            return log;
+        }
+        soonest([log, self.import_log.next_timeout(), self.next_delayed_load(engine)])
     }
 
     fn finish_saving(
@@ -267,6 +308,9 @@ impl Persistence {
             self.dataset_set_aside(result, effects);
             return None;
         }
+        let written = result.as_ref().map(|()| save.written_bytes()).map_err(String::as_str);
+        self.import_log.snapshot_ended(written, engine, effects);
+        self.has_snapshot |= result.is_ok();
         self.last_save_ok = result.is_ok();
         self.failed_saves = if result.is_ok() { 0 } else { self.failed_saves + 1 };
         self.last_save_seconds = Some(engine.data.now.mono.since(save.started).as_secs());
@@ -278,6 +322,7 @@ impl Persistence {
                 engine.data.dirty = engine.data.dirty.saturating_sub(self.dirty_at_start);
                 effects.notice(match save.purpose {
                     SaveFor::Background => "Background saving terminated with success",
+                    SaveFor::ImportLog => "DB saved on disk, because keys move to this node",
                     _ => "DB saved on disk",
                 });
             }
@@ -302,7 +347,20 @@ impl Persistence {
     pub fn record(&mut self, engine: &Engine, effects: &mut Effects, recorded: &Recorded<'_>) {
         let saving = self.is_saving();
         self.log.record(recorded, &engine.config, saving, effects, engine.data.now);
+        self.import_log.record(recorded, effects, engine.data.now);
         self.backup.record(recorded, effects);
+    }
+
+    /// The replication offset has advanced by something that is not logged.
+    pub fn note_position(&mut self, position: Option<Position>) {
+        self.log.note_position(position);
+        self.import_log.note_position(position);
+    }
+
+    /// Another dataset has replaced the logged one.
+    pub fn dataset_replaced(&mut self, effects: &mut Effects) {
+        self.log.dataset_replaced(effects);
+        self.import_log.end(effects);
     }
 
     /// The dataset was deleted: a restart must not bring it back. The append-only file says so at once, and begins anew.
@@ -315,7 +373,7 @@ impl Persistence {
             position: None,
         };
         self.record(engine, effects, &recorded);
-        self.log.dataset_replaced(effects);
+        self.dataset_replaced(effects);
         engine.snapshot_requested = !engine.config.save.is_empty();
     }
 
@@ -375,6 +433,7 @@ impl Persistence {
             // A restored dataset begins a history of its own.
             (aux.replication, aux.dataset_id) = (None, None);
             aux.attachments.group_records.clear();
+            aux.attachments.slot_migrations.retain(|line| !Mark::is_mark(line));
             (SaveFor::BackupBase, self.backup.begin_base(engine, effects))
         };
         engine.data.propagation.force_select();
@@ -386,7 +445,9 @@ impl Persistence {
         self.abort_needless_base(engine, effects);
         self.backup.expire(engine, effects);
         self.log.clean_up(&engine.config, effects);
-        engine.data.propagation.feeds_aof = self.log.is_recording() || self.backup.is_recording();
+        self.import_log.flush(effects, engine.data.now.mono);
+        engine.data.propagation.feeds_aof =
+            self.log.is_recording() || self.import_log.is_recording() || self.backup.is_recording();
         let saving = self.is_saving();
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);
         if self.log.write_error() != engine.node_status.aof_write_error.as_deref() {
@@ -425,10 +486,21 @@ impl Persistence {
         if let Some(load) = self.loading.as_mut().filter(|load| load.owns(done.ticket)) {
             let outcome = load.advance(engine, effects, done)?;
             self.loading = None;
+            self.has_snapshot |= !matches!(outcome, Outcome::Loaded(None));
+            if let Outcome::HasImportLog(first) = outcome {
+                engine.drop_dataset();
+                self.import_log.note_loaded();
+                self.log_loading = Some(Box::new(LogLoad::begin_with_import_log(engine, effects, first)));
+                return None;
+            }
             if let Outcome::Loaded(Some(loaded)) = &outcome {
                 self.note_loaded(engine, effects, loaded);
             }
             return Some(outcome);
+        }
+        if self.import_log.owns(done.ticket) {
+            self.import_log.disk_done(engine, effects, done);
+            return None;
         }
         if self.backup.owns(done.ticket) {
             self.backup.disk_done(engine, effects, done);

@@ -28,7 +28,9 @@ pub(crate) enum SaveFor {
     LogBase,
     /// The base of BACKUP.
     BackupBase,
-    /// The cluster has forgotten this node.
+    /// A snapshot to `dbfilename` that only the import log has asked for.
+    ImportLog,
+    /// Keys are about to be deleted that may exist nowhere else.
     SetAside,
 }
 

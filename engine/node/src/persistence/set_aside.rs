@@ -1,4 +1,5 @@
-//! The last snapshot of a node that its cluster has forgotten. It goes to a file of its own, which nothing replaces.
+//! A snapshot before a node deletes keys that may exist nowhere else: because its cluster has forgotten it, or because
+//! their slots belong to other nodes. It goes to a file of its own, which nothing replaces.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
@@ -8,42 +9,49 @@ use super::save::{Save, SaveTarget};
 use super::{Persistence, RETRY_SECONDS, SaveFor};
 use crate::effect::Effects;
 
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum SetAside {
-    #[default]
-    Due,
-    Begun(Mono),
-    Done,
+/// The latest attempt to set the dataset aside.
+pub(crate) struct SetAside {
+    path: String,
+    began: Mono,
+    is_done: bool,
 }
 
 impl Persistence {
-    /// Starts the snapshot, unless it is running or has just failed.
+    /// Whether the file at `path` has been written.
+    pub fn has_set_aside(&self, path: &str) -> bool {
+        self.set_aside.as_ref().is_some_and(|attempt| attempt.is_done && attempt.path == path)
+    }
+
+    /// Starts the snapshot, unless it is running or has just failed. `reason` is a sentence for the log.
     pub fn set_dataset_aside(
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
         mut aux: Aux,
-        path: String,
+        path: &str,
+        reason: &str,
     ) {
         let now = engine.data.now.mono;
-        let has_just_tried =
-            matches!(self.set_aside, SetAside::Begun(at) if now < at + Nanos::from_secs(RETRY_SECONDS));
+        let has_just_tried = self
+            .set_aside
+            .as_ref()
+            .is_some_and(|attempt| !attempt.is_done && now < attempt.began + Nanos::from_secs(RETRY_SECONDS));
         if has_just_tried || self.is_saving() || engine.data.loading || engine.scripts.is_suspended() {
             return;
         }
         aux.attachments.group_records.clear();
-        let notice = format!("The cluster has forgotten this node. Its keys are set aside in {path}");
-        let target =
-            SaveTarget { path, as_commands: false, sync_often: engine.config.rdb_save_incremental_fsync };
+        let sync_often = engine.config.rdb_save_incremental_fsync;
+        let target = SaveTarget { path: path.to_owned(), as_commands: false, sync_often };
         if let Ok(save) = Save::begin(engine, effects, &aux, SaveFor::SetAside, target) {
-            effects.warning(notice);
-            (self.saving, self.set_aside) = (Some(save), SetAside::Begun(now));
+            effects.warning(format!("{reason} Its keys are set aside in {path}"));
+            self.saving = Some(save);
+            self.set_aside = Some(SetAside { path: path.to_owned(), began: now, is_done: false });
         }
     }
 
     pub(super) fn dataset_set_aside(&mut self, result: Result<(), String>, effects: &mut Effects) {
         match result {
-            Ok(()) => self.set_aside = SetAside::Done,
+            Ok(()) => self.set_aside.iter_mut().for_each(|attempt| attempt.is_done = true),
             Err(reason) => effects.warning(format!("The keys cannot be set aside, and stay: {reason}")),
         }
     }

@@ -10,6 +10,7 @@
 //! - `rewind`: a replica whose history has parted from its primary's;
 //! - `group`: the roles that a group assigns, and the records of its protocol;
 //! - `failover`: FAILOVER; `wait`: WAIT and WAITAOF; `write_delay`: writes that wait for a replica;
+//! - `securing`: replicas that make keys durable before another shard deletes them;
 //! - `status`: ROLE and INFO; `options`: redis.conf.
 //!
 //! `feed` turns the writes of a primary's clients into the stream. A replica's stream is its primary's, byte for
@@ -25,6 +26,7 @@ mod options;
 mod primary_link;
 mod replicas;
 mod rewind;
+mod securing;
 mod snapshot_file;
 mod status;
 mod stream;

@@ -70,6 +70,7 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
         renamed_by_stream: in_group,
         site: Some(config.site_id.clone()).filter(|site| !site.is_empty()),
         expected_node: None,
+        secures_on_request: config.has_cluster_bus(),
     }
 }
 

@@ -9,7 +9,7 @@ use squall_clock::{Mono, Nanos};
 use squall_cluster::NodeId;
 use squall_commands::config::Config;
 use squall_commands::{Engine, LogLevel};
-use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, ReplicaOptions};
+use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, ReplicaOptions, ToSecure};
 
 use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
@@ -39,6 +39,8 @@ pub(super) struct PrimaryLink {
     pub(super) applier: Option<StreamApplier>,
     /// The primary has asked for an acknowledgement.
     pub(super) acknowledgement_wanted: bool,
+    /// The primary has asked this server to secure something.
+    pub(super) securing_wanted: Option<ToSecure>,
     reason: FollowReason,
     /// In a cluster: the primary's id, and its identity on the link.
     node: Option<(NodeId, String)>,
@@ -146,6 +148,7 @@ impl PrimaryLink {
             refuses_other_dataset: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
+            securing_wanted: None,
             reason: intent,
             node: None,
             was_primary: false,
@@ -297,6 +300,7 @@ impl PrimaryLink {
         self.link = None;
         self.local.clear();
         self.acknowledgement_wanted = false;
+        self.securing_wanted = None;
         (self.incoming_changes, self.complete_changes) = (None, None);
         if let Some(applier) = &mut self.applier {
             applier.forget_unapplied();

@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, Session};
-use squall_replication::LinkState;
+use squall_replication::{LinkState, ToSecure};
 use squall_resp::Args;
 
 use super::Replication;
@@ -277,7 +277,7 @@ impl Replication {
         if let Some(link) = self.upstream.link_mut() {
             link.data_replaced(self.stream_db, engine.data.now.mono);
         }
-        persistence.log.dataset_replaced(effects);
+        persistence.dataset_replaced(effects);
         engine.data.loading &= !made_room;
     }
 
@@ -338,6 +338,7 @@ impl Replication {
         let asks = args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"getack"));
         if let Some(link) = self.upstream.link_mut().filter(|_| asks) {
             link.acknowledgement_wanted = true;
+            link.securing_wanted = link.securing_wanted.max(args.get(2).and_then(ToSecure::parse));
         }
     }
 }

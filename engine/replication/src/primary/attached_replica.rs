@@ -32,6 +32,8 @@ pub(super) struct AttachedReplica {
     pub(super) acknowledged: Option<ReplOffset>,
     /// The offset up to which its append-only file is on disk, for WAITAOF. `None` before it has reported one.
     pub(super) durable_offset: Option<ReplOffset>,
+    /// The offset up to which it has secured the stream on request.
+    pub(super) secured_offset: Option<ReplOffset>,
     pub(super) acknowledged_at: Mono,
     /// When it last sent anything, or read a part of the dataset.
     pub(super) last_heard: Mono,
@@ -52,6 +54,8 @@ pub(super) struct Capabilities {
     pub(super) group: bool,
     /// The replica can give up a part of its history, and take only the keys that differ.
     pub(super) rewind: bool,
+    /// The replica answers requests to secure the stream.
+    pub(super) secure: bool,
 }
 
 /// Which parts of the dataset a connection asked for, and in which format.
@@ -91,6 +95,7 @@ impl AttachedReplica {
             phase: Phase::Handshake,
             acknowledged: None,
             durable_offset: None,
+            secured_offset: None,
             acknowledged_at: now,
             last_heard: now,
             over_soft_limit_since: None,

@@ -4,13 +4,14 @@
 //!
 //! The server makes the dataset's bytes, moves bytes to and from sockets, and replies to commands. `replconf`
 //! parses REPLCONF and PSYNC, `full_sync` decides which replica gets what, `rewind` takes back a replica whose history
-//! has parted from this server's, `write_throttle` slows clients' writes down so that synchronisations finish, `timers`
-//! does what is due.
+//! has parted from this server's, `securing` asks replicas to make the stream durable, `write_throttle` slows clients'
+//! writes down so that synchronisations finish, `timers` does what is due.
 
 mod attached_replica;
 mod full_sync;
 mod replconf;
 mod rewind;
+mod securing;
 mod timers;
 mod write_throttle;
 
@@ -24,13 +25,14 @@ use squall_resp::Args;
 
 use self::attached_replica::{AttachedReplica, Phase};
 use self::full_sync::Transfer;
-use self::replconf::ReplconfOption;
+use self::replconf::{Acknowledgement, ReplconfOption};
 use crate::lag::LagTracker;
 use crate::{Backlog, History, Position, ReplId, ReplOffset};
 
 pub use self::attached_replica::ReplicaInfo;
 pub use self::full_sync::{EofMark, Framing, PsyncReply, SyncCounts, WantedDataset};
 pub use self::replconf::{ReplconfError, SyncRequest};
+pub use self::securing::{SecuringReplica, ToSecure};
 
 /// The server's number for the connection of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
@@ -351,8 +353,8 @@ impl Primary {
         self.now = now;
         let mut reply = ReplconfReply::Ok;
         let result = replconf::parse_options(args, |option| match option {
-            ReplconfOption::Ack { applied, durable } => {
-                self.acknowledge(key, applied, durable, now);
+            ReplconfOption::Ack(acknowledgement) => {
+                self.acknowledge(key, acknowledgement, now);
                 reply = ReplconfReply::Silent;
             }
             ReplconfOption::GetAck => reply = ReplconfReply::SendAck,
@@ -377,22 +379,18 @@ impl Primary {
             ReplconfOption::CapaGroup => replica.capabilities.group = true,
             ReplconfOption::CapaSite => replica.capabilities.site = true,
             ReplconfOption::CapaRewind => replica.capabilities.rewind = true,
+            ReplconfOption::CapaSecure => replica.capabilities.secure = true,
             ReplconfOption::ReadsValkeyFormat(reads) => replica.dataset_options.valkey_format = reads,
             ReplconfOption::RdbOnly(wanted) => replica.dataset_options.rdb_only = wanted,
             ReplconfOption::WithoutKeys(wanted) => replica.dataset_options.without_keys = wanted,
-            ReplconfOption::Ack { .. } | ReplconfOption::GetAck | ReplconfOption::Other => {
+            ReplconfOption::Ack(_) | ReplconfOption::GetAck | ReplconfOption::Other => {
                 unreachable!("handled by the caller")
             }
         }
     }
 
-    fn acknowledge(
-        &mut self,
-        key: ReplicaKey,
-        applied: Option<ReplOffset>,
-        durable: Option<ReplOffset>,
-        now: Mono,
-    ) {
+    fn acknowledge(&mut self, key: ReplicaKey, acknowledgement: Acknowledgement, now: Mono) {
+        let Acknowledgement { applied, durable, secured } = acknowledgement;
         let Some(replica) = self.replicas.get_mut(&key).filter(|replica| replica.is_attached()) else {
             return;
         };
@@ -407,11 +405,11 @@ impl Primary {
             let message =
                 format!("replica {} has the dataset and reads the stream from {start}", replica.address);
             self.log(LogLevel::Notice, message);
-            return self.acknowledge(key, applied, durable, now);
+            return self.acknowledge(key, acknowledgement, now);
         }
         let Phase::Online { sent } = replica.phase else { return };
         replica.acknowledged_at = now;
-        let claimed = applied.max(durable);
+        let claimed = applied.max(durable).max(secured);
         if claimed.is_some_and(|claimed| claimed > sent) {
             let claimed = claimed.unwrap_or_default();
             let reason =
@@ -420,6 +418,7 @@ impl Primary {
         }
         replica.acknowledged = replica.acknowledged.max(applied);
         replica.durable_offset = replica.durable_offset.max(durable);
+        replica.secured_offset = replica.secured_offset.max(secured);
         let online = self.replicas.values().filter(|replica| replica.is_online());
         if let Some(slowest) = online.map(|replica| replica.acknowledged.unwrap_or_default()).min() {
             self.lag_tracker.forget_before(slowest);

@@ -30,6 +30,7 @@ pub(super) enum ReplconfOption {
     CapaPsync2,
     CapaGroup,
     CapaRewind,
+    CapaSecure,
     CapaSite,
     /// Whether `version` names Valkey 9 or later.
     ReadsValkeyFormat(bool),
@@ -38,12 +39,18 @@ pub(super) enum ReplconfOption {
     RdbOnly(bool),
     /// Whether `rdb-filter-only` leaves the keys out.
     WithoutKeys(bool),
-    /// Offsets applied and on disk; `None` if the value is not a number.
-    Ack {
-        applied: Option<ReplOffset>,
-        durable: Option<ReplOffset>,
-    },
+    Ack(Acknowledgement),
     GetAck,
+}
+
+/// The offsets of `REPLCONF ACK`. Each is `None` if it is absent, or not a number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Acknowledgement {
+    pub applied: Option<ReplOffset>,
+    /// `FACK`: the append-only file is on disk up to here.
+    pub durable: Option<ReplOffset>,
+    /// `SECURED`: the answer to the latest request to secure the stream.
+    pub secured: Option<ReplOffset>,
 }
 
 /// An invalid REPLCONF or PSYNC. `Display` is the error reply with its code.
@@ -95,9 +102,16 @@ pub(super) fn parse_options(
         at += 2;
         let parsed = match option.to_ascii_lowercase().as_slice() {
             b"ack" => {
-                let durable = args.get(at).filter(|word| word.eq_ignore_ascii_case(b"fack"));
-                let durable = durable.and_then(|_| args.get(at + 1)).and_then(parse_offset);
-                apply(ReplconfOption::Ack { applied: parse_offset(value), durable });
+                let offset_after = |name: &[u8]| {
+                    let found =
+                        (at..args.len()).step_by(2).find(|at| args.at(*at).eq_ignore_ascii_case(name))?;
+                    parse_offset(args.at(found + 1))
+                };
+                apply(ReplconfOption::Ack(Acknowledgement {
+                    applied: parse_offset(value),
+                    durable: offset_after(b"fack"),
+                    secured: offset_after(b"secured"),
+                }));
                 return Ok(());
             }
             b"getack" => {
@@ -133,6 +147,7 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"capa" if value.eq_ignore_ascii_case(b"psync2") => ReplconfOption::CapaPsync2,
         b"capa" if value.eq_ignore_ascii_case(b"group") => ReplconfOption::CapaGroup,
         b"capa" if value.eq_ignore_ascii_case(b"rewind") => ReplconfOption::CapaRewind,
+        b"capa" if value.eq_ignore_ascii_case(b"secure") => ReplconfOption::CapaSecure,
         b"capa" if value.eq_ignore_ascii_case(b"site") => ReplconfOption::CapaSite,
         b"version" => {
             ReplconfOption::ReadsValkeyFormat(major_version(value).is_some_and(|number| number >= 9))

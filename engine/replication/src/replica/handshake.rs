@@ -105,6 +105,9 @@ impl Handshake {
         if options.renamed_by_stream {
             capabilities.extend([&b"capa"[..], b"group"]);
         }
+        if options.secures_on_request {
+            capabilities.extend([&b"capa"[..], b"secure"]);
+        }
         let site = options.site.as_ref().map(|site| format!("site:{site}"));
         if let Some(site) = &site {
             capabilities.extend([&b"capa"[..], b"site", b"capa", site.as_bytes()]);
@@ -251,6 +254,7 @@ mod tests {
             retry_delay: Nanos::from_secs(1),
             renamed_by_stream: false,
             site: None,
+            secures_on_request: false,
             expected_node: None,
         }
     }

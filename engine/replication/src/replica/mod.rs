@@ -22,6 +22,7 @@
 //!
 //! SYNC without PSYNC is not supported; only servers older than Redis 2.8 need it.
 
+mod acknowledgements;
 mod handshake;
 mod options;
 mod transfer;
@@ -125,6 +126,8 @@ pub struct Replica {
     applied_at: Mono,
     /// The offset up to which this server's append-only file is on disk.
     durable_offset: Option<ReplOffset>,
+    /// The offset up to which this server has secured what its primary asked it to, on this connection.
+    secured_offset: Option<ReplOffset>,
     /// Since when the link has not been streaming.
     down_since: Mono,
     /// What the log has about attempts to get the stream since it came last. An attempt follows each second, and the
@@ -167,6 +170,7 @@ impl Replica {
             ack_repeat_delay: None,
             applied_at: now,
             durable_offset: None,
+            secured_offset: None,
             down_since: now,
             told: Vec::new(),
             events: VecDeque::new(),
@@ -345,29 +349,6 @@ impl Replica {
         let position = self.position.as_mut().expect("a stream has a position");
         position.offset.0 += len as u64;
         self.unparsed_bytes = unparsed_bytes;
-    }
-
-    /// Sends the applied offset: each second, and when the primary asks for it.
-    pub fn acknowledge(&mut self, now: Mono) {
-        assert!(self.is_streaming(), "the link is streaming");
-        self.next_keepalive = now + self.ack_repeat_delay.unwrap_or(KEEPALIVE_PERIOD);
-        self.ack_repeat_delay =
-            self.ack_repeat_delay.map(|after| Nanos(after.0 * 2)).filter(|after| *after < KEEPALIVE_PERIOD);
-        let offset = self.position.expect("a stream has a position").offset;
-        let applied = offset.to_string();
-        match self.durable_offset.map(|durable| durable.min(offset).to_string()) {
-            None => self.send_command(&[b"REPLCONF", b"ACK", applied.as_bytes()]),
-            Some(durable) => {
-                self.send_command(&[b"REPLCONF", b"ACK", applied.as_bytes(), b"FACK", durable.as_bytes()])
-            }
-        }
-    }
-
-    /// The append-only file is on disk up to this offset; `None` without such a file.
-    pub fn set_durable_offset(&mut self, durable: Option<ReplOffset>, now: Mono) {
-        if std::mem::replace(&mut self.durable_offset, durable) != durable {
-            self.next_keepalive = self.next_keepalive.min(now + ACK_DELAY_MAX);
-        }
     }
 
     /// The stream is invalid. What was applied may not be the primary's history either, so the next
@@ -552,6 +533,7 @@ impl Replica {
         self.applied_at = now;
         self.told.clear();
         self.state = State::Streaming;
+        self.secured_offset = None;
         self.acknowledge(now);
     }
 

@@ -30,4 +30,6 @@ pub struct ReplicaOptions {
     pub site: Option<String>,
     /// In a cluster: the identity of the node that has to answer at this address.
     pub expected_node: Option<String>,
+    /// Whether this server answers its primary's requests to secure the stream: see [`crate::ToSecure`].
+    pub secures_on_request: bool,
 }

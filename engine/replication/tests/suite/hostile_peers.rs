@@ -58,6 +58,7 @@ fn replica(position: Option<Position>) -> Replica {
         retry_delay: Nanos::from_secs(1),
         renamed_by_stream: false,
         site: None,
+        secures_on_request: false,
         expected_node: None,
     };
     Replica::new(options, position, Mono(0))

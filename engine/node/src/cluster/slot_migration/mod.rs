@@ -76,6 +76,8 @@ pub(crate) struct Recording {
     pub job: JobId,
     /// Its end in both, once it is flushed.
     pub end: Option<(u64, LogPosition)>,
+    /// For a record of an import: the request to secure it, with the keys before it.
+    pub securing: Option<u64>,
 }
 
 impl SlotMigrator {

@@ -62,6 +62,7 @@ impl Subsystems {
             Event::Follow { primary, host, port, same_shard } => {
                 cluster_state.has_synced &= same_shard;
                 cluster_state.lost_slots.clear();
+                cluster_state.foreign_keys = None;
                 self.slot_migrator.leave();
                 cluster_state.restored_primary.take_if(|restored| *restored != primary);
                 cluster_state.assigned_role = Some(AssignedRole::Replica(AssignedPrimary {
@@ -76,6 +77,11 @@ impl Subsystems {
                 if keys > 0 && !self.replication.is_following() {
                     self.effects
                         .notice(format!("Deleting {keys} keys of slots that now belong to another shard"));
+                    let moved = cluster_state.cluster.migrations().recorded_slots();
+                    let is_unexplained = |slot| !moved.contains(slot) && engine.data.keys_in_slot(slot) > 0;
+                    if self.persistence.keeps_files(engine) && slots.iter().any(is_unexplained) {
+                        cluster_state.set_aside_before_purge(engine);
+                    }
                 }
                 cluster_state.lost_slots.extend(slots.iter());
             }

@@ -4,12 +4,12 @@
 use squall_cluster::{GroupFacts, ManagementOrder, ServerFacts, Slot};
 use squall_commands::Engine;
 use squall_group::{Address, Group, MemberState};
+use squall_replication::ToSecure;
 
 use crate::cluster::{AssignedRole, ClusterState};
 use crate::effect::{DiskOp, DiskOwner, DiskQueue, Effect};
 use crate::group::{self, GroupPart};
 use crate::node::subsystems::Subsystems;
-use crate::persistence::SetAside;
 
 /// The size of a slot with more keys in a database is estimated from so many.
 const MEASURED_KEYS_MAX: usize = 1_024;
@@ -47,9 +47,28 @@ impl Subsystems {
             (ManagementOrder::AddMember(address), Some(group)) => _ = group.add(address, now),
             (ManagementOrder::RemoveMember(address), Some(group)) => _ = group.remove(&address, now),
             (ManagementOrder::LeadGroup, Some(group)) => _ = group.request_place(now),
+            (ManagementOrder::SecureCopies, _) => self.secure_copies(),
             (ManagementOrder::LeaveShard, _) => _ = self.leave_shard(engine),
             (ManagementOrder::Retire, _) => self.retire(engine),
             (_, None) => {}
+        }
+    }
+
+    /// A repeated order waits for the request that is under way. If it made a new one, none might ever be answered in time.
+    fn secure_copies(&mut self) {
+        if self.cluster_state.running().is_some_and(|state| state.securing_copies.is_none()) {
+            let request = self.request_securing(ToSecure::Keys);
+            self.cluster_state
+                .running_mut()
+                .into_iter()
+                .for_each(|state| state.securing_copies = Some(request));
+        }
+    }
+
+    pub(super) fn report_secured_copies(&mut self, engine: &Engine) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        if state.securing_copies.take_if(|request| !self.effects.gate.secured.is_before(*request)).is_some() {
+            self.tell_cluster(engine, |cluster, now| cluster.copies_secured(now));
         }
     }
 
@@ -115,12 +134,14 @@ impl Subsystems {
         }
         self.replication.set_cluster_role(AssignedRole::EmptyPrimary);
         self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
+        self.cancel_securing(engine);
         // A snapshot would bring the keys back.
         engine.snapshot_requested |= !engine.config.appendonly;
         if let Some(state) = self.cluster_state.running_mut() {
             (state.told_group, state.has_synced, state.assigned_role) = (None, false, None);
             state.restored_primary = None;
             state.lost_slots.clear();
+            state.foreign_keys = None;
             state.cluster.leave_shard(engine.data.now);
         }
         true
@@ -139,9 +160,11 @@ impl Subsystems {
             || !engine.data.indexes.is_empty()
             || self.group_state.is_configured()
             || !cluster.myself().is_primary();
-        if has_keys && self.persistence.set_aside != SetAside::Done {
+        let path = format!("forgotten-{id}.rdb");
+        if has_keys && !self.persistence.has_set_aside(&path) {
             let aux = self.replication.snapshot_aux(engine);
-            self.persistence.set_dataset_aside(engine, &mut self.effects, aux, format!("forgotten-{id}.rdb"));
+            let reason = "The cluster has forgotten this node.";
+            self.persistence.set_dataset_aside(engine, &mut self.effects, aux, &path, reason);
         } else if has_work {
             let has_left = self.leave_shard(engine);
             self.cluster_state
@@ -151,7 +174,7 @@ impl Subsystems {
         } else if self.persistence.is_at_rest(engine)
             && let Some(state) = self.cluster_state.running_mut()
         {
-            (self.persistence.set_aside, state.has_dropped_dataset) = (SetAside::default(), false);
+            state.has_dropped_dataset = false;
             state.cluster.retired(engine.data.now);
         }
     }

@@ -18,6 +18,7 @@ use squall_cluster::{Cluster, ReplicationInfo};
 use squall_commands::Engine;
 use squall_commands::config::ConfigSaveBehavior;
 
+use crate::cluster::slot_migration::Recording;
 use crate::cluster::{ClusterPart, ClusterState, has_keys_of_shard, options};
 use crate::effect::{DiskDone, LinkId};
 use crate::node::subsystems::Subsystems;
@@ -91,6 +92,11 @@ impl Subsystems {
         self.cluster_state.report_records(engine);
         self.report_recorded(engine);
         self.advance_set_slot(engine);
+        self.report_secured_copies(engine);
+        self.set_foreign_keys_aside(engine);
+        if self.cluster_state.protocol().is_some_and(|cluster| cluster.migrations().is_importing()) {
+            self.keep_imports_secured(engine);
+        }
         self.report_replication(engine);
         let Some(cluster) = self.cluster_state.protocol() else { return };
         if cluster.poll_timeout() <= engine.data.now.mono {
@@ -108,10 +114,38 @@ impl Subsystems {
         for order in &state.set_slot.waiting {
             first = first.min(if self.is_acknowledged(order) { Mono(0) } else { order.until });
         }
-        if self.slot_migrator.recording.iter().any(|it| self.is_recorded(engine, it)) {
-            Mono(0)
-        } else {
-            first
+        for opened in &state.set_slot.opened {
+            first = first.min(if self.is_secured(opened.securing) { Mono(0) } else { opened.until });
+        }
+        let has_answer = self.slot_migrator.recording.iter().any(|it| self.is_recorded(engine, it))
+            || state.securing_copies.is_some_and(|request| self.is_secured(request));
+        if has_answer { Mono(0) } else { first }
+    }
+
+    /// What the cluster has asked to secure cannot be secured.
+    pub(super) fn cluster_not_secured(&mut self, engine: &Engine, cause: &str) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        // The manager repeats its order.
+        state.securing_copies = None;
+        let secured = &self.effects.gate.secured;
+        let has_failed = |it: &mut Recording| it.securing.is_some_and(|request| secured.is_before(request));
+        for Recording { job, .. } in self.slot_migrator.recording.extract_if(.., has_failed) {
+            state.cluster.migration_not_secured(job, cause, engine.data.now);
+        }
+        self.due.mark(Phase::Cluster);
+    }
+
+    /// Writes the snapshot that has to precede the deletion of foreign keys, and lets the deletion begin when it is on disk.
+    fn set_foreign_keys_aside(&mut self, engine: &mut Engine) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        let Some(path) = &state.foreign_keys else { return };
+        if self.persistence.has_set_aside(path) {
+            state.foreign_keys = None;
+            state.saves_after_purge = !engine.config.appendonly;
+        } else if !self.persistence.is_saving() {
+            let aux = self.replication.snapshot_aux(engine);
+            let reason = "This node has keys of slots that are not its own, and their owners may lack them.";
+            self.persistence.set_dataset_aside(engine, &mut self.effects, aux, path, reason);
         }
     }
 

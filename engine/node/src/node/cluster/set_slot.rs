@@ -1,10 +1,13 @@
 //! CLUSTER SETSLOT on a primary and on its replicas; see `cluster::set_slot`.
 
+use squall_clock::Mono;
 use squall_cluster::{SetSlot, Slot};
-use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
+use squall_commands::{ClientId, CommandError, CommandResult, Engine, Role, Session};
+use squall_replication::ToSecure;
 use squall_resp::{Args, Reply};
 
-use crate::cluster::set_slot::{WaitingRequest, parse};
+use crate::cluster::ClusterState;
+use crate::cluster::set_slot::{OpenedSlot, WaitingRequest, parse};
 use crate::node::subsystems::Subsystems;
 
 impl Subsystems {
@@ -29,8 +32,18 @@ impl Subsystems {
                 "ERR With site-id, slots move only as a whole: use CLUSTER MIGRATESLOTS",
             ));
         }
-        let cluster = &mut self.cluster_state.for_command()?.cluster;
+        let ClusterState { cluster, foreign_keys, lost_slots, .. } = self.cluster_state.for_command()?;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
+        // The outdated keys would mix with those that arrive.
+        if matches!(step, SetSlot::Importing(_))
+            && has_keys
+            && foreign_keys.is_some()
+            && lost_slots.contains(&slot)
+        {
+            return Err(CommandError::line(
+                "TRYAGAIN This node is still setting aside its old keys of the slot",
+            ));
+        }
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
         let tells = cluster.table().replicas_accept_set_slot();
         let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
@@ -48,7 +61,34 @@ impl Subsystems {
             return Ok(());
         }
         cluster_state.cluster.set_slot(slot, step, has_keys, engine.data.now).map_err(CommandError::line)?;
+        if !session.deny_blocking && self.secure_open_slot(step, session.id, until) {
+            session.reply_later();
+            return Ok(());
+        }
         self.answer_when_saved(session, reply)
+    }
+
+    /// If the step has opened a slot, lets the client wait until that is secured, and returns true. The target also
+    /// secures its dataset, so that the first MIGRATE does not time out while a snapshot begins the import log.
+    fn secure_open_slot(&mut self, step: SetSlot, client: ClientId, until: Mono) -> bool {
+        let securing = match step {
+            SetSlot::Importing(_) => self.request_securing(ToSecure::Keys),
+            SetSlot::Migrating(_) => self.request_securing(ToSecure::OpenSlots),
+            SetSlot::Stable | SetSlot::Owner(_) => return false,
+        };
+        if let Some(state) = self.cluster_state.running_mut() {
+            state.set_slot.opened.push(OpenedSlot { client, securing, until });
+        }
+        true
+    }
+
+    fn answer_opened_slots(&mut self, engine: &mut Engine) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        let (now, secured) = (engine.data.now.mono, &self.effects.gate.secured);
+        let is_over = |opened: &mut OpenedSlot| !secured.is_before(opened.securing) || now >= opened.until;
+        for opened in state.set_slot.opened.extract_if(.., is_over).collect::<Vec<_>>() {
+            self.effects.answer(engine, opened.client, |reply| reply.ok());
+        }
     }
 
     /// A SETSLOT in the primary's stream. In the append-only file it is ignored: nodes.conf is newer.
@@ -63,6 +103,7 @@ impl Subsystems {
     /// Applies the requests that the replicas have acknowledged, and refuses those whose time is over.
     pub(super) fn advance_set_slot(&mut self, engine: &mut Engine) {
         self.inform_new_replicas(engine);
+        self.answer_opened_slots(engine);
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         for order in std::mem::take(&mut cluster_state.set_slot.waiting) {
             if self.cluster_state.protocol().is_some_and(|cluster| order.is_settled(cluster)) {
@@ -88,10 +129,16 @@ impl Subsystems {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         let has_keys = engine.data.keys_in_slot(order.slot) > 0;
         let done = cluster_state.cluster.set_slot(order.slot, order.step, has_keys, engine.data.now);
-        match (done, cluster_state.cluster.pending_save()) {
-            (Err(error), _) => self.refuse_set_slot(engine, order, &error),
-            (Ok(()), Some(generation)) => cluster_state.waiting_for_save.push((generation, order.client)),
-            (Ok(()), None) => self.effects.answer(engine, order.client, |reply| reply.ok()),
+        if let Err(error) = done {
+            return self.refuse_set_slot(engine, order, &error);
+        }
+        if self.secure_open_slot(order.step, order.client, order.until) {
+            return;
+        }
+        let Some(cluster_state) = self.cluster_state.running_mut() else { return };
+        match cluster_state.cluster.pending_save() {
+            Some(generation) => cluster_state.waiting_for_save.push((generation, order.client)),
+            None => self.effects.answer(engine, order.client, |reply| reply.ok()),
         }
     }
 

@@ -1,8 +1,9 @@
 //! Slot migration within a turn: the steps of the migrator that need this server's commands or replicas.
 
 use bytes::BytesMut;
-use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord};
+use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RecordKind};
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
+use squall_replication::ToSecure;
 use squall_resp::Args;
 
 use crate::cluster::slot_migration::{Context, LinkEnd, Recording, SlotMigrator, records, subject_of};
@@ -43,14 +44,22 @@ impl Subsystems {
         }
         engine.note_whole_databases();
         records::write(engine, job, record);
-        self.slot_migrator.recording.push(Recording { job, end: None });
+        // The source's record needs no securing: its nodes.conf says that the slots are given away.
+        let is_import = record.is_some_and(|record| record.kind != RecordKind::Granted);
+        let securing = is_import.then(|| self.request_securing(ToSecure::Keys));
+        // The protocol would take the answer for an earlier record as that for this one.
+        self.slot_migrator.recording.retain(|earlier| earlier.job != job);
+        self.slot_migrator.recording.push(Recording { job, end: None, securing });
         self.replication.ask_replicas();
         self.cluster_state.report_records(engine);
     }
 
     pub(super) fn is_recorded(&self, engine: &Engine, recording: &Recording) -> bool {
         let Some((offset, log)) = recording.end else { return false };
-        may_move_keys(engine) && !self.effects.gate.log.is_before(log.0) && self.survives_failover(offset)
+        may_move_keys(engine)
+            && !self.effects.gate.log.is_before(log.0)
+            && self.survives_failover(offset)
+            && recording.securing.is_none_or(|request| self.is_secured(request))
     }
 
     pub(super) fn report_recorded(&mut self, engine: &Engine) {
@@ -61,8 +70,9 @@ impl Subsystems {
     }
 
     pub fn may_purge(&self, engine: &Engine) -> bool {
-        let has_lost_slots = self.cluster_state.running().is_some_and(|state| !state.lost_slots.is_empty());
-        (has_lost_slots || !self.slot_migrator.clearing.is_empty()) && may_move_keys(engine)
+        let Some(state) = self.cluster_state.running() else { return false };
+        let has_work = !state.lost_slots.is_empty() || !self.slot_migrator.clearing.is_empty();
+        has_work && state.foreign_keys.is_none() && may_move_keys(engine)
     }
 
     pub fn purge_slice(&mut self, engine: &mut Engine) {

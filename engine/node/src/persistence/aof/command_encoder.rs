@@ -12,6 +12,7 @@ use squall_store::rdb::{
 
 use super::annotation::{begin_group, end_group, put_dataset_id, put_history};
 use crate::key_copy::{Form, put_entry};
+use crate::persistence::Mark;
 
 /// Turns pieces of a snapshot into commands.
 pub(crate) struct CommandEncoder {
@@ -32,6 +33,9 @@ impl CommandEncoder {
         let mut commands = BytesMut::new();
         if let Some(dataset_id) = aux.dataset_id.as_deref() {
             put_dataset_id(&mut commands, dataset_id);
+        }
+        if let Some(history) = Mark::History.of(aux) {
+            put_position(history, None, &mut commands);
         }
         put_attachments(&aux.attachments, &mut commands);
         let options =
@@ -63,7 +67,7 @@ impl CommandEncoder {
             && let Some(position) = self.position.take()
         {
             self.select(position.stream_db.unwrap_or(0) as usize);
-            put_position(&position, &mut self.commands);
+            put_position(&position.id, Some(position.offset), &mut self.commands);
         }
         Ok(self.commands.split().freeze())
     }
@@ -77,11 +81,11 @@ impl CommandEncoder {
 
 /// An empty group that states the replication offset. Without it, a member of a group would not know after a restart how
 /// far its data goes.
-fn put_position(position: &ReplicationAux, commands: &mut BytesMut) {
+fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     let start = commands.len();
     begin_group(commands);
-    put_history(commands, ReplId::parse(position.id.as_bytes()));
-    end_group(commands, start, 0, Some(position.offset));
+    put_history(commands, ReplId::parse(id.as_bytes()));
+    end_group(commands, start, 0, offset);
 }
 
 /// What travels beside the keys. The records of a group are in `group.conf`. A site writes no such base.
@@ -94,7 +98,7 @@ fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
     for command in indexes {
         put(commands, &command.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
-    for record in slot_migrations {
+    for record in slot_migrations.iter().filter(|line| !Mark::is_mark(line)) {
         let words = ["CLUSTER", "SYNCSLOTS", "NOTE"].into_iter().chain(record.split(' '));
         put(commands, &words.map(str::as_bytes).collect::<Vec<_>>());
     }

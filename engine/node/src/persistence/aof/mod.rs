@@ -5,7 +5,8 @@
 //! - `load`, `replay`: loading at start; `load::damaged_tail`: a torn or damaged end;
 //! - `writer`: appends, syncs, and which output has to wait; `unsynced_note`: after a failed sync; `time_notes`: when
 //!   commands were written; `reader`: the log as a backup reads it;
-//! - `rewrite`, `command_encoder`: a new base, written while clients are served; `cleanup`: what it has replaced.
+//! - `rewrite`, `command_encoder`: a new base, written while clients are served; `cleanup`: what it has replaced;
+//! - `import_log`: the short-lived log of a node that has only snapshots, while keys move to it.
 //!
 //! `appendfsync` is in force once the manifest on disk names the current file. From then on a reply waits for the
 //! [`AppendLog::position`] after its request.
@@ -14,6 +15,7 @@ mod annotation;
 mod cleanup;
 mod command_encoder;
 mod first_log;
+mod import_log;
 mod info;
 mod load;
 pub(super) mod manifest;
@@ -39,6 +41,7 @@ use crate::probes::Probe;
 use cleanup::{Cleanup, IncrementSizes};
 pub(crate) use command_encoder::CommandEncoder;
 pub use first_log::first_log;
+pub(crate) use import_log::{ImportLog, LogName};
 pub(crate) use load::{LoadStep, LogLoad, LogLoaded, Replayed};
 use manifest::LogFile;
 pub(crate) use manifest::Manifest;

@@ -10,6 +10,7 @@ use squall_resp::{Args, Output};
 use squall_store::rdb::{Aux, NO_DATASET_ID, ReplicationAux};
 
 use super::scanner::{Damage, Item, Scanned, Scanner};
+use crate::persistence::Mark;
 
 pub(super) struct Replay {
     session: Session,
@@ -22,6 +23,8 @@ pub(super) struct Replay {
     /// The replication id that the file names, and the last offset that it states. None after further commands.
     history: Option<ReplId>,
     position: Option<Position>,
+    /// The last replication id that the files name, even if later commands have none.
+    last_history: Option<ReplId>,
     /// The database that is selected at that offset.
     db: usize,
     /// The metadata of the base.
@@ -60,6 +63,7 @@ impl Replay {
             unit: None,
             history: None,
             position: None,
+            last_history: None,
             db: 0,
             base: Aux::default(),
             limits: TailLimits {
@@ -118,6 +122,11 @@ impl Replay {
         self.session.transaction = None;
     }
 
+    /// A torn end is cut off, whatever `aof-load-truncated` says.
+    pub fn accept_torn_end(&mut self) {
+        self.limits.truncated = true;
+    }
+
     pub fn tail_limits(&self) -> TailLimits {
         self.limits
     }
@@ -129,7 +138,12 @@ impl Replay {
             id: position.id.to_string(),
             offset: position.offset.0,
         });
-        Aux { replication, ..self.base.clone() }
+        let mut aux = Aux { replication, ..self.base.clone() };
+        let of_base = self.base.replication.as_ref().map(|position| position.id.clone());
+        if let Some(id) = self.last_history.map(|id| id.to_string()).or(of_base) {
+            Mark::History.put(&mut aux, &id);
+        }
+        aux
     }
 
     /// Executes all complete commands of `input`, and removes them from it.
@@ -184,6 +198,7 @@ impl Replay {
             }
             Item::History(id) => {
                 self.history = id;
+                self.last_history = id.or(self.last_history);
                 // The dataset is the same under another replication id.
                 self.position = self.position.filter(|position| Some(position.id) == id);
             }

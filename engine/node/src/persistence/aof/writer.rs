@@ -209,6 +209,13 @@ impl Writer {
         }
     }
 
+    /// Closes the files without the rest. They end with a whole group, or with a torn one that a load cuts off.
+    pub fn abandon(self, effects: &mut Effects) {
+        for Target { file, .. } in self.files {
+            effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Close { file });
+        }
+    }
+
     /// The stream is copied, not shared with the backlog: the writes of many turns are appended at once, with lines
     /// between them that only this file has. Long commands are shared, and appended in slices.
     pub fn record(&mut self, recorded: &Recorded<'_>, timestamps: bool, now: Now) {

@@ -161,6 +161,7 @@ impl World {
             retry_delay: Nanos::from_secs(1),
             renamed_by_stream: false,
             site: None,
+            secures_on_request: false,
             expected_node: None,
         };
         self.hang_up_uplink(at);

@@ -41,7 +41,7 @@ impl LogLoad {
         if !self.is_last_with_content() || holds_whole_command(&self.input) {
             return self.fail(effects, &path, &format!("{what}, and more follows"));
         }
-        if !self.replay.tail_limits().truncated || self.is_preload {
+        if !self.replay.tail_limits().truncated || self.origin == Origin::Preload {
             return self.fail(effects, &path, &format!("{what}; {ADVICE}"));
         }
         effects.warning(format!(
@@ -105,7 +105,7 @@ impl LogLoad {
         let is_end = self.input.len() as u64 <= TAIL_BYTES_MAX && self.is_last_with_content();
         let is_unsynced = self.synced_bytes().map(|synced_bytes| synced_bytes <= damage.offset);
         let may_cut = is_end
-            && !self.is_preload
+            && self.origin != Origin::Preload
             && match is_unsynced {
                 Some(is_unsynced) => is_unsynced && (truncated || self.is_short_garbage(judging)),
                 None => self.is_short_garbage(judging) || (truncated && self.is_zeros(judging)),

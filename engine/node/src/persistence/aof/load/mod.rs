@@ -5,6 +5,7 @@
 
 mod damaged_tail;
 mod other_files;
+mod resume;
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -20,7 +21,7 @@ use super::manifest::Manifest;
 use super::replay::Replay;
 pub(crate) use super::replay::Replayed;
 use super::scanner::{Damage, DamageKind};
-use super::{AppendLog, FileNames, LogFile, Sizes};
+use super::{AppendLog, FileNames, LogFile, LogName, Sizes};
 use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
@@ -31,8 +32,7 @@ use damaged_tail::TailCheck;
 
 pub(crate) struct LogLoad {
     names: FileNames,
-    /// The files are those of `preload-file`, and must not be changed.
-    is_preload: bool,
+    origin: Origin,
     /// Set if the node has the dataset already, so that the files need not be read.
     pub in_memory: Option<Aux>,
     stage: Stage,
@@ -46,6 +46,16 @@ pub(crate) struct LogLoad {
     replay: Replay,
     started: Mono,
     next_note: Mono,
+}
+
+/// Which files are loaded. Only the append-only file is continued afterwards.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    AppendOnlyFile,
+    /// Those of `preload-file`, which must not be changed.
+    Preload,
+    /// A snapshot, and the import log that begins with this file.
+    ImportLog(LogName),
 }
 
 /// A file that holds a part of the dataset.
@@ -64,6 +74,10 @@ enum Content {
 
 enum Stage {
     Manifest(FileRead),
+    /// Looks for the files of an import log.
+    Listing {
+        ticket: DiskTicket,
+    },
     /// There is no manifest. There may be a single file, as written up to Redis 6.
     Predecessor {
         ticket: DiskTicket,
@@ -140,7 +154,7 @@ impl LogLoad {
     fn new(engine: &mut Engine) -> LogLoad {
         LogLoad {
             names: FileNames::of(&engine.config),
-            is_preload: false,
+            origin: Origin::AppendOnlyFile,
             in_memory: None,
             stage: Stage::Over,
             manifest: Manifest::default(),
@@ -160,6 +174,7 @@ impl LogLoad {
             Stage::Manifest(reading) => reading.owns(own),
             Stage::Naming(replacement, _) => replacement.owns(own),
             Stage::Predecessor { ticket, .. }
+            | Stage::Listing { ticket }
             | Stage::Steps { ticket, .. }
             | Stage::Measuring { ticket, .. }
             | Stage::Asking { ticket, .. }
@@ -204,11 +219,14 @@ impl LogLoad {
             Stage::Manifest(mut reading) => match reading.advance(effects, done) {
                 None => self.stage = Stage::Manifest(reading),
                 Some(Ok(text)) => return self.take_manifest(effects, &text),
-                Some(Err(error)) if error.kind == ErrorKind::NotFound && !self.is_preload => {
+                Some(Err(error))
+                    if error.kind == ErrorKind::NotFound && self.origin == Origin::AppendOnlyFile =>
+                {
                     self.look_for_predecessor(effects)
                 }
                 Some(Err(error)) => return self.fail(effects, &self.names.manifest(), &error.message),
             },
+            Stage::Listing { .. } => return self.take_listing(effects, done.result),
             Stage::Predecessor { file, .. } => match done.result {
                 Ok(_) => self.adopt_predecessor(effects, file),
                 Err(error) if error.kind == ErrorKind::NotFound => return Some(LogLoaded::NoLog),
@@ -334,6 +352,9 @@ impl LogLoad {
     fn begin_reading(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.current = 0;
         self.replay = Replay::beginning(engine);
+        if matches!(self.origin, Origin::ImportLog(_)) {
+            self.replay.accept_torn_end();
+        }
         self.begin_file(effects);
     }
 
@@ -551,7 +572,9 @@ impl LogLoad {
                 engine.drop_dataset();
                 self.measure_all(effects);
             }
-            Then::OpenLast if self.is_preload => return Some(self.end_preload(engine, effects)),
+            Then::OpenLast if self.origin != Origin::AppendOnlyFile => {
+                return Some(self.end_other(engine, effects));
+            }
             Then::OpenLast => {
                 let (file, path) = (effects.next_file(), self.names.unsynced_note());
                 let open = DiskOp::Open { file, path, mode: OpenFor::Reading };
@@ -565,60 +588,6 @@ impl LogLoad {
             Then::Resume(file) => return Some(self.resume(engine, log, effects, file)),
         }
         None
-    }
-
-    /// Opens the last increment for appending, or creates the first.
-    fn open_last(&mut self, effects: &mut Effects) {
-        let file = effects.next_file();
-        if let Some(entry) = self.manifest.increments.last() {
-            let path = self.names.path_of(entry);
-            self.take_steps(
-                effects,
-                // Data that another process left in the kernel's memory counts as durable from here on, unless a sync
-                // failed.
-                [DiskOp::Open { file, path, mode: OpenFor::Appending }, DiskOp::Sync { file }],
-                Then::Resume(file),
-            );
-            return;
-        }
-        let entry = self.names.next_increment();
-        let path = self.names.path_of(&entry);
-        self.manifest = self.manifest.extended(entry);
-        self.sources.push(Source { path: path.clone(), file, size_bytes: 0 });
-        let steps = [
-            DiskOp::Open { file, path, mode: OpenFor::Replacing },
-            DiskOp::SyncDir { path: self.names.directory.clone() },
-        ];
-        self.take_steps(effects, steps, Then::NameIncrement(file));
-    }
-
-    fn resume(
-        &mut self,
-        engine: &mut Engine,
-        log: &mut AppendLog,
-        effects: &mut Effects,
-        file: FileId,
-    ) -> LogLoaded {
-        let (last, earlier) = self.sources.split_last().expect("a log has files");
-        let sizes = Sizes {
-            earlier_bytes: earlier.iter().map(|source| source.size_bytes).sum(),
-            last_bytes: last.size_bytes,
-        };
-        self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
-        log.note_increments(self.sources.iter().map(|source| (source.path.as_str(), source.size_bytes)));
-        log.resume(self.manifest.clone(), file, last.path.clone(), sizes, engine.data.now.mono);
-        if log.is_distrusted() {
-            effects.probe(Probe::LogSyncFailed);
-            effects.warning(
-                "A sync of the append-only file has failed. What it holds may not be on the disk, so no write is taken \
-                 until the dataset is in another base.",
-            );
-        }
-        let seconds = engine.data.now.mono.since(self.started).as_micros() as f64 / 1e6;
-        let keys = engine.data.keyspace.len();
-        effects.notice(format!("DB loaded from append only file: {keys} keys, {seconds:.3} seconds"));
-        let aux = self.replay.aux();
-        LogLoaded::Complete(Loaded { aux, keys: keys as u64, ..Loaded::default() })
     }
 
     fn fail(&self, effects: &mut Effects, path: &str, what: &str) -> Option<LogLoaded> {

@@ -1,4 +1,5 @@
-//! Files that are loaded in the place of the log: a single append-only file of Redis 6, and `preload-file`.
+//! Files that are loaded in the place of the log: a single append-only file of Redis 6, `preload-file`, and a
+//! snapshot with its import log.
 
 use super::*;
 use crate::atomic_file::directory_of;
@@ -12,7 +13,7 @@ impl LogLoad {
             "The dataset is that of {path}, at every start until 'preload-file' is removed"
         ));
         let name = path.rsplit('/').next().unwrap_or(path);
-        let mut load = LogLoad { is_preload: true, ..LogLoad::new(engine) };
+        let mut load = LogLoad { origin: Origin::Preload, ..LogLoad::new(engine) };
         load.names.directory = directory_of(path).to_owned();
         if let Some(stem) = name.strip_suffix(".manifest") {
             load.names.file = stem.to_owned();
@@ -23,12 +24,49 @@ impl LogLoad {
         load
     }
 
-    /// The dataset continues no history. If there is to be an append-only file, a new base follows.
-    pub(super) fn end_preload(&mut self, engine: &Engine, effects: &mut Effects) -> LogLoaded {
-        let mut loaded =
-            Loaded { aux: self.replay.aux(), keys: engine.data.keyspace.len() as u64, ..Loaded::default() };
-        loaded.aux.replication = None;
-        effects.notice(format!("DB loaded from preload-file: {} keys", loaded.keys));
+    /// Loads `dbfilename`, which names `first`, and the files of the import log from that one on.
+    pub fn begin_with_import_log(engine: &mut Engine, effects: &mut Effects, first: LogName) -> LogLoad {
+        let mut load = LogLoad { origin: Origin::ImportLog(first), ..LogLoad::new(engine) };
+        ".".clone_into(&mut load.names.directory);
+        load.names.file.clone_from(&engine.config.dbfilename);
+        let list = DiskOp::List { path: load.names.directory.clone() };
+        load.stage = Stage::Listing { ticket: effects.disk(DiskOwner::LogLoad, DiskQueue::Load, list) };
+        load
+    }
+
+    /// The log ends before the first file that is missing. A snapshot that was copied elsewhere has no log at all.
+    pub(super) fn take_listing(
+        &mut self,
+        effects: &mut Effects,
+        listing: Result<DiskResult, DiskError>,
+    ) -> Option<LogLoaded> {
+        let Origin::ImportLog(first) = self.origin else { unreachable!("only an import log is looked for") };
+        let names = match listing {
+            Ok(DiskResult::Names(names)) => names,
+            Ok(other) => unreachable!("the disk answered {other:?} to a listing"),
+            Err(error) => return self.fail(effects, &self.names.directory, &error.message),
+        };
+        let snapshot = &self.names.file;
+        let series = std::iter::successors(Some(first), |file| Some(file.next()));
+        let paths = series.map(|file| file.path(snapshot)).take_while(|path| names.contains(path));
+        let increments = paths.zip(1..).map(|(path, sequence)| LogFile::new(path, sequence)).collect();
+        self.manifest =
+            Manifest { base: Some(LogFile::new(snapshot.clone(), 1)), increments, history: Vec::new() };
+        self.measure_all(effects);
+        None
+    }
+
+    /// These files are not continued. If there is to be an append-only file, a new base follows.
+    pub(super) fn end_other(&mut self, engine: &Engine, effects: &mut Effects) -> LogLoaded {
+        let keys = engine.data.keyspace.len() as u64;
+        let mut loaded = Loaded { aux: self.replay.aux(), keys, ..Loaded::default() };
+        if self.origin == Origin::Preload {
+            // The dataset continues no history.
+            loaded.aux.replication = None;
+            effects.notice(format!("DB loaded from preload-file: {keys} keys"));
+        } else {
+            effects.notice(format!("DB loaded from disk, with the log of imported keys: {keys} keys"));
+        }
         LogLoaded::Complete(loaded)
     }
 
@@ -55,6 +93,6 @@ impl LogLoad {
     /// Whether the current file is a single file as written up to Redis 6, whose name has no number.
     pub(super) fn is_predecessor(&self) -> bool {
         let base = self.manifest.base.as_ref().filter(|_| self.manifest.increments.is_empty());
-        !self.is_preload && base.is_some_and(|base| base.name == self.names.file)
+        self.origin == Origin::AppendOnlyFile && base.is_some_and(|base| base.name == self.names.file)
     }
 }

@@ -1,0 +1,210 @@
+//! Securing: a shard makes what it has survive a loss of power of all its nodes, before another shard deletes its own
+//! copy of it.
+//!
+//! Persistence promises how old a *write* can be that a crash loses. A key that moves between shards is a new write at
+//! its target, however long ago its source has saved it. So without securing, a crash after a move would lose keys of any
+//! age. These wait for it:
+//!
+//! - the target's ACCEPTED and READY in an atomic migration;
+//! - the replies to SETSLOT IMPORTING and MIGRATING, and to the RESTORE that MIGRATE sends;
+//! - the manager's order to take a copy from a shard.
+//!
+//! Requests are numbered. One round runs at a time, and serves all requests that were made before it began. It waits for
+//! this node's dataset (`persistence::securing`), for its nodes.conf, and at a primary for the same of its replicas. They
+//! are included because any of them may be elected after the crash.
+
+use std::task::Poll;
+
+use squall_clock::{Mono, Nanos};
+use squall_commands::{ClientId, Engine, Session};
+use squall_replication::{SecuringReplica, ToSecure};
+
+use super::subsystems::Subsystems;
+use super::turn::Phase;
+use crate::effect::{Effect, LinkId};
+use crate::persistence::DiskGoal;
+
+/// A replica that has connected since the last request has not read it, so it is repeated.
+const ASK_PERIOD: Nanos = Nanos::from_millis(500);
+/// A group needs only a majority, and does not wait for a member that has missed its acknowledgements for so long.
+const MEMBER_SILENCE_MAX: Nanos = Nanos::from_secs(3);
+
+#[derive(Default)]
+pub(crate) struct Securing {
+    /// The number of the latest request.
+    requested: u64,
+    /// The most that the requests ask for which no round serves yet.
+    next: Option<ToSecure>,
+    /// At a replica: the connection that has brought the latest of these requests.
+    asked_over: Option<LinkId>,
+    round: Option<Round>,
+    /// When the latest round began.
+    began: Mono,
+}
+
+struct Round {
+    /// The number of the latest request that it serves.
+    serves: u64,
+    what: ToSecure,
+    /// Each of these two is None once it is on disk.
+    dataset: Option<DiskGoal>,
+    nodes_conf: Option<u64>,
+    /// At a primary: the offset after its first request to the replicas, and when it has last sent one.
+    asked: Option<(u64, Mono)>,
+    /// At a replica: the connection to answer over, and the offset to name.
+    answer: Option<(LinkId, u64)>,
+}
+
+impl Securing {
+    #[inline]
+    pub fn is_busy(&self) -> bool {
+        self.next.is_some() || self.round.is_some()
+    }
+}
+
+impl Subsystems {
+    /// Asks to secure all that has happened until the end of this turn. Returns the number for `is_secured`.
+    pub fn request_securing(&mut self, what: ToSecure) -> u64 {
+        self.securing.next = self.securing.next.max(Some(what));
+        self.securing.requested += 1;
+        self.due.mark(Phase::Persist);
+        self.securing.requested
+    }
+
+    /// Whether that request is answered. Those who wait for one that fails are told before this is true.
+    pub fn is_secured(&self, request: u64) -> bool {
+        !self.effects.gate.secured.is_before(request)
+    }
+
+    /// The batch of this client has brought a key that its source deletes when it gets the reply.
+    #[cold]
+    pub(super) fn hold_until_secured(&mut self, engine: &mut Engine, session: &mut Session) {
+        engine.has_taken_moved_key = false;
+        let request = self.request_securing(ToSecure::Keys);
+        self.effects.gate.hold_until_secured(session, request);
+    }
+
+    /// This replica's primary has asked over the connection `link`.
+    pub(super) fn secure_for_primary(&mut self, what: ToSecure, link: LinkId) {
+        self.securing.asked_over = Some(link);
+        self.request_securing(what);
+    }
+
+    /// While a copy of slots arrives, a round each second keeps the import logs of the shard going and synced. Little is
+    /// then left to do when requests are paused for the handover.
+    pub(super) fn keep_imports_secured(&mut self, engine: &Engine) {
+        self.persistence.expect_imports(engine);
+        let has_rested = engine.data.now.mono.since(self.securing.began) >= Nanos::from_secs(1);
+        if has_rested && !self.securing.is_busy() && !self.replication.is_following() {
+            self.request_securing(ToSecure::Keys);
+        }
+    }
+
+    /// Ends the rounds that are done, and begins the next one. All writes are flushed by now.
+    pub(super) fn poll_securing(&mut self, engine: &mut Engine) {
+        while let Some(mut round) = self.securing.round.take().or_else(|| self.begin_round(engine)) {
+            match self.poll_round(engine, &mut round) {
+                Poll::Pending => return self.securing.round = Some(round),
+                Poll::Ready(result) => self.end_round(engine, &round, result),
+            }
+        }
+    }
+
+    fn begin_round(&mut self, engine: &Engine) -> Option<Round> {
+        // A suspended script has changed the dataset, and no log has its writes yet.
+        let what = self.securing.next.take_if(|_| !engine.scripts.is_suspended())?;
+        self.securing.began = engine.data.now.mono;
+        Some(Round {
+            serves: self.securing.requested,
+            what,
+            dataset: (what == ToSecure::Keys).then(|| self.persistence.begin_securing()),
+            nodes_conf: self.cluster_state.protocol().and_then(|cluster| cluster.pending_save()),
+            asked: None,
+            answer: self.securing.asked_over.take().map(|link| (link, self.replication.offset())),
+        })
+    }
+
+    fn poll_round(&mut self, engine: &mut Engine, round: &mut Round) -> Poll<Result<(), String>> {
+        if let Some(goal) = round.dataset
+            && self.persistence.poll_securing(engine, goal)?.is_ready()
+        {
+            round.dataset = None;
+        }
+        let cluster = self.cluster_state.protocol();
+        round.nodes_conf.take_if(|generation| cluster.is_none_or(|it| !it.is_saving(*generation)));
+        let have_replicas_secured = self.replication.is_following() || self.poll_replicas(engine, round);
+        match round.dataset.is_none() && round.nodes_conf.is_none() && have_replicas_secured {
+            true => Poll::Ready(Ok(())),
+            false => Poll::Pending,
+        }
+    }
+
+    /// Asks the replicas if that is due. True when enough of them have answered.
+    fn poll_replicas(&mut self, engine: &mut Engine, round: &mut Round) -> bool {
+        let now = engine.data.now.mono;
+        let awaited = round.asked.map_or(u64::MAX, |(offset, _)| offset);
+        let replicas: Vec<SecuringReplica> = self.replication.securing_replicas(awaited, now).collect();
+        let is_done = match self.group_state.running() {
+            // Any majority that elects a primary then includes a member that has the keys.
+            Some(state) => {
+                let copies = 1 + replicas.iter().filter(|replica| replica.is_done).count();
+                let is_awaited = |it: &SecuringReplica| !it.is_done && it.silent_for < MEMBER_SILENCE_MAX;
+                copies > state.group.members().len() / 2 && !replicas.iter().any(is_awaited)
+            }
+            None => replicas.iter().all(|replica| replica.is_done),
+        };
+        let may_ask = !replicas.is_empty() && round.asked.is_none_or(|(_, at)| now >= at + ASK_PERIOD);
+        if !is_done
+            && may_ask
+            && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, round.what)
+        {
+            round.asked = Some((awaited.min(offset), now));
+        }
+        is_done
+    }
+
+    fn end_round(&mut self, engine: &mut Engine, round: &Round, result: Result<(), String>) {
+        // A replica answers also if its disk fails. Otherwise one broken disk would stop every move to the shard, and the
+        // drain of that very node.
+        if let Some(answer) = round.answer {
+            self.replication.answer_secured(engine, &mut self.persistence, &mut self.effects, answer);
+        }
+        match result {
+            Ok(()) => self.effects.release_secured(round.serves),
+            Err(cause) => self.fail_securing(engine, &cause),
+        }
+    }
+
+    /// The role has changed. Whoever leads the shard now may not have the keys that were to be secured.
+    pub(super) fn cancel_securing(&mut self, engine: &mut Engine) {
+        if self.securing.is_busy() {
+            self.fail_securing(engine, "its role has changed");
+        }
+    }
+
+    /// Fails all requests that have no answer yet.
+    fn fail_securing(&mut self, engine: &mut Engine, cause: &str) {
+        let Securing { requested, began, .. } = self.securing;
+        self.securing = Securing { requested, began, ..Securing::default() };
+        // The source keeps a key for which it gets no reply. An error would claim that this node has not stored it.
+        let unanswered = self.effects.gate.secured.take_clients();
+        self.close_without_reply(engine, unanswered);
+        self.cluster_not_secured(engine, cause);
+        self.effects.release_secured(requested);
+    }
+
+    /// Closes clients without the replies that wait for them.
+    pub(super) fn close_without_reply(
+        &mut self,
+        engine: &mut Engine,
+        clients: impl Iterator<Item = ClientId>,
+    ) {
+        for id in clients {
+            if let Some(client) = engine.clients.get_mut(id) {
+                client.output.clear();
+                client.session.close_after_reply = true;
+                self.effects.push(Effect::CloseClient(id));
+            }
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The end of a load of the append-only file: its last increment is opened, and the log goes on there.
+
+use super::*;
+
+impl LogLoad {
+    /// Opens the last increment for appending, or creates the first.
+    pub(super) fn open_last(&mut self, effects: &mut Effects) {
+        let file = effects.next_file();
+        if let Some(entry) = self.manifest.increments.last() {
+            let path = self.names.path_of(entry);
+            self.take_steps(
+                effects,
+                // Data that another process left in the kernel's memory counts as durable from here on, unless a sync
+                // failed.
+                [DiskOp::Open { file, path, mode: OpenFor::Appending }, DiskOp::Sync { file }],
+                Then::Resume(file),
+            );
+            return;
+        }
+        let entry = self.names.next_increment();
+        let path = self.names.path_of(&entry);
+        self.manifest = self.manifest.extended(entry);
+        self.sources.push(Source { path: path.clone(), file, size_bytes: 0 });
+        let steps = [
+            DiskOp::Open { file, path, mode: OpenFor::Replacing },
+            DiskOp::SyncDir { path: self.names.directory.clone() },
+        ];
+        self.take_steps(effects, steps, Then::NameIncrement(file));
+    }
+
+    pub(super) fn resume(
+        &mut self,
+        engine: &mut Engine,
+        log: &mut AppendLog,
+        effects: &mut Effects,
+        file: FileId,
+    ) -> LogLoaded {
+        let (last, earlier) = self.sources.split_last().expect("a log has files");
+        let sizes = Sizes {
+            earlier_bytes: earlier.iter().map(|source| source.size_bytes).sum(),
+            last_bytes: last.size_bytes,
+        };
+        self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
+        log.note_increments(self.sources.iter().map(|source| (source.path.as_str(), source.size_bytes)));
+        log.resume(self.manifest.clone(), file, last.path.clone(), sizes, engine.data.now.mono);
+        if log.is_distrusted() {
+            effects.probe(Probe::LogSyncFailed);
+            effects.warning(
+                "A sync of the append-only file has failed. What it holds may not be on the disk, so no write is taken \
+                 until the dataset is in another base.",
+            );
+        }
+        let seconds = engine.data.now.mono.since(self.started).as_micros() as f64 / 1e6;
+        let keys = engine.data.keyspace.len();
+        effects.notice(format!("DB loaded from append only file: {keys} keys, {seconds:.3} seconds"));
+        let aux = self.replay.aux();
+        LogLoaded::Complete(Loaded { aux, keys: keys as u64, ..Loaded::default() })
+    }
+}

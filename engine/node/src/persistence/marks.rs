@@ -1,0 +1,40 @@
+//! Marks: short facts about a snapshot that only this server reads back, such as the import log that continues it.
+//!
+//! A mark is a line `name=value` in the auxiliary field that holds the records of slot migrations. Every release skips
+//! the lines of that field that have no space, so a marked snapshot opens anywhere.
+
+use squall_store::rdb::Aux;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Mark {
+    /// The first file of the import log that continues the snapshot.
+    ImportLog,
+    /// The replication id, in a snapshot that has no replication offset.
+    History,
+    /// The server went on after the snapshot, so replicas may have later writes.
+    Interim,
+}
+
+impl Mark {
+    fn name(self) -> &'static str {
+        match self {
+            Mark::ImportLog => "import-log",
+            Mark::History => "history",
+            Mark::Interim => "interim",
+        }
+    }
+
+    pub fn put(self, aux: &mut Aux, value: &str) {
+        aux.attachments.slot_migrations.push(format!("{}={value}", self.name()));
+    }
+
+    /// The value that was put last.
+    pub fn of(self, aux: &Aux) -> Option<&str> {
+        let mut lines = aux.attachments.slot_migrations.iter().rev();
+        lines.find_map(|line| line.strip_prefix(self.name())?.strip_prefix('='))
+    }
+
+    pub fn is_mark(line: &str) -> bool {
+        !line.contains(' ')
+    }
+}

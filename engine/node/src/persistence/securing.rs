@@ -1,0 +1,61 @@
+//! Makes the dataset as it is now survive a loss of power, by whichever means this node has: its append-only file, or an
+//! import log if it keeps only snapshots. `node::securing` decides when.
+
+use std::task::Poll;
+
+use squall_commands::Engine;
+
+use super::{LogPosition, Persistence};
+
+/// The dataset of one moment, as a position in each log. `appendonly` may change before the position is reached.
+#[derive(Clone, Copy)]
+pub(crate) struct DiskGoal {
+    log: LogPosition,
+    import_log: LogPosition,
+}
+
+impl Persistence {
+    /// Whether a restart would find a dataset. A node without save points has one if somebody has sent it SAVE.
+    pub fn keeps_files(&self, engine: &Engine) -> bool {
+        engine.config.appendonly || !engine.config.save.is_empty() || self.has_snapshot
+    }
+
+    /// Begins to secure all writes that have been recorded.
+    pub fn begin_securing(&mut self) -> DiskGoal {
+        self.log.sync_soon();
+        self.import_log.sync_soon();
+        DiskGoal { log: self.log.position(), import_log: self.import_log.position() }
+    }
+
+    /// Whether these writes are secured. The error says why they cannot be now.
+    pub fn poll_securing(&mut self, engine: &Engine, goal: DiskGoal) -> Poll<Result<(), String>> {
+        let now = engine.data.now.mono;
+        let (is_durable, failure) = if engine.config.appendonly {
+            let no_base = self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
+            (self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))
+        } else if self.keeps_files(engine) {
+            self.import_log.want(now);
+            let failure = self.import_log.failure(now).filter(|_| !self.import_log.is_recording());
+            (self.import_log.durable() >= Some(goal.import_log), failure)
+        } else {
+            (true, None)
+        };
+        match failure {
+            _ if is_durable => Poll::Ready(Ok(())),
+            Some(reason) => Poll::Ready(Err(reason.to_owned())),
+            None => Poll::Pending,
+        }
+    }
+
+    /// Keeps the import log going while keys are on their way, however long the copy takes.
+    pub fn expect_imports(&mut self, engine: &Engine) {
+        if self.import_log.is_recording() {
+            self.import_log.want(engine.data.now.mono);
+        }
+    }
+
+    /// Whether a snapshot should begin for the import log.
+    pub fn wants_snapshot_for_imports(&self, engine: &Engine) -> bool {
+        !self.is_saving() && !engine.data.loading && self.import_log.wants_snapshot(engine.data.now.mono)
+    }
+}

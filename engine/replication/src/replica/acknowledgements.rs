@@ -1,0 +1,46 @@
+//! What a replica tells its primary about its progress.
+//!
+//! ```text
+//! REPLCONF ACK <applied> [FACK <in the append-only file, on disk>] [SECURED <secured on request>]
+//! ```
+
+use squall_clock::{Mono, Nanos};
+
+use super::{ACK_DELAY_MAX, KEEPALIVE_PERIOD, Replica};
+use crate::ReplOffset;
+
+impl Replica {
+    /// Sends the applied offset: each second, and when the primary asks for it.
+    pub fn acknowledge(&mut self, now: Mono) {
+        assert!(self.is_streaming(), "the link is streaming");
+        self.next_keepalive = now + self.ack_repeat_delay.unwrap_or(KEEPALIVE_PERIOD);
+        self.ack_repeat_delay =
+            self.ack_repeat_delay.map(|after| Nanos(after.0 * 2)).filter(|after| *after < KEEPALIVE_PERIOD);
+        let offset = self.position.expect("a stream has a position").offset;
+        let applied = offset.to_string();
+        let durable = self.durable_offset.map(|durable| durable.min(offset).to_string());
+        let secured = self.secured_offset.map(|secured| secured.to_string());
+        let mut words: Vec<&[u8]> = vec![b"REPLCONF", b"ACK", applied.as_bytes()];
+        if let Some(durable) = &durable {
+            words.extend([b"FACK", durable.as_bytes()]);
+        }
+        if let Some(secured) = &secured {
+            words.extend([b"SECURED", secured.as_bytes()]);
+        }
+        self.send_command(&words);
+    }
+
+    /// The append-only file is on disk up to this offset; `None` without such a file.
+    pub fn set_durable_offset(&mut self, durable: Option<ReplOffset>, now: Mono) {
+        if std::mem::replace(&mut self.durable_offset, durable) != durable {
+            self.next_keepalive = self.next_keepalive.min(now + ACK_DELAY_MAX);
+        }
+    }
+
+    /// What the primary has asked this server to secure is secured up to this offset. The primary is told at once,
+    /// because requests may be paused until it knows.
+    pub fn note_secured(&mut self, offset: ReplOffset, now: Mono) {
+        self.secured_offset = Some(offset);
+        self.acknowledge(now);
+    }
+}
