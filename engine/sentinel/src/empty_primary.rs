@@ -41,12 +41,17 @@ impl Group {
     /// Whether the primary has just started with another dataset than the group's.
     pub fn primary_may_be_empty(&self) -> bool {
         let primary = self.primary();
-        let is_recent = primary.info.uptime_seconds <= (self.failover_timeout() + GRACE).as_secs();
         let has_changed = match (&self.dataset, &primary.info.dataset) {
             (Some(known), Some(reported)) => known != reported,
             _ => primary.seen_before_restart.is_some(),
         };
-        has_changed && is_recent && !self.settings.is_redis_compatible
+        has_changed && self.primary_has_just_started()
+    }
+
+    /// Whether the primary may still be replaced for what it has lost in its restart.
+    pub fn primary_has_just_started(&self) -> bool {
+        let is_recent = self.primary().info.uptime_seconds <= (self.failover_timeout() + GRACE).as_secs();
+        is_recent && !self.settings.is_redis_compatible
     }
 
     /// Whether the primary names another dataset than the group's, and may still be replaced for it.
@@ -62,6 +67,7 @@ impl Group {
             (None, true) => {
                 replica.was_linked && replica.info.replication_id != self.primary().info.replication_id
             }
+            _ if replica.refuses_as_outdated(self.primary()) => true,
             _ => replica.info.refuses_dataset && replica.linked_at.is_some(),
         }
     }
@@ -80,9 +86,10 @@ impl Group {
                 && self.has_fresh_data(core, replica)
         };
         let is_unfollowed = || self.replicas().all(|replica| replica.is_down() || !replica.info.is_linked);
-        self.primary_may_be_empty()
+        let is_empty = self.primary_may_be_empty()
             && (self.primary_has_other_dataset() || is_unfollowed())
-            && self.replicas().any(can_lead)
+            && self.replicas().any(can_lead);
+        is_empty || self.primary_is_outdated(core)
     }
 
     /// Whether a failover may promote the replica without an operator. One that has only the data of an empty primary

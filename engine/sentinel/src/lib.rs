@@ -8,7 +8,7 @@
 //! - `link`: connections to servers and sentinels, and the requests on them; `server_info`: replies to INFO;
 //! - `hello`: the messages by which sentinels find each other and spread configurations;
 //! - `detection`: when a server is down, subjectively and objectively; `votes`: who leads a failover;
-//! - `empty_primary`: a primary that has restarted without its data;
+//! - `empty_primary`: a primary that has restarted without its data; `outdated_primary`: with older data;
 //! - `failover`: the steps of a failover, and the choice of the replica; `reconfiguration`: servers with a wrong role;
 //! - `clients`, `users`, `commands`: clients of this sentinel; `events`: what they, the log and scripts are told;
 //! - `scripts`: the queue of scripts.
@@ -36,6 +36,7 @@ mod group;
 mod hello;
 mod link;
 mod options;
+mod outdated_primary;
 mod peer;
 mod reconfiguration;
 mod scripts;

@@ -76,7 +76,7 @@ impl Group {
         match role {
             Role::Primary if is_primary => {}
             Role::Primary => self.replica_is_primary(core, address),
-            Role::Replica if is_primary => {}
+            Role::Replica if is_primary => self.primary_is_replica(core, has_kept_role(core, self.primary())),
             Role::Replica => self.replica_is_replica(core, address),
         }
     }
@@ -93,9 +93,8 @@ impl Group {
         if self.is_being_promoted(address) {
             return self.promoted(core, address);
         }
-        let timeout = Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0);
         let server = &self.servers[address];
-        let is_overdue = core.now.mono.since(server.reported_at) > timeout && !server.is_down();
+        let is_overdue = has_kept_role(core, server);
         // No newer configuration names an empty server, and each write that it acknowledges is lost.
         let is_due = is_overdue || self.has_interim_dataset(server);
         if is_due && self.failover.is_none() && self.primary_is_sane(core) {
@@ -160,4 +159,10 @@ impl Group {
             && !self.primary_has_other_dataset()
             && primary.info_at.is_some_and(|at| core.now.mono.since(at) < age_max)
     }
+}
+
+/// Whether the server has reported its role for so long that a newer configuration would have arrived by now.
+fn has_kept_role(core: &Core, server: &Server) -> bool {
+    let timeout = Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0);
+    core.now.mono.since(server.reported_at) > timeout && !server.is_down()
 }

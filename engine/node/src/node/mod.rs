@@ -4,6 +4,7 @@
 //! - `timers`: what is due when; `scheduler`: long work, in slices;
 //! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
 //! - `cluster`, `group`, `site`: what these protocols decide, carried out;
+//! - `securing`: keys that move to this shard are made durable before their source deletes them;
 //! - `previews`: which less tested parts are in use;
 //! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
 //!

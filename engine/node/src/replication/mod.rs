@@ -4,7 +4,7 @@
 //! - `replicas`: PSYNC and REPLCONF from replicas, and the stream to them;
 //! - `full_sync`, `snapshot_file`: the dataset on its way to replicas;
 //! - `primary_link`, `stream`: the link to a primary, and the commands that arrive over it; `incoming_dataset`: a
-//!   dataset that is received; `dataset_id`: whether it may replace the old one;
+//!   dataset that is received; `dataset_id`, `generation`: whether it may replace the old one;
 //! - `empty_start`: whether a primary that starts may have lost its disk;
 //! - `upstream`: what this server does with all that arrives;
 //! - `rewind`: a replica whose history has parted from its primary's;
@@ -20,6 +20,7 @@ mod dataset_id;
 mod empty_start;
 mod failover;
 mod full_sync;
+mod generation;
 mod group;
 mod incoming_dataset;
 mod options;
@@ -51,6 +52,7 @@ use self::dataset_id::{DatasetId, Origin};
 use self::empty_start::EmptyStart;
 use self::failover::Failover;
 use self::full_sync::FullSync;
+use self::generation::{Generation, is_plain};
 use self::primary_link::{FollowReason, PrimaryLink};
 use self::rewind::Rewind;
 pub(crate) use self::stream::StreamInput;
@@ -96,6 +98,8 @@ pub(crate) struct Replication {
     next_replica_check: Mono,
     /// Offset of the dataset at start: zero without a dataset, none if unknown.
     offset_at_start: Option<u64>,
+    /// The generation in which this server goes on if it starts as a primary.
+    generation_at_start: Generation,
     /// This member of a group is the primary.
     has_led: bool,
     /// The offset after the last write, or the one at which this primary began.
@@ -122,7 +126,7 @@ const REPLICA_CHECK_PERIOD: Nanos = Nanos::from_millis(500);
 
 impl Replication {
     pub fn new(engine: &mut Engine) -> Replication {
-        let id = fresh_id(engine);
+        let id = Generation::default().new_id(engine);
         let mut replication = Replication {
             primary: Primary::new(options::primary_options(&engine.config), id, engine.data.now.mono),
             upstream: Upstream::None,
@@ -142,6 +146,7 @@ impl Replication {
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,
             offset_at_start: None,
+            generation_at_start: Generation::default(),
             has_led: false,
             last_write: 0,
             new_group_records: None,
@@ -168,12 +173,16 @@ impl Replication {
     /// offset any more.
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
-        let is_plain = !engine.config.cluster_enabled && engine.config.group_members.is_empty();
-        self.empty_start = is_plain.then(|| EmptyStart::new(engine.data.now.mono, loaded.is_some()));
+        self.empty_start = is_plain(engine).then(|| EmptyStart::new(engine.data.now.mono, loaded.is_some()));
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
             None => Some(0),
         };
+        if let Some(loaded) = loaded.filter(|_| is_plain(engine)) {
+            self.generation_at_start = Generation::of_file(&loaded.aux);
+            // This id stays if the history cannot be continued.
+            self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
+        }
         let Some(loaded) = loaded.filter(|loaded| loaded.expired_keys == 0) else { return };
         let Some(aux) = &loaded.aux.replication else { return };
         if let Some(id) = ReplId::parse(aux.id.as_bytes()) {
@@ -196,7 +205,11 @@ impl Replication {
             Some((host, port)) => {
                 self.follow(engine, effects, Address { host, port }, FollowReason::Configured)
             }
-            None if self.primary.is_following() => self.promote(engine, effects),
+            // A restart is no promotion: this server's history does not overtake that of a replica which has replaced it.
+            None if self.primary.is_following() => {
+                let own = self.generation_at_start.new_id(engine);
+                self.promote_as(engine, effects, own);
+            }
             None => {}
         }
     }
@@ -222,7 +235,7 @@ impl Replication {
             self.primary.request_acknowledgements(now);
         }
         if may_feed && self.primary.poll_timeout().is_some_and(|due| due <= now) {
-            let own = fresh_id(engine);
+            let own = self.generation().new_id(engine);
             self.primary.timeout(own, now);
         }
         self.upstream_timeout(engine, persistence, effects);
@@ -304,7 +317,7 @@ impl Replication {
     pub fn snapshot_aux(&self, engine: &Engine) -> Aux {
         let propagation = &engine.data.propagation;
         let position = self.primary.position().filter(|_| !propagation.has_unfinished_request());
-        Aux {
+        let mut aux = Aux {
             server_version: REDIS_VERSION.to_owned(),
             created_s: engine.data.now.unix_seconds(),
             used_memory_bytes: engine.process_info.used_memory_bytes,
@@ -318,7 +331,9 @@ impl Replication {
                 offset: position.offset.0 + propagation.len() as u64,
             }),
             ..Aux::default()
-        }
+        };
+        self.mark_generation(&mut aux);
+        aux
     }
 
     /// The database that is selected at the end of this server's history.
@@ -428,7 +443,7 @@ impl Replication {
 
     /// `DEBUG CHANGE-REPL-ID`.
     pub fn change_id(&mut self, engine: &mut Engine) {
-        let own = fresh_id(engine);
+        let own = self.generation().new_id(engine);
         self.primary.reset_replication_id(own);
     }
 
@@ -461,7 +476,7 @@ impl Replication {
         if !self.holds_dataset(engine) {
             effects.warning("This server becomes a primary without ever having had its primary's dataset");
         }
-        let own = fresh_id(engine);
+        let own = self.generation().promoted().new_id(engine);
         self.promote_as(engine, effects, own);
     }
 
@@ -498,7 +513,7 @@ impl Replication {
 
     /// The dataset is none of its history any more. Members of a group count on theirs, so they keep it.
     fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let own = fresh_id(engine);
+        let own = self.generation().new_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
         self.abort_full_sync(engine, effects);
         self.serve(engine, effects);

@@ -33,8 +33,12 @@ pub(super) struct PrimaryLink {
     /// An operator has named this primary, and its dataset has not been received since.
     pub(super) accepts_any_dataset: bool,
     has_been_in_sync: bool,
-    /// The primary's last dataset had another id, and was refused.
+    /// The primary's last dataset was refused: it had another id, or was an ancestor of this server's.
     pub(super) refuses_other_dataset: bool,
+    /// Since when this replica refuses a primary that has lost writes in a restart.
+    pub(super) refusing_since: Option<Mono>,
+    /// The primary has named its history on this connection, and it may replace this server's.
+    pub(super) has_judged_history: bool,
     /// Absent while a command of the stream is executed.
     pub(super) applier: Option<StreamApplier>,
     /// The primary has asked for an acknowledgement.
@@ -146,6 +150,8 @@ impl PrimaryLink {
             ),
             has_been_in_sync: false,
             refuses_other_dataset: false,
+            refusing_since: None,
+            has_judged_history: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
             securing_wanted: None,
@@ -208,6 +214,17 @@ impl PrimaryLink {
         self.reason == FollowReason::Configured
     }
 
+    /// The same, and the primary has not served this process yet. So nothing shows that the configuration is up to date.
+    pub fn is_as_configured(&self) -> bool {
+        self.is_configured() && !self.has_been_in_sync
+    }
+
+    /// Leaves a primary whose history must not replace this server's.
+    pub fn refuse_history(&mut self, reason: &str, now: Mono) {
+        self.refuses_other_dataset = true;
+        self.replica.history_refused(reason, now);
+    }
+
     /// The database that its stream has selected. None while a command of the stream is executed.
     pub fn db(&self) -> Option<usize> {
         self.applier.as_ref().map(StreamApplier::db)
@@ -237,6 +254,7 @@ impl PrimaryLink {
         self.accepts_any_dataset = false;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
+        self.refusing_since = None;
         self.rewind_attempts = 0;
     }
 
@@ -301,6 +319,7 @@ impl PrimaryLink {
         self.local.clear();
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
+        self.has_judged_history = false;
         (self.incoming_changes, self.complete_changes) = (None, None);
         if let Some(applier) = &mut self.applier {
             applier.forget_unapplied();

@@ -13,7 +13,7 @@ use squall_replication::{Backlog, PrimaryEvent, PsyncReply, ReplconfReply, Repli
 use squall_resp::{Args, Reply};
 
 use super::empty_start::EmptyStart;
-use super::{Replication, RoleChange, fresh_id};
+use super::{Replication, RoleChange};
 use crate::effect::{Effect, Effects};
 use crate::probes::Probe;
 
@@ -52,7 +52,7 @@ impl Replication {
                 "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
             ));
         }
-        let own = fresh_id(engine);
+        let own = self.generation_to_serve().new_id(engine);
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => reply.simple(&text),

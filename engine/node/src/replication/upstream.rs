@@ -215,14 +215,29 @@ impl Replication {
                 }
                 LinkEvent::Diverged(ids) => {
                     let changed = self.changed_since_common_position(engine, &ids);
+                    let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
+                    let current = ids.first().copied().filter(|_| has_own_writes);
+                    if current.is_some_and(|theirs| self.refuse_ancestor(engine, effects, theirs)) {
+                        continue;
+                    }
                     if let Some(link) = self.upstream.link_mut() {
+                        link.has_judged_history = true;
                         link.request_difference(changed.filter(|_| engine.config.repl_rewind));
                     }
                 }
                 LinkEvent::DatasetBegins(position) => {
                     let held = self.primary.position();
-                    let guard = Guard::new(engine, self.dataset_id, held, link.consent());
-                    link.receive_dataset(engine, position, guard);
+                    // A primary that knows this replica's position, and sends everything, is ahead of it. One that counted
+                    // no offset until now cannot tell.
+                    let may_be_ahead =
+                        !link.has_judged_history && held.is_none_or(|held| held.offset > position.offset);
+                    if may_be_ahead && self.refuse_ancestor(engine, effects, position) {
+                        continue;
+                    }
+                    if let Some(link) = self.upstream.link_mut() {
+                        let guard = Guard::new(engine, self.dataset_id, held, link.consent());
+                        link.receive_dataset(engine, position, guard);
+                    }
                 }
                 LinkEvent::NeedsRoom => self.make_room(engine, persistence, effects),
                 LinkEvent::DatasetComplete(dataset) => self.install(engine, persistence, effects, *dataset),

@@ -288,6 +288,14 @@ impl Replica {
         self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
     }
 
+    /// The history of `Diverged` or `SnapshotBegins` must not replace this server's.
+    pub fn history_refused(&mut self, reason: &str, now: Mono) {
+        // The primary may have said something wrong since, which ended the connection.
+        if matches!(self.state, State::Handshake(_) | State::Transfer(_)) {
+            self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
+        }
+    }
+
     /// The old dataset was deleted to make room for the one that is being received.
     pub fn forget_position(&mut self) {
         assert!(matches!(self.state, State::Transfer(_)), "a dataset is being received");

@@ -227,9 +227,9 @@ impl Group {
         // The other sentinels are told at once, and the old primary is, if it can still be reached.
         self.servers.values_mut().for_each(|server| server.published_at = None);
         self.opinions.values_mut().for_each(|opinion| opinion.published_at = None);
-        // A primary that has restarted without its data counts as down, and takes writes all the same.
+        // A primary that has lost data in a restart counts as down, and takes writes all the same.
         let answers = !self.primary().is_down()
-            || (self.primary_may_be_empty() && !self.is_silent(core, &self.primary));
+            || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);

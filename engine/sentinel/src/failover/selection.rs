@@ -26,6 +26,7 @@ impl Group {
                 && !self.is_foreign(replica)
                 && (!needs_fresh_data || self.has_fresh_data(core, replica))
                 && (!needs_fresh_data || self.has_promotable_dataset(core, replica))
+                && (!needs_fresh_data || !self.is_outdated(replica))
                 && (!needs_former_dataset || self.has_former_dataset(replica))
         };
         let candidates = self.replicas().filter(is_candidate);

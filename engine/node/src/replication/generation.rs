@@ -1,0 +1,164 @@
+//! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its primary has
+//! restarted from a snapshot that may lack writes. With it, a replica recognises a primary that is an *ancestor* of its own
+//! history, and does not give up its later writes for that primary's older data.
+//!
+//! Clusters have epochs for this, and groups have terms. Plain replication has only the replication id, which travels
+//! with the data everywhere: in handshakes, snapshots and append-only files, also through Redis and earlier releases. So
+//! the generation is written into the end of each new id. The 26 digits before it stay random.
+//!
+//! ```text
+//!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from an interim snapshot>
+//! ```
+
+use squall_clock::{Mono, Nanos};
+use squall_commands::Engine;
+use squall_replication::{Position, ReplId};
+use squall_store::rdb::Aux;
+
+use super::dataset_id::is_guarded;
+use super::{Replication, fresh_id};
+use crate::effect::Effects;
+use crate::persistence::Mark;
+
+const RANDOM_DIGITS: usize = 26;
+/// Tells these ids from wholly random ones, which have it once in 268 million.
+const MARKER: &str = "5c0a11d";
+const PROMOTIONS_MAX: u32 = 0xff_ffff;
+
+/// How long a replica gives the sentinels to replace a primary that has lost writes in a restart. If they do not, that
+/// primary has taken new writes for so long that it is better to follow it.
+const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) struct Generation {
+    promotions: u32,
+    /// The primary began this history from a snapshot after which its previous process went on.
+    follows_interim_snapshot: bool,
+}
+
+impl Generation {
+    /// None for an id that Redis, an earlier release, a cluster or a group has made.
+    fn of(id: ReplId) -> Option<Generation> {
+        let (promotions, flag) = id.as_str()[RANDOM_DIGITS..].strip_prefix(MARKER)?.split_at(6);
+        let promotions = u32::from_str_radix(promotions, 16).ok()?;
+        Some(Generation { promotions, follows_interim_snapshot: flag == "1" })
+    }
+
+    /// The generation of a primary that starts with this file.
+    pub fn of_file(aux: &Aux) -> Generation {
+        let id = aux.replication.as_ref().map(|position| position.id.as_str()).or(Mark::History.of(aux));
+        let earlier = id.and_then(|id| Generation::of(ReplId::parse(id.as_bytes())?)).unwrap_or_default();
+        Generation { follows_interim_snapshot: Mark::Interim.of(aux).is_some(), ..earlier }
+    }
+
+    pub fn promoted(self) -> Generation {
+        Generation { promotions: (self.promotions + 1).min(PROMOTIONS_MAX), follows_interim_snapshot: false }
+    }
+
+    /// A new replication id of this generation.
+    pub fn new_id(self, engine: &mut Engine) -> ReplId {
+        let random = fresh_id(engine);
+        if is_plain(engine) { self.stamp(random) } else { random }
+    }
+
+    fn stamp(self, random: ReplId) -> ReplId {
+        let (digits, flag) = (&random.as_str()[..RANDOM_DIGITS], u8::from(self.follows_interim_snapshot));
+        let text = format!("{digits}{MARKER}{:06x}{flag}", self.promotions);
+        ReplId::parse(text.as_bytes()).expect("these are forty digits")
+    }
+}
+
+/// Whether operators or sentinels choose this server's primary.
+pub(super) fn is_plain(engine: &Engine) -> bool {
+    let config = &engine.config;
+    !config.cluster_enabled && config.group_members.is_empty()
+}
+
+impl Replication {
+    /// The generation of this server's history, for an id that continues it.
+    pub(super) fn generation(&self) -> Generation {
+        let promotions = Generation::of(self.primary.history().id).map_or(0, |own| own.promotions);
+        Generation { promotions, follows_interim_snapshot: false }
+    }
+
+    /// The same for the id with which this server begins to count its offset, for a first replica. If it has lost writes
+    /// in its restart, that replica has yet to learn so.
+    pub(super) fn generation_to_serve(&self) -> Generation {
+        Generation::of(self.primary.history().id).unwrap_or_default()
+    }
+
+    /// A snapshot without a replication offset has no id either, and would forget the promotions.
+    pub(super) fn mark_generation(&self, aux: &mut Aux) {
+        if aux.replication.is_none() && self.generation().promotions > 0 {
+            Mark::History.put(aux, self.primary.history().id.as_str());
+        }
+    }
+
+    /// The primary does not continue this replica's history. It is at `theirs`, and this replica may have writes that it
+    /// lacks. Leaves the primary, and returns true, if that is an ancestor whose data must not replace this server's.
+    pub(super) fn refuse_ancestor(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        theirs: Position,
+    ) -> bool {
+        let (now, own_id) = (engine.data.now.mono, self.primary.history().id);
+        let Some(link) = self.upstream.link_mut() else { return false };
+        let (Some(own), Some(other)) = (Generation::of(own_id), Generation::of(theirs.id)) else {
+            return false;
+        };
+        if !is_plain(engine) || !is_guarded(engine, link.consent()) || theirs.id == own_id {
+            return false;
+        }
+        // `replicaof` on a command line outlives the failover that has outdated it.
+        let has_missed_failover = link.is_as_configured() && other.promotions < own.promotions;
+        let has_lost_writes = other.follows_interim_snapshot && other.promotions <= own.promotions;
+        let keys = engine.data.keyspace.len();
+        let reason = if has_missed_failover {
+            format!(
+                "its data is older than a failover that mine has seen. I keep my {keys} keys. To lead with them, send \
+                 REPLICAOF NO ONE; to take its data, REPLICAOF with its address again; 'replica-keep-dataset no' never asks"
+            )
+        } else if !has_lost_writes {
+            return false;
+        } else if engine.subscriptions.is_watched_by_sentinel()
+            && awaits_failover(&mut link.refusing_since, now)
+        {
+            format!(
+                "it has restarted from a snapshot that lacks my latest writes. I keep my {keys} keys, so that the sentinels \
+                 can promote me"
+            )
+        } else {
+            effects.warning(
+                "The primary has restarted from a snapshot, and this replica gives up the writes that it has got since. \
+                 With 'appendonly yes' at the primary, or with Sentinel, they would have been kept.",
+            );
+            return false;
+        };
+        link.refuse_history(&reason, now);
+        true
+    }
+}
+
+fn awaits_failover(refusing_since: &mut Option<Mono>, now: Mono) -> bool {
+    now.since(*refusing_since.get_or_insert(now)) < WAIT_FOR_FAILOVER
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_carries_its_generation() {
+        let random = ReplId::from_random([0xab; 20]);
+        assert_eq!(Generation::of(random), None);
+        let twice = Generation::default().promoted().promoted();
+        for generation in
+            [Generation::default(), twice, Generation { follows_interim_snapshot: true, ..twice }]
+        {
+            assert_eq!(Generation::of(generation.stamp(random)), Some(generation));
+        }
+        let last = Generation { promotions: PROMOTIONS_MAX, follows_interim_snapshot: false };
+        assert_eq!(last.promoted(), last, "the count does not wrap around to an ancestor's");
+    }
+}

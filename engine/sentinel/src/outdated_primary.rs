@@ -1,0 +1,50 @@
+//! A server that has the group's dataset in an older state than others do: a primary that has restarted from a snapshot,
+//! or a former primary that the command lines of the others still name. Its replicas refuse to follow it, and say so in
+//! INFO. The sentinels then see to it that one of those leads.
+
+use squall_base::LogLevel;
+
+use crate::core::Core;
+use crate::group::Group;
+use crate::server::{Role, Server};
+
+impl Server {
+    /// Whether it has later writes than `other` of the same dataset, and therefore does not follow it.
+    pub fn refuses_as_outdated(&self, other: &Server) -> bool {
+        let follows = self.info.primary.as_ref().is_some_and(|primary| other.is_at(primary));
+        let is_same_dataset = self.info.dataset.is_some() && self.info.dataset == other.info.dataset;
+        !self.is_down() && self.info.refuses_dataset && follows && is_same_dataset
+    }
+}
+
+impl Group {
+    /// Whether the primary has just restarted, and a replica that can replace it has writes that it has lost.
+    pub fn primary_is_outdated(&self, core: &Core) -> bool {
+        let primary = self.primary();
+        let can_lead = |replica: &Server| {
+            replica.refuses_as_outdated(primary)
+                && replica.info.priority > 0
+                && self.has_fresh_data(core, replica)
+        };
+        primary.reported == Role::Primary && self.primary_has_just_started() && self.replicas().any(can_lead)
+    }
+
+    /// Whether another server is known to have later writes. Offsets cannot tell, once the histories have parted.
+    pub fn is_outdated(&self, server: &Server) -> bool {
+        !self.settings.is_redis_compatible
+            && self.servers.values().any(|other| other.refuses_as_outdated(server))
+    }
+
+    /// The group's primary calls itself a replica. If it has merely restarted with the `replicaof` of the time before its
+    /// promotion, it still has the latest writes, and leads again. `is_overdue`: no newer configuration is on its way.
+    pub fn primary_is_replica(&mut self, core: &mut Core, is_overdue: bool) {
+        let primary = self.primary();
+        let follows_predecessor = self.replicas().any(|replica| primary.refuses_as_outdated(replica));
+        if follows_predecessor && is_overdue && self.failover.is_none() && !self.settings.is_redis_compatible
+        {
+            let address = self.primary.clone();
+            self.order_role(core, &address, None);
+            self.event_of_primary(core, LogLevel::Warning, "+fix-master-config", "");
+        }
+    }
+}
