@@ -22,9 +22,11 @@ use crate::state::acl::Acl;
 use crate::state::buffers::Buffers;
 use crate::state::command_log::CommandLog;
 use crate::state::command_renames::CommandRenames;
+use crate::state::definition_versions::DefinitionVersions;
 use crate::state::eviction::EvictionState;
 use crate::state::hot_keys::HotKeys;
 use crate::state::latency::{EXPIRE_CYCLE, LatencyMonitor};
+use crate::state::releases::Releases;
 use crate::state::routing::{Routing, WholeDatabases};
 use crate::state::scripts::Scripts;
 use crate::state::shared::SharedSettings;
@@ -88,6 +90,8 @@ pub struct Engine {
     /// The records about slot migrations in the replication stream, by job name. Only the node interprets
     /// them. One more note tells the whole databases.
     pub slot_migration_notes: BTreeMap<String, String>,
+    pub(crate) definition_versions: DefinitionVersions,
+    pub releases: Releases,
     pub(crate) whole_databases: WholeDatabases,
     /// The slot of the current request's keys.
     pub(crate) routed_slot: Option<Slot>,
@@ -149,6 +153,8 @@ impl Engine {
             hot_keys: None,
             routed_slot: None,
             slot_migration_notes: BTreeMap::new(),
+            definition_versions: DefinitionVersions::default(),
+            releases: Releases::default(),
             buffers: Buffers::default(),
             is_dropping_request: false,
             waker: Caller::default(),

@@ -16,7 +16,7 @@ use crate::context::ServerHandler;
 use crate::state::routing::NodeAddress;
 use crate::table::{Argument, Category, Flag, Group};
 use crate::tasks::coverage::{Coverage, Redirection};
-use crate::tasks::scatter::{self, encode};
+use crate::tasks::scatter::{Scatter, encode};
 use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine};
 
@@ -92,7 +92,7 @@ fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
     let restriction = (!context.engine.acl.may_read_all_keys(context.session, context.args)).then(|| {
         Restriction { user: context.session.user.clone(), sent: OwnedArgs::from_args(context.args) }
     });
-    let Some(owners) = scatter::owners(context, false)? else {
+    let Some(shards) = Scatter::of(context, false) else {
         let mut found = lookup.find(&mut context.engine.data, db, &context.engine.budget, |_| true)?;
         if let Some(restriction) = restriction {
             found = restriction.apply(context.engine, command.as_args(), db, found)?;
@@ -105,7 +105,7 @@ fn find(context: &mut Context<'_>, name: &str) -> CommandResult {
             let request = encode(&Request { db, coverage });
             task.call(node, [b"TS._SHARD", FORMAT, &request].into_iter().chain(command.as_args().iter()));
         };
-        let parts = scatter::gather(task, owners, call, |coverage| own_part(task, &command, db, coverage))?;
+        let parts = shards.gather(task, call, |coverage| own_part(task, &command, db, coverage))?;
         let mut found: Vec<Found> = parts.into_iter().flatten().collect();
         found.sort_by(|one, other| one.key.cmp(&other.key));
         if let Some(restriction) = restriction {

@@ -22,7 +22,12 @@ impl Engine {
             let mut data_type = kind_of(&self.data, db, &key);
             for (client, wait) in self.data.blocked_clients.clients_blocked_on(db, &key) {
                 let may_be_served = data_type == Some(wait.kind) || wait.unblocks_on_key_loss;
-                if may_be_served && let Some(blocked) = self.data.blocked_clients.get(client) {
+                // The reply would never reach a client that is about to be closed.
+                let is_leaving = self.clients.get(client).is_some_and(|it| it.session.close_after_reply);
+                if may_be_served
+                    && !is_leaving
+                    && let Some(blocked) = self.data.blocked_clients.get(client)
+                {
                     if !self.migrating_keys.is_empty()
                         && Request::single(self.table.row(blocked.row), blocked.request.as_args())
                             .writes_to_migrating_keys(&self.migrating_keys, &self.data, blocked.db)

@@ -11,7 +11,7 @@ use squall_commands::table::CommandTable;
 use squall_commands::{ClientId, Engine, ReplyTicket};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
-use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effect, Effects};
+use crate::effect::{DiskDone, DiskOwner, DiskQueue, Effects};
 
 /// Whether a server with this configuration could load the text as its file of users.
 pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
@@ -81,7 +81,7 @@ impl AclFile {
                 for &id in dismissed {
                     match engine.clients.get_mut(id).filter(|_| id == client.client) {
                         Some(asker) => asker.session.close_after_reply = true,
-                        None => effects.push(Effect::CloseClient(id)),
+                        None => effects.close_client(engine, id),
                     }
                 }
             }

@@ -372,6 +372,12 @@ impl Effects {
         });
     }
 
+    /// Closes a client without its output. It is not served any more in the time until the driver has done so.
+    pub fn close_client(&mut self, engine: &mut Engine, id: ClientId) {
+        engine.dismiss(id);
+        self.push(Effect::CloseClient(id));
+    }
+
     /// The driver offers the input again that it has buffered for clients.
     pub fn wake_all_clients(&mut self, engine: &Engine) {
         for id in engine.clients.ids() {

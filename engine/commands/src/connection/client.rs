@@ -8,6 +8,7 @@ use super::CONNECTION;
 use super::client_filter::Filter;
 use crate::client_info::client_info_line;
 use crate::context::ServerHandler;
+use crate::release::reply_when_released;
 use crate::session::Peer;
 use crate::table::{Argument, Flag, Group};
 use crate::tracking::{caching, getredir, tracking, trackinginfo};
@@ -263,11 +264,10 @@ fn kill(context: &mut Context<'_>) -> CommandResult {
         }
     }
     match (old_form, victims.len()) {
-        (true, 0) => return Err(CommandError::line("ERR No such client")),
-        (true, _) => context.reply.ok(),
-        (false, count) => context.reply.integer(count as i64),
+        (true, 0) => Err(CommandError::line("ERR No such client")),
+        (true, _) => reply_when_released(context, None),
+        (false, count) => reply_when_released(context, Some(count as i64)),
     }
-    Ok(())
 }
 
 fn reply(context: &mut Context<'_>) -> CommandResult {
@@ -360,6 +360,5 @@ fn unblock(context: &mut Context<'_>) -> CommandResult {
     let id = ClientId(context.integer(2)?.max(0) as u64);
     let unblocked =
         context.engine.unblock(id, with_error) || context.node.unblock_client(context.engine, id, with_error);
-    context.reply.integer(unblocked.into());
-    Ok(())
+    reply_when_released(context, Some(unblocked.into()))
 }

@@ -1,5 +1,8 @@
 //! In a cluster every primary has every index, alias and dictionary. The node that gets a change passes it on to the others as
-//! `FT._LOCAL command …`. A change that did not reach all can be sent again: it succeeds if it changes some node.
+//! `FT._LOCAL command …`. A change that did not reach all can be sent again: it succeeds if it changes some node. A node
+//! that has missed one also catches up by itself: see `versions`.
+//!
+//! A new primary is offered all definitions, as `FT._LOCAL OFFER command …`. That is no change, and gets no version.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +10,7 @@ use squall_clock::Nanos;
 use squall_resp::{Output, OwnedArgs, Reply, Value};
 use squall_store::SLOT_COUNT;
 
+use super::versions;
 use crate::context::ServerHandler;
 use crate::state::routing::{NodeAddress, Routing, SlotOwner};
 use crate::table::{Call, Category, Flag};
@@ -15,6 +19,9 @@ use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
 
 const LOCAL: &[u8] = b"FT._LOCAL";
+const OFFER: &[u8] = b"OFFER";
+/// The answer to a command that FT._LOCAL does not take, and that of earlier releases to OFFER.
+const NO_CHANGE: &str = "ERR This command changes no index";
 /// How often a new primary is offered the indexes, once a second, while it cannot take them.
 const OFFERS_MAX: usize = 60;
 
@@ -36,7 +43,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
     let routing =
         context.engine.routing.as_ref().filter(|routing| is_first && !routing.other_primaries.is_empty());
     let Some(primaries) = routing.map(|routing| routing.other_primaries.clone()) else {
-        return change(context);
+        return versions::stamped(context, change);
     };
     if !tasks::may_wait(context) {
         return Err(cannot_wait(context.engine));
@@ -44,7 +51,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
     let mut output = Output::new();
     let Context { engine, session, reply, args, node } = context;
     let reply = Reply::new(&mut output, reply.protocol());
-    let own = change(&mut Context { engine, session, reply, args: *args, node: *node });
+    let own = versions::stamped(&mut Context { engine, session, reply, args: *args, node: *node }, change);
     // A node without the index cannot tell which documents the user needs rights for.
     let may_repeat =
         || context.engine.acl.may_use_prefixes(context.session, context.args, &[Vec::new()], true);
@@ -59,7 +66,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
         let mut has_changed = false;
         for ((node, has_slots), answer) in primaries.iter().zip(task.answers()) {
             match answer {
-                // A node without slots gets all indexes again with its first slot.
+                // A node without slots catches up when it is back.
                 Value::Error(error) if !has_slots || is_done_already(error.as_bytes()) => {}
                 Value::Error(error) => return Err(error_of(node, &error)),
                 _ => has_changed = true,
@@ -78,23 +85,28 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
 pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     super::ARITY.check(context.args, 3..)?;
     let Context { engine, session, reply, args, node } = context;
-    let command = args.skip(1);
+    let is_offered = args.at(1) == OFFER;
+    let command = args.skip(1 + usize::from(is_offered));
     let row = Call::find(engine.table, command).filter(|call| !call.has(Flag::Admin)).map(|call| call.row);
     let row = row.filter(|row| row.command.categories.has(Category::Search));
     // Commands with keys go to the node of their slot.
     let has_keys =
         |row: &crate::table::Row| row.command.find_keys(command).is_none_or(|keys| !keys.is_empty());
     let row = row.filter(|row| row.command.flags.has(Flag::Write) && !has_keys(row));
-    let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
+    let row = row.ok_or(CommandError::line(NO_CHANGE))?;
     engine.check_permission(session, &Call::new(row, command))?;
     // A node that has left its cluster would keep the change, and miss later ones.
     if engine.routing.as_ref().is_some_and(|it| it.other_primaries.is_empty() && !it.has_own_slots) {
         return Err(CommandError::line("CLUSTERDOWN This node belongs to no cluster"));
     }
     engine.data.propagation.suppress();
-    engine.tasks.is_forwarded = true;
+    if is_offered && versions::is_removed(engine, &row.full_name, command.get(1).unwrap_or_default()) {
+        reply.ok();
+        return Ok(());
+    }
+    (engine.tasks.is_forwarded, engine.tasks.is_offered) = (true, is_offered);
     engine.call(row, session, reply.output(), command, *node);
-    engine.tasks.is_forwarded = false;
+    (engine.tasks.is_forwarded, engine.tasks.is_offered) = (false, false);
     Ok(())
 }
 
@@ -102,6 +114,10 @@ impl Engine {
     /// Gives the indexes to primaries that have just joined the cluster, or have just got their first slot.
     pub(crate) fn offer_indexes(&mut self, before: &Routing) {
         let Some(routing) = self.routing.as_deref() else { return };
+        if routing.other_primaries.is_empty() && !before.other_primaries.is_empty() && !routing.has_own_slots
+        {
+            return self.forget_definition_versions();
+        }
         // A node without slots may have missed changes.
         let has_slots =
             || routing.ranges_within(0, SLOT_COUNT as u16 - 1).any(|range| range.2 == SlotOwner::ThisNode);
@@ -121,9 +137,15 @@ impl Engine {
 
 pub(crate) fn offer(task: &Task<'_>, node: &NodeAddress) {
     let is_lost = |command: &Vec<Vec<u8>>| {
-        task.call(node, [LOCAL].into_iter().chain(command.iter().map(Vec::as_slice)));
-        let is_away = |error: &str| error.starts_with("CLUSTERDOWN") || error.starts_with("LOADING");
-        matches!(&task.answers()[..], [Value::Error(error)] if is_away(error))
+        let error_after = |prefix: &[&[u8]]| {
+            task.call(node, prefix.iter().copied().chain(command.iter().map(Vec::as_slice)));
+            if let Some(Value::Error(error)) = task.answers().pop() { Some(error) } else { None }
+        };
+        let error = match error_after(&[LOCAL, OFFER]) {
+            Some(error) if error == NO_CHANGE => error_after(&[LOCAL]),
+            error => error,
+        };
+        error.is_some_and(|error| error.starts_with("CLUSTERDOWN") || error.starts_with("LOADING"))
     };
     for _ in 0..OFFERS_MAX {
         if !task.with_engine(|engine| engine.data.indexes.commands()).iter().any(is_lost) {

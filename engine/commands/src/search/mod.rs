@@ -3,7 +3,7 @@
 //!
 //! - `definitions.rs`: indexes and aliases; `info.rs`: FT.INFO; `statistics.rs`: INFO;
 //! - `query.rs`: what all queries have in common;
-//! - `shards.rs`: queries over a cluster; `broadcast.rs`: its indexes;
+//! - `shards.rs`: queries over a cluster; `broadcast.rs`, `versions.rs`: its indexes;
 //! - `options.rs`, `find.rs`, `results.rs`: FT.SEARCH;
 //! - `hybrid.rs`: FT.HYBRID;
 //! - `explain.rs`: FT.EXPLAIN and FT.PROFILE; `vocabulary.rs`: words, synonyms, spelling; `suggest.rs`: completions;
@@ -30,9 +30,11 @@ mod settings;
 mod shards;
 pub(crate) mod statistics;
 mod suggest;
+mod versions;
 mod vocabulary;
 
 pub use command_table::COMMANDS;
+pub use versions::is_definition_version;
 
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ use super::options::{QueryOptions, accepts_partial};
 use crate::config::Config;
 use crate::state::routing::NodeAddress;
 use crate::tasks::coverage::{Coverage, Division, Redirection};
-use crate::tasks::scatter::{self, Owners, encode};
+use crate::tasks::scatter::{REPLACED, Scatter, encode};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine};
 
@@ -120,13 +120,13 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
     }
     let id = IndexId::of(&index);
-    let shards = tasks::scatter::owners(context, !Q::AWAITS_INDEX || accepts_partial(&config))?;
+    let shards = Scatter::of(context, !Q::AWAITS_INDEX || accepts_partial(&config));
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(args)));
     // A change would copy the index while this clone exists.
     drop(index);
     tasks::start(context, move |task, reply| {
         let parts = match in_cluster {
-            Some((shards, args)) => gather(task, &query, &id, args.as_args(), shards, &config)?,
+            Some((shards, args)) => gather(task, &query, &id, args.as_args(), &shards, &config)?,
             None => vec![own_result(task, &query, &id, None, &config)?.0],
         };
         let pause = || task.pause();
@@ -171,7 +171,7 @@ pub(super) fn own_result<Q: ShardedQuery>(
     let part = query.run_on_shard(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
     match task.with_engine(move |engine| engine.data.end_reading(reader)) {
         true => Ok((part?, division.redirections)),
-        false => Err(CommandError::line("The database was flushed or replaced while the query ran")),
+        false => Err(CommandError::line(REPLACED)),
     }
 }
 
@@ -276,7 +276,7 @@ pub(super) fn gather<Q: ShardedQuery>(
     query: &Q,
     index: &IndexId,
     args: Args<'_>,
-    owners: Owners,
+    shards: &Scatter,
     config: &Config,
 ) -> Result<Vec<Q::ShardResult>, CommandError> {
     let call = |node: &NodeAddress, coverage| {
@@ -286,5 +286,5 @@ pub(super) fn gather<Q: ShardedQuery>(
         let request = (request, accepts_partial(config));
         task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
     };
-    scatter::gather(task, owners, call, |coverage| own_result(task, query, index, Some(coverage), config))
+    shards.gather(task, call, |coverage| own_result(task, query, index, Some(coverage), config))
 }

@@ -12,7 +12,7 @@ use squall_search::SearchError;
 
 use super::options::accepts_partial;
 use super::query::{FORMAT, IndexId, Request, ShardedQuery, own_result};
-use super::{ARITY, index};
+use super::{ARITY, index, versions};
 use crate::config::SearchOnTimeout;
 use crate::tasks::scatter::encode;
 use crate::{CommandError, CommandResult, Context, tasks};
@@ -28,6 +28,9 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
 
     ARITY.check(context.args, 4..)?;
     let unreadable = || CommandError::line("ERR The query comes from a node of another version");
+    if context.arg(3) == versions::NAME {
+        return versions::answer(context);
+    }
     let request = postcard::take_from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
     let answer = match context.arg(3) {
         Aggregation::NAME => answer_with::<Aggregation>,
@@ -47,8 +50,13 @@ fn answer_with<Q: ShardedQuery>(
     (request, rest): (Request, &[u8]),
 ) -> CommandResult {
     let name = &request.index.name;
-    let index =
-        index(context, name, SearchError::about("", name, ": no such index. Send its FT.CREATE again"))?;
+    // A node that has left its shard has no indexes, and the node that asks has yet to hear of it.
+    let has_slots = context.engine.routing.as_ref().is_none_or(|routing| routing.has_own_slots);
+    let missing = match has_slots {
+        true => SearchError::about("", name, ": no such index. Send its FT.CREATE again"),
+        false => SearchError::new("CLUSTERDOWN This node serves no slots"),
+    };
+    let index = index(context, name, missing)?;
     if IndexId::of(&index) != request.index {
         return Err(SearchError::about(
             "",

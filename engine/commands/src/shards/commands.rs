@@ -8,6 +8,7 @@ use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value, decode};
 use super::{info, publishing, settings, statistics};
 use crate::admission::LOADING;
 use crate::context::ServerHandler;
+use crate::state::releases::HeldReply;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question};
 use crate::table::{Row, Scope};
 use crate::{CommandError, CommandResult, Context, Engine, Handler, NodeControl, Session};
@@ -176,7 +177,14 @@ fn ask(context: &mut Context<'_>, asker: Asker, question: Question, own: Answer)
         engine.siblings.broadcast(&engine.config, &Body::Ask(None, question));
     } else {
         session.reply_later();
-        engine.siblings.ask(&engine.config, asker, question, own);
+        match engine.config.shard.filter(|_| engine.releases.take_fresh()) {
+            // This shard's own answer reaches the round like those of the others.
+            Some(shard) => {
+                let round = engine.siblings.begin_round(&engine.config, asker, question);
+                engine.releases.hold(HeldReply::ToShard(shard.index, Body::Answer(round, Box::new(own))));
+            }
+            None => engine.siblings.ask(&engine.config, asker, question, own),
+        }
     }
 }
 

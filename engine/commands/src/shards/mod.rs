@@ -18,6 +18,7 @@ pub(crate) use self::commands::wrap_handlers;
 pub use self::statistics::{discount_link, discount_links};
 pub use crate::state::command_log::LogSummary;
 pub use crate::state::latency::LatencyMonitor;
+use crate::state::releases::HeldReply;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question, Round};
 pub use crate::state::siblings::{SHARD_HOST, ShardMessage};
 use crate::{Engine, NodeControl, memcached, search, tracking};
@@ -115,8 +116,11 @@ fn respond(
     (to, round, question): (u16, Option<u64>, Question),
 ) {
     let answer = answer(engine, node, &question);
-    if let Some(round) = round {
-        engine.siblings.send(to, Body::Answer(round, Box::new(answer)));
+    let Some(round) = round else { return };
+    let body = Body::Answer(round, Box::new(answer));
+    match engine.releases.take_fresh() {
+        true => engine.releases.hold(HeldReply::ToShard(to, body)),
+        false => engine.siblings.send(to, body),
     }
 }
 

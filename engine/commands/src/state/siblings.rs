@@ -139,9 +139,16 @@ impl Siblings {
 
     /// Asks the other shards what this one has answered already.
     pub(crate) fn ask(&mut self, config: &Config, asker: Asker, question: Question, own: Answer) {
+        let number = self.begin_round(config, asker, question);
+        let round = self.rounds.get_mut(&number).expect("it has just begun");
+        round.answers.extend(config.shard.map(|shard| (shard.index, own)));
+    }
+
+    /// Asks the other shards, in a round that also waits for this one's answer. Returns its number.
+    pub(crate) fn begin_round(&mut self, config: &Config, asker: Asker, question: Question) -> u64 {
         self.last_round += 1;
-        let answers = config.shard.map(|shard| (shard.index, own)).into_iter().collect();
-        self.rounds.insert(self.last_round, Round { asker, answers });
+        self.rounds.insert(self.last_round, Round { asker, answers: BTreeMap::new() });
         self.broadcast(config, &Body::Ask(Some(self.last_round), question));
+        self.last_round
     }
 }

@@ -40,6 +40,8 @@ pub struct Tasks {
     spare_stacks: Vec<DefaultStack>,
     /// The running command comes from another node, and is not passed on.
     pub(crate) is_forwarded: bool,
+    /// It is not a change either: that node offers what it has.
+    pub(crate) is_offered: bool,
 }
 
 /// A request for another node of the cluster. The node sends it, and passes the outcome to [`Tasks::answer`].

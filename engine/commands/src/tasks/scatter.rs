@@ -1,48 +1,98 @@
 //! Scatter-gather over a cluster: asks the primaries of all shards for their slots, and follows their redirections until each slot
 //! has been answered exactly once. Requests and results are in the format of the crate `postcard`.
+//!
+//! A client of `proxy-port` does not know that there is a cluster, and does not expect CLUSTERDOWN. So its query begins again
+//! while a shard changes its primary, for as long as its other reads would wait.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_store::SLOT_COUNT;
 
-use super::Task;
 use super::coverage::{Coverage, Redirection};
-use crate::state::routing::{NodeAddress, SlotOwner};
+use super::{Task, may_wait};
+use crate::state::routing::{NodeAddress, Routing, SlotOwner};
 use crate::state::siblings::SHARD_HOST;
-use crate::{CommandError, Context};
+use crate::{CommandError, Context, Engine};
 
 /// Two nodes may name each other as the owner of a slot for a moment. The waits between the rounds add up to a second.
 const ROUNDS_MAX: u64 = 16;
 
+/// The error of a query whose node has got another dataset, as a primary does that becomes a replica.
+pub(crate) const REPLACED: &str = "The database was flushed or replaced while the query ran";
+
 const IN_TRANSACTION: &str =
     "ERR This command asks other nodes of the cluster, which a transaction or a script cannot do";
 
-/// The nodes to ask, with their slots. `None` stands for this node.
-pub(crate) type Owners = Vec<(Option<NodeAddress>, Coverage)>;
+/// The wait before a query of a proxy's client begins again.
+const RETRY_DELAY: Nanos = Nanos::from_millis(20);
 
-/// `None` outside of a cluster. A slot without an owner is an error, unless the caller `accepts_partial` results.
-pub(crate) fn owners(
-    context: &mut Context<'_>,
+/// The nodes to ask, with their slots. `None` stands for this node.
+type Owners = Vec<(Option<NodeAddress>, Coverage)>;
+
+/// How a query is spread over the cluster.
+pub(crate) struct Scatter {
     accepts_partial: bool,
-) -> Result<Option<Owners>, CommandError> {
-    let Some(routing) = &context.engine.routing else { return Ok(None) };
-    if !routing.cluster_is_up && !context.engine.config.cluster_allow_reads_when_down {
-        return Err(CommandError::line("CLUSTERDOWN The cluster is down"));
+    /// Until when failures that pass are waited out. `None` for a client that handles them itself.
+    patient_until: Option<Mono>,
+}
+
+impl Scatter {
+    /// `None` outside of a cluster. A slot without an owner is an error, unless the caller `accepts_partial` results.
+    pub fn of(context: &Context<'_>, accepts_partial: bool) -> Option<Scatter> {
+        let Engine { routing, config, data, .. } = &*context.engine;
+        // The shards of one server have no handovers.
+        let is_patient =
+            !context.session.frontend.is_direct() && !config.has_fixed_slots() && may_wait(context);
+        let patient_until = is_patient.then(|| data.now.mono + Nanos::from_millis(config.proxy_timeout_ms));
+        routing.as_ref().map(|_| Scatter { accepts_partial, patient_until })
     }
+
+    /// The results of all shards, in the order of their slots: equal documents then come in one order at every node. `call`
+    /// sends the request for some slots to another node, and `answer` is what that node does with it.
+    pub fn gather<P: DeserializeOwned>(
+        &self,
+        task: &Task<'_>,
+        call: impl Fn(&NodeAddress, Coverage),
+        answer: impl Fn(&Coverage) -> Result<(P, Vec<Redirection>), CommandError>,
+    ) -> Result<Vec<P>, CommandError> {
+        let Scatter { accepts_partial, patient_until } = *self;
+        let has_time =
+            move |engine: &mut Engine| patient_until.is_some_and(|until| engine.data.now.mono < until);
+        loop {
+            // All shards are asked again: the parts of two attempts could both have a key that has moved in between.
+            let owners = task.with_engine(move |engine| owners(engine, accepts_partial));
+            match owners.and_then(|owners| gather_from(task, owners, &call, &answer)) {
+                Err(error) if will_pass(&error) && task.with_engine(has_time) => task.sleep(RETRY_DELAY),
+                result => return result,
+            }
+        }
+    }
+}
+
+/// Whether the error comes from a node that is starting, stopping, or changing its role.
+fn will_pass(error: &CommandError) -> bool {
+    let text = String::from_utf8_lossy(&error.text()).into_owned();
+    ["CLUSTERDOWN ", "TRYAGAIN ", "LOADING "].iter().any(|code| text.starts_with(code))
+        || text.ends_with(REPLACED)
+}
+
+fn owners(engine: &mut Engine, accepts_partial: bool) -> Result<Owners, CommandError> {
+    let may_read = |routing: &&Routing| routing.cluster_is_up || engine.config.cluster_allow_reads_when_down;
+    let routing = engine.routing.as_deref().filter(may_read);
+    let routing = routing.ok_or(CommandError::line("CLUSTERDOWN The cluster is down"))?;
     let mut ranges = routing.ranges_within(0, SLOT_COUNT as u16 - 1);
     if !accepts_partial && ranges.any(|(.., owner)| owner == SlotOwner::Unassigned) {
         return Err(CommandError::line("CLUSTERDOWN Hash slot not served"));
     }
     let owners = Coverage::of_owners(routing);
-    context.engine.stats.has_queried_other_shards |= owners.iter().any(|(node, _)| node.is_some());
-    Ok(Some(owners))
+    engine.stats.has_queried_other_shards |= owners.iter().any(|(node, _)| node.is_some());
+    Ok(owners)
 }
 
-/// The results of all shards, in the order of their slots: equal documents then come in one order at every node. `call` sends the
-/// request for some slots to another node, and `answer` is what that node does with it.
-pub(crate) fn gather<P: DeserializeOwned>(
+/// One attempt, which follows redirections.
+fn gather_from<P: DeserializeOwned>(
     task: &Task<'_>,
     mut owners: Owners,
     call: impl Fn(&NodeAddress, Coverage),
@@ -62,13 +112,15 @@ pub(crate) fn gather<P: DeserializeOwned>(
             called.push((coverage.first_slot(), node.clone()));
             call(&node, coverage);
         }
-        let mut answers = Vec::new();
-        if let Some(coverage) = own {
+        let own = own.map(|coverage| {
             // The other shards work meanwhile.
             task.pause();
-            answers.push((coverage.first_slot(), answer(&coverage)?));
-        }
-        for ((first_slot, node), answer) in called.into_iter().zip(task.answers()) {
+            answer(&coverage).map(|answer| (coverage.first_slot(), answer))
+        });
+        // Also after an error here: the next attempt would take these answers for its own.
+        let others = task.answers();
+        let mut answers = Vec::from_iter(own.transpose()?);
+        for ((first_slot, node), answer) in called.into_iter().zip(others) {
             answers.push((first_slot, decode(&node, answer)?));
         }
         owners = Vec::new();
@@ -105,7 +157,7 @@ fn decode<P: DeserializeOwned>(
 pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError {
     CommandError::line(match error.split_once(' ') {
         _ if host == SHARD_HOST => error.to_owned(),
-        Some(("CLUSTERDOWN" | "LOADING" | "BUSY" | "READONLY", why)) => {
+        Some(("CLUSTERDOWN" | "LOADING" | "BUSY" | "READONLY" | "MASTERDOWN" | "WRONGNODE", why)) => {
             format!("CLUSTERDOWN Node {host}:{port}: {why}")
         }
         Some(("NOAUTH" | "WRONGPASS" | "NOPERM", _)) => {
@@ -115,7 +167,7 @@ pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError 
     })
 }
 
-pub(crate) fn cannot_wait(engine: &crate::Engine) -> CommandError {
+pub(crate) fn cannot_wait(engine: &Engine) -> CommandError {
     CommandError::line(match engine.config.has_fixed_slots() {
         true => "ERR With 'shards' above 1 this command cannot run in a transaction or a script",
         false => IN_TRANSACTION,

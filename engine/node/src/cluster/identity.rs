@@ -11,7 +11,7 @@ use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 use squall_replication::WRONG_NODE;
 
 use super::{ClusterPart, ClusterState};
-use crate::effect::{Effect, Effects};
+use crate::effect::Effects;
 
 pub(crate) fn identity_of(cluster: &Cluster, node: NodeId) -> String {
     match cluster.membership().founded_id() {
@@ -60,7 +60,7 @@ impl ClusterPart {
 
     /// A node that leaves its cluster is no longer the one that other nodes' links have named, and it can serve no client
     /// of `proxy-port`. These have to connect to another node.
-    pub fn close_stranded_clients(&mut self, engine: &Engine, effects: &mut Effects) {
+    pub fn close_stranded_clients(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(ClusterState { cluster, was_outside, peer_clients, .. }) = self.running_mut() else {
             return;
         };
@@ -71,7 +71,8 @@ impl ClusterPart {
             let sessions = engine.clients.iter().map(|client| &client.session);
             let stranded =
                 sessions.filter(|session| session.frontend.uses_proxy() || peers.contains(&session.id));
-            effects.extend(stranded.map(|session| Effect::CloseClient(session.id)));
+            let stranded: Vec<ClientId> = stranded.map(|session| session.id).collect();
+            stranded.into_iter().for_each(|id| effects.close_client(engine, id));
         }
     }
 

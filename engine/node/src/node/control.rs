@@ -348,7 +348,8 @@ impl ClientControl for Subsystems {
         if self.replication.primary_session().is_some_and(|session| session.id == client) {
             self.replication.reconnect_primary(engine, &mut self.persistence, &mut self.effects);
         } else if !super::shards::closes_after_reply(engine, client) {
-            self.effects.push(Effect::CloseClient(client));
+            self.proxy.unblock(engine, &mut self.effects, client, false);
+            self.effects.close_client(engine, client);
         }
     }
 

@@ -70,6 +70,7 @@ impl Subsystems {
         engine.flush_items_if_due();
         engine.resume_deferred_clients();
         self.advance_shared_settings(engine);
+        engine.exchange_definition_versions();
         self.close_idle_clients(engine);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);

@@ -432,7 +432,7 @@ fn may_be_evicted(session: &Session) -> bool {
 fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {
     engine.stats.evicted_clients += 1;
     subsystems.effects.warning(format!("Evicting client id={} for maxmemory-clients ({bytes} bytes)", id.0));
-    subsystems.effects.push(Effect::CloseClient(id));
+    subsystems.effects.close_client(engine, id);
 }
 
 /// The request loop of all front ends.

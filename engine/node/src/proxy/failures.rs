@@ -66,6 +66,7 @@ impl Proxy {
                 (Awaited::Call(call), Loss::Broken(reason)) => {
                     engine.tasks.answer(call, Value::Error(format!("CLUSTERDOWN {reason}")))
                 }
+                (Awaited::Release(number), _) => engine.confirm_release(number),
                 (Awaited::Part { ticket, .. }, _) => {
                     affected.insert(ticket.client);
                     self.client_mut(ticket.client)
@@ -173,7 +174,7 @@ impl ShardLink {
             _ if is_former => Some(SUCCESSION_GRACE),
             _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
-            Awaited::Part { .. } | Awaited::Heartbeat | Awaited::Handover(_) => {
+            Awaited::Part { .. } | Awaited::Heartbeat | Awaited::Handover(_) | Awaited::Release(_) => {
                 Some(Nanos::from_millis(engine.config.proxy_timeout_ms))
             }
         }

@@ -79,6 +79,8 @@ pub(super) enum Awaited {
     Heartbeat,
     /// The heartbeat for which the messages of a slot are held.
     Handover(Slot),
+    /// The heartbeat after an order to release a blocked client, with the number of that release.
+    Release(u64),
 }
 
 /// Names a part of an entry in a client's queue.

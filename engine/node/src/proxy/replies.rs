@@ -93,6 +93,7 @@ impl Proxy {
                     continue;
                 }
                 (Some(Awaited::Handover(slot)), Some(client)) => client.advance_handover(engine, id, slot),
+                (Some(Awaited::Release(number)), _) => engine.confirm_release(number),
                 (None, Some(client)) => self.order_push(engine, effects, client, id, &input[..len]),
                 _ => {}
             }

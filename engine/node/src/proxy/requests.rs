@@ -578,7 +578,8 @@ pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
             Repeat::IfNotBegun
         }
         Placement::Here | Placement::Info | Placement::Watch | Placement::Wait => Repeat::Always,
-        _ if row.command.flags.has(Flag::ReadOnly) && row.placement != Placement::Query => Repeat::Always,
+        // Each read of a cursor advances it.
+        _ if row.command.flags.has(Flag::ReadOnly) && row.full_name != "ft.cursor" => Repeat::Always,
         _ => Repeat::IfRefused,
     }
 }

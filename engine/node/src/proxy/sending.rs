@@ -286,10 +286,10 @@ impl Proxy {
         }
     }
 
-    /// CLIENT UNBLOCK. False if the client has no blocking request at another server.
+    /// CLIENT UNBLOCK, and the first step of CLIENT KILL. False if the client has no blocking request at another server.
     pub fn unblock(
         &mut self,
-        engine: &Engine,
+        engine: &mut Engine,
         effects: &mut Effects,
         id: ClientId,
         with_error: bool,
@@ -300,18 +300,15 @@ impl Proxy {
         let is_blocked = |link: &LinkId| self.links.get(*link).is_some_and(ShardLink::may_block);
         let servers: Vec<_> =
             client.own_links.iter().filter(|(_, link)| is_blocked(link)).map(|(server, _)| *server).collect();
-        let number = id.0.to_string();
-        let request = [
-            UNBLOCK,
-            connection.session.peer_address.as_bytes(),
-            if with_error { b"1" } else { b"0" },
-            number.as_bytes(),
-        ];
+        let (number, address) = (id.0.to_string(), connection.session.peer_address.clone());
+        let request = [UNBLOCK, address.as_bytes(), if with_error { b"1" } else { b"0" }, number.as_bytes()];
         let request = &request[..3 + usize::from(engine.config.shard.is_some())];
         for server in &servers {
             let shared = self.links.shared(engine, effects, &self.routes, *server);
             if let Some(link) = shared.and_then(|id| self.links.get_mut(id)) {
                 link.peer.write(effects, |out| put(out, request));
+                // The order has no reply of its own.
+                link.send_heartbeat(effects, Awaited::Release(engine.releases.begin()), engine.data.now.mono);
             }
         }
         !servers.is_empty()

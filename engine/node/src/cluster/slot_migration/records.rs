@@ -5,11 +5,13 @@
 //!   NOTE job IMPORTING|TAKING|GRANTED peer first last [first last ...]
 //!   NOTE job OVER
 //!   NOTE whole-databases [number ...]
+//!   NOTE index:name|alias:name version
 //! ```
 //! A replica that does not know the word answers with an error that nobody reads.
 
 use squall_cluster::{JobId, MigrationRecord, NodeId, RecordKind, parse_slots};
 use squall_commands::cluster::WHOLE_DATABASES_NOTE;
+use squall_commands::search::is_definition_version;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_resp::Args;
 
@@ -36,7 +38,7 @@ pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> 
     };
     match (parse(job, &rest), rest.as_str()) {
         (Some(_), _) => drop(engine.slot_migration_notes.insert(job.clone(), rest)),
-        (None, _) if job == WHOLE_DATABASES_NOTE => {
+        (None, _) if job == WHOLE_DATABASES_NOTE || is_definition_version(job, &rest) => {
             drop(engine.slot_migration_notes.insert(job.clone(), rest))
         }
         (None, "OVER") => drop(engine.slot_migration_notes.remove(job)),
