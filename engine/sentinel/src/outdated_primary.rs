@@ -11,9 +11,9 @@ use crate::server::{Role, Server};
 impl Server {
     /// Whether it has later writes than `other` of the same dataset, and therefore does not follow it.
     pub fn refuses_as_outdated(&self, other: &Server) -> bool {
-        let follows = self.info.primary.as_ref().is_some_and(|primary| other.is_at(primary));
+        let is_refused = self.info.outdated_history.as_ref() == Some(&other.info.replication_id);
         let is_same_dataset = self.info.dataset.is_some() && self.info.dataset == other.info.dataset;
-        !self.is_down() && self.info.refuses_dataset && follows && is_same_dataset
+        !self.is_down() && is_refused && is_same_dataset
     }
 }
 

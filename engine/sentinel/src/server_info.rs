@@ -22,6 +22,8 @@ pub(crate) struct ServerInfo {
     pub is_linked: bool,
     /// The replica keeps its dataset, because its primary offers another one.
     pub refuses_dataset: bool,
+    /// The replication id of that primary, if it has an older state of the replica's own dataset.
+    pub outdated_history: Option<String>,
     /// It would refuse another dataset.
     pub keeps_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
@@ -46,6 +48,7 @@ impl Default for ServerInfo {
             primary: None,
             is_linked: false,
             refuses_dataset: false,
+            outdated_history: None,
             keeps_dataset: false,
             link_down_seconds: None,
             priority: 100,
@@ -80,6 +83,7 @@ impl ServerInfo {
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",
                 "master_dataset_refused" => info.refuses_dataset = value == "1",
+                "master_outdated_replid" => info.outdated_history = Some(value.to_owned()),
                 "replica_keeps_dataset" => info.keeps_dataset = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),

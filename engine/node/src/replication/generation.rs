@@ -135,7 +135,7 @@ impl Replication {
             );
             return false;
         };
-        link.refuse_history(&reason, now);
+        link.refuse_history(theirs.id, &reason, now);
         true
     }
 }

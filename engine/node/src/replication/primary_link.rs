@@ -35,6 +35,8 @@ pub(super) struct PrimaryLink {
     has_been_in_sync: bool,
     /// The primary's last dataset was refused: it had another id, or was an ancestor of this server's.
     pub(super) refuses_other_dataset: bool,
+    /// The replication id of that ancestor. By it, sentinels know which server is meant, whatever names it has.
+    pub(super) refused_ancestor: Option<ReplId>,
     /// Since when this replica refuses a primary that has lost writes in a restart.
     pub(super) refusing_since: Option<Mono>,
     /// The primary has named its history on this connection, and it may replace this server's.
@@ -151,6 +153,7 @@ impl PrimaryLink {
             has_been_in_sync: false,
             refuses_other_dataset: false,
             refusing_since: None,
+            refused_ancestor: None,
             has_judged_history: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
@@ -220,8 +223,8 @@ impl PrimaryLink {
     }
 
     /// Leaves a primary whose history must not replace this server's.
-    pub fn refuse_history(&mut self, reason: &str, now: Mono) {
-        self.refuses_other_dataset = true;
+    pub fn refuse_history(&mut self, id: ReplId, reason: &str, now: Mono) {
+        (self.refuses_other_dataset, self.refused_ancestor) = (true, Some(id));
         self.replica.history_refused(reason, now);
     }
 
@@ -254,7 +257,7 @@ impl PrimaryLink {
         self.accepts_any_dataset = false;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
-        self.refusing_since = None;
+        (self.refused_ancestor, self.refusing_since) = (None, None);
         self.rewind_attempts = 0;
     }
 

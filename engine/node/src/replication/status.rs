@@ -237,6 +237,9 @@ impl Replication {
         fields.add("slave_read_only", engine.config.replica_read_only);
         fields.add("replica_announced", engine.config.replica_announced);
         fields.add("master_dataset_refused", self.refuses_dataset());
+        if let Some(id) = primary_link.and_then(|link| link.refused_ancestor) {
+            fields.add("master_outdated_replid", format_args!("{id}"));
+        }
         fields.add(
             "replica_keeps_dataset",
             primary_link.is_some_and(|link| is_guarded(engine, link.consent())),
