@@ -551,3 +551,14 @@ fn a_pause_has_one_mode() {
     assert!(matches!(world.call(client, &["CLIENT", "PAUSE", "1000", "WRITE", "ALL"]), Value::Error(_)));
     assert_eq!(world.call(client, &["SET", "k", "v"]), ok());
 }
+
+#[test]
+fn a_killed_worker_leaves_the_job_to_the_next_one() {
+    let mut world = World::new(&[]);
+    let [killed, next, producer] = [(); 3].map(|()| world.connect());
+    for worker in [killed, next] {
+        assert_eq!(world.try_call(worker, &["BLPOP", "jobs", "0"]), None);
+    }
+    world.send(producer, format!("CLIENT KILL ID {}\r\nRPUSH jobs job\r\n", killed.0).as_bytes());
+    assert_eq!(world.reply(next), Some(Value::Array(vec![bulk("jobs"), bulk("job")])));
+}

@@ -186,3 +186,56 @@ fn room_is_made_only_for_a_dataset_that_is_welcome() {
     assert_in_step(&mut mesh, &[A, B]);
     assert_eq!(mesh.text(B, &["DBSIZE"]), "301");
 }
+
+/// B was promoted and has taken a write. Then all restart with the roles of their command lines.
+#[test]
+fn a_restarted_server_does_not_follow_the_primary_that_it_has_replaced() {
+    for persistence in [["--appendonly", "yes"], ["--save", "3600 1"]] {
+        let mut mesh = pair(&persistence);
+        mesh.call(A, &["SAVE"]);
+        mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+        mesh.call(B, &["SET", "later", "1"]);
+        mesh.call(B, &["SAVE"]);
+        mesh.restart(A, &[]);
+        mesh.restart(B, &["--replicaof", "10.0.0.1", &port(A)]);
+        mesh.run(seconds(100));
+        assert_eq!(mesh.text(B, &["GET", "later"]), "1");
+        assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
+        assert!(mesh.has_logged(B, "its data is older than a failover"));
+        mesh.replica_of_again(B, A);
+        mesh.run(seconds(2));
+        assert_in_step(&mut mesh, &[A, B]);
+    }
+}
+
+/// The other direction is the usual end of a failover.
+#[test]
+fn a_restarted_server_follows_the_replica_that_has_replaced_it() {
+    let mut mesh = pair(&["--appendonly", "yes"]);
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    // Restarts are no promotions, however many there are.
+    (0..2).for_each(|_| mesh.restart(A, &[]));
+    mesh.call(A, &["SET", "lost", "1"]);
+    mesh.restart(A, &["--replicaof", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(2));
+    assert_in_step(&mut mesh, &[A, B]);
+}
+
+#[test]
+fn a_replica_gives_sentinels_a_minute_to_replace_a_primary_that_returns_with_an_old_snapshot() {
+    for has_sentinel in [true, false] {
+        let mut mesh = pair(&[]);
+        mesh.call(A, &["SAVE"]);
+        mesh.call(A, &["SET", "later", "1"]);
+        if has_sentinel {
+            mesh.call(B, &["SUBSCRIBE", "__sentinel__:hello"]);
+            mesh.another_client(B);
+        }
+        mesh.restart(A, &[]);
+        mesh.run(seconds(50));
+        assert_eq!(mesh.text(B, &["EXISTS", "later"]) == "1", has_sentinel);
+        mesh.run(seconds(30));
+        assert_in_step(&mut mesh, &[A, B]);
+        assert!(mesh.has_logged(B, "gives up the writes that it has got since"));
+    }
+}

@@ -516,3 +516,16 @@ fn a_node_that_returns_empty_refuses_to_publish_and_to_subscribe() {
         assert_eq!(client.ask(mesh, request), "CLUSTERDOWN This node knows no shard of a cluster yet");
     }
 }
+
+/// The worker waits at its own node, or at another one. The job is pushed in the same batch as the order.
+#[test]
+fn a_worker_that_is_killed_or_released_takes_no_job() {
+    for (order, queue) in ["KILL ID", "UNBLOCK"].into_iter().flat_map(|order| [(order, "a"), (order, "b")]) {
+        let mesh = &mut cluster(&[]);
+        let (worker, producer) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, A));
+        assert_eq!(worker.ask(mesh, &format!("BLPOP {queue} 0")), "");
+        let requests = format!("CLIENT {order} {}; RPUSH {queue} job; LLEN {queue}", worker.id.0);
+        assert_eq!(producer.ask(mesh, &requests), "1; 1; 1", "{order}, {queue}");
+        assert_eq!(producer.ask(mesh, &format!("LLEN {queue}")), "1");
+    }
+}

@@ -1,0 +1,162 @@
+//! A key that moves to another shard is on the disks there before its source deletes it. `power-cut-swarm` cuts the power at
+//! any moment; these tests show each step and each file.
+
+use squall_resp::Value;
+
+use crate::mesh::{A, B, C, Mesh, port, seconds};
+
+/// The slot of the key `b`.
+const SLOT: &str = "3300";
+const SNAPSHOTS: [&str; 2] = ["--save", "3600 1"];
+const LOG: [&str; 2] = ["--appendonly", "yes"];
+
+/// A has the key `b` and all slots but one. B has that slot, and C replicates B. All have saved. Also returns the ids of A
+/// and B.
+fn cluster(persistence: [&str; 2]) -> (Mesh, [String; 2]) {
+    let mut mesh = Mesh::of(3, &[&["--cluster-enabled", "yes"], &persistence[..]].concat());
+    mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]);
+    mesh.call(B, &["CLUSTER", "ADDSLOTS", "0"]);
+    [B, C].into_iter().for_each(|at| drop(mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(at)])));
+    mesh.run(seconds(5));
+    let ids = [A, B].map(|at| mesh.text(at, &["CLUSTER", "MYID"]));
+    mesh.call(C, &["CLUSTER", "REPLICATE", &ids[B]]);
+    mesh.run(seconds(3));
+    mesh.call(A, &["SET", "b", "saved"]);
+    [A, B, C].into_iter().for_each(|at| assert_eq!(mesh.text(at, &["SAVE"]), "OK"));
+    (mesh, ids)
+}
+
+fn move_slot(mesh: &mut Mesh, to: &str) {
+    assert_eq!(mesh.text(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", to]), "OK");
+    mesh.run(seconds(1));
+}
+
+fn open_slot(mesh: &mut Mesh, [a, b]: &[String; 2]) {
+    assert_eq!(mesh.text(B, &["CLUSTER", "SETSLOT", SLOT, "IMPORTING", a]), "OK");
+    assert_eq!(mesh.text(A, &["CLUSTER", "SETSLOT", SLOT, "MIGRATING", b]), "OK");
+}
+
+fn files(mesh: &Mesh, at: usize, part: &str) -> Vec<String> {
+    mesh.servers[at].disk.files.keys().filter(|name| name.contains(part)).cloned().collect()
+}
+
+/// What a server that starts with a copy of these files has under the key `b`.
+fn value_in(mesh: &Mesh, at: usize, snapshot: &str) -> Value {
+    let mut reader = Mesh::of(1, &["--dbfilename", snapshot]);
+    reader.servers[A].disk.files.clone_from(&mesh.servers[at].disk.files);
+    reader.restart(A, &[]);
+    reader.call(A, &["GET", "b"])
+}
+
+#[test]
+fn a_target_with_snapshots_logs_what_it_imports_and_later_saves_it() {
+    for persistence in [SNAPSHOTS, ["--save", ""]] {
+        let (mut mesh, [_, b]) = cluster(persistence);
+        move_slot(&mut mesh, &b);
+        assert_eq!(mesh.text(A, &["DBSIZE"]), "0");
+        for at in [B, C] {
+            assert_eq!(files(&mesh, at, ".import-").len(), 1);
+            assert_eq!(value_in(&mesh, at, "dump.rdb"), Value::Bulk("saved".into()));
+        }
+        // A snapshot in the meantime continues the log in another file.
+        assert_eq!(mesh.text(B, &["SAVE"]), "OK");
+        mesh.call(B, &["SET", "b", "later"]);
+        assert!(matches!(&files(&mesh, B, ".import-")[..], [file] if file.ends_with("-2.aof")));
+        assert_eq!(value_in(&mesh, B, "dump.rdb"), Value::Bulk("later".into()));
+        mesh.run(seconds(15));
+        for at in [B, C] {
+            assert_eq!(files(&mesh, at, ".import-"), [""; 0]);
+            assert_eq!(value_in(&mesh, at, "dump.rdb"), Value::Bulk("later".into()));
+        }
+    }
+}
+
+#[test]
+fn a_node_without_persistence_writes_no_file_for_a_move() {
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes"]);
+    mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]);
+    mesh.call(B, &["CLUSTER", "ADDSLOTS", "0"]);
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(5));
+    mesh.call(A, &["SET", "b", "1"]);
+    let b = mesh.text(B, &["CLUSTER", "MYID"]);
+    move_slot(&mut mesh, &b);
+    assert_eq!(mesh.text(B, &["GET", "b"]), "1");
+    assert_eq!(files(&mesh, B, "dump"), [""; 0]);
+}
+
+#[test]
+fn the_source_keeps_a_slot_until_the_disks_of_the_target_and_of_its_replica_have_it() {
+    for (persistence, slow) in [(SNAPSHOTS, B), (SNAPSHOTS, C), (LOG, B), (LOG, C)] {
+        let (mut mesh, [_, b]) = cluster(persistence);
+        mesh.servers[slow].hold_disk = true;
+        move_slot(&mut mesh, &b);
+        assert_eq!(mesh.text(A, &["GET", "b"]), "saved", "and requests are not paused meanwhile");
+        mesh.servers[slow].hold_disk = false;
+        mesh.run(seconds(2));
+        assert_eq!(mesh.text(B, &["GET", "b"]), "saved");
+    }
+}
+
+#[test]
+fn migrate_keeps_a_key_until_the_disks_of_the_target_and_of_its_replica_have_it() {
+    for (persistence, slow) in [(SNAPSHOTS, B), (SNAPSHOTS, C), (LOG, B), (LOG, C)] {
+        let (mut mesh, ids) = cluster(persistence);
+        open_slot(&mut mesh, &ids);
+        mesh.servers[slow].hold_disk = true;
+        assert_eq!(mesh.try_call(A, &["MIGRATE", "10.0.0.1", &port(B), "b", "0", "5000"]), None);
+        mesh.run(seconds(1));
+        assert_eq!(mesh.reply(A), None);
+        mesh.servers[slow].hold_disk = false;
+        mesh.run(seconds(1));
+        assert_eq!(mesh.reply(A), Some(Value::Simple("OK".into())));
+    }
+}
+
+#[test]
+fn keys_stay_at_the_source_while_the_disk_of_the_target_is_full() {
+    let (mut mesh, ids) = cluster(SNAPSHOTS);
+    mesh.call(B, &["CONFIG", "SET", "stop-writes-on-bgsave-error", "no"]);
+    mesh.servers[B].disk.is_full = true;
+    move_slot(&mut mesh, &ids[B]);
+    let status = mesh.text(A, &["CLUSTER", "GETSLOTMIGRATIONS"]);
+    assert!(status.contains("cannot write the keys to its disk: No space left"), "{status}");
+    mesh.call(A, &["CLUSTER", "CANCELSLOTMIGRATIONS"]);
+    mesh.run(seconds(1));
+    open_slot(&mut mesh, &ids);
+    assert!(mesh.text(A, &["MIGRATE", "10.0.0.1", &port(B), "b", "0", "5000"]).starts_with("IOERR"));
+    assert_eq!(mesh.text(A, &["GET", "b"]), "saved");
+}
+
+#[test]
+fn a_replica_with_a_full_disk_does_not_stop_a_move() {
+    let (mut mesh, [_, b]) = cluster(SNAPSHOTS);
+    mesh.servers[C].disk.is_full = true;
+    move_slot(&mut mesh, &b);
+    assert_eq!(mesh.text(B, &["GET", "b"]), "saved");
+}
+
+#[test]
+fn loaded_keys_of_other_nodes_stay_while_they_cannot_be_set_aside() {
+    let (mut mesh, [_, b]) = cluster(SNAPSHOTS);
+    move_slot(&mut mesh, &b);
+    // A's snapshot is older than the move, and its disk is full when it returns.
+    mesh.servers[A].disk.is_full = true;
+    mesh.restart(A, &["--cluster-config-save-behavior", "best-effort"]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(A, &["DBSIZE"]), "1");
+    assert!(mesh.has_logged(A, "The keys cannot be set aside, and stay"));
+}
+
+#[test]
+fn loaded_keys_of_other_nodes_are_set_aside_once_before_they_are_deleted() {
+    let (mut mesh, [_, b]) = cluster(SNAPSHOTS);
+    move_slot(&mut mesh, &b);
+    for _ in 0..2 {
+        mesh.restart(A, &[]);
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["DBSIZE"]), "0");
+    }
+    let [file] = &files(&mesh, A, "foreign-keys-")[..] else { panic!("the second start finds no such keys") };
+    assert_eq!(value_in(&mesh, A, file), Value::Bulk("saved".into()));
+}
