@@ -7,8 +7,8 @@ use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, shard_swarm,
-    site_swarm, swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm, power_cut_swarm, proxy_swarm,
+    query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm,
 };
 use crate::report::recording::Recording;
 
@@ -92,6 +92,8 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-failover",
     "sentinel-slow-votes",
     "sentinel-primary-returns-empty",
+    "sentinel-primary-returns-with-an-old-snapshot",
+    "sentinel-servers-restart-with-old-roles",
     "sentinel-former-primary-returns-empty",
     "sentinel-empty-primary-after-an-aborted-failover",
     "sentinel-power-cut-with-a-new-disk",
@@ -273,13 +275,13 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "swarm",
         title: "Each seed generates nodes, configuration, links, clients, faults and failovers",
         is_clustered: false,
-        draw: swarm::draw,
+        draw: |seed| loss_age::bounded(swarm::draw(seed)),
     },
     GeneratedScenario {
         name: "cluster-swarm",
         title: "Each seed generates a cluster, its configuration, clients, faults, failovers and slot migrations",
         is_clustered: true,
-        draw: cluster_swarm::draw,
+        draw: |seed| loss_age::bounded(cluster_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: GROUP_SWARM,
@@ -297,13 +299,25 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "managed-swarm",
         title: "Each seed generates a cluster that runs itself, nodes that come and go, clients and faults",
         is_clustered: true,
-        draw: managed_swarm::draw,
+        draw: |seed| loss_age::bounded(managed_swarm::draw(seed)),
+    },
+    GeneratedScenario {
+        name: "power-cut-swarm",
+        title: "Each seed generates a cluster, its persistence, a move of slots or copies, and a power cut of all nodes",
+        is_clustered: true,
+        draw: power_cut_swarm::draw,
+    },
+    GeneratedScenario {
+        name: "query-swarm",
+        title: "Each seed generates a cluster with queries at proxy-port, handovers, slot migrations and rolling restarts",
+        is_clustered: true,
+        draw: query_swarm::draw,
     },
     GeneratedScenario {
         name: "sentinel-swarm",
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
-        draw: sentinel_swarm::draw,
+        draw: |seed| loss_age::bounded(sentinel_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: "proxy-swarm",

@@ -1,17 +1,21 @@
 //! Scenarios generated from a seed: [`swarm`] without a cluster, [`cluster_swarm`] with one, [`group_swarm`] with a
 //! group, [`cluster_group_swarm`] with a cluster of groups, [`managed_swarm`] with one that runs itself,
-//! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`.
-//! Some of their seeds use a template in place of
-//! random faults, and `lasting` gives all of them faults that do not heal.
+//! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`,
+//! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards.
+//! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
+//! `loss_age` says how old a write can be that they lose.
 
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;
 pub mod group_swarm;
 mod lasting;
+pub(crate) mod loss_age;
 pub mod managed_swarm;
 pub(crate) mod own_setup;
+pub mod power_cut_swarm;
 pub mod proxy_swarm;
+pub mod query_swarm;
 pub mod sentinel_swarm;
 pub mod shard_swarm;
 pub mod site_swarm;

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_sim::checkers::LostWrites;
 use squall_sim::{Action, Answer, FinalData, OpId, Operation, Outcome};
 
 use crate::run::run_record::RunRecord;
+
+/// How long replicas and disks may take to catch up after a disturbance.
+const CATCH_UP_TIME: Nanos = Nanos::from_secs(10);
 
 pub(crate) struct Losses {
     pub(crate) count: u64,
@@ -15,6 +18,8 @@ pub(crate) struct Losses {
     pub(crate) operations: Vec<OpId>,
     /// When the first and the last of them were acknowledged.
     pub(crate) window: Option<(Mono, Mono)>,
+    /// The one that had been safe for longest, as far as its client could know, and for how long.
+    pub(crate) oldest: Option<(Nanos, OpId)>,
 }
 
 impl Losses {
@@ -27,8 +32,28 @@ impl Losses {
         lost.sort_by_key(|write| (write.completed, write.id));
         let window =
             lost.first().zip(lost.last()).and_then(|(first, last)| first.completed.zip(last.completed));
-        Losses { count, operations: lost.iter().map(|write| write.id).collect(), window }
+        let disturbances = disturbances(record);
+        let age =
+            |write: &&Operation| Some((undisturbed_for(record, &disturbances, write.completed?), write.id));
+        let oldest = lost.iter().filter_map(age).max();
+        Losses { count, operations: lost.iter().map(|write| write.id).collect(), window, oldest }
     }
+}
+
+/// When each fault began and ended, and when an operator has killed a process or replaced a primary without its consent.
+fn disturbances(record: &RunRecord) -> Vec<(Mono, Mono)> {
+    let faults =
+        record.injected_faults.iter().map(|fault| (fault.from, fault.until.unwrap_or(record.stopped)));
+    let orders = record.completed_orders.iter().filter(|order| order.may_lose_writes());
+    faults.chain(orders.map(|order| (order.began, order.at))).collect()
+}
+
+/// How long all went well after a write was acknowledged. It is zero for a write during a disturbance or just after it,
+/// which neither replicas nor disks may have been able to take.
+fn undisturbed_for(record: &RunRecord, disturbances: &[(Mono, Mono)], acknowledged: Mono) -> Nanos {
+    let relevant = disturbances.iter().filter(|(_, until)| acknowledged < *until + CATCH_UP_TIME);
+    let next = relevant.map(|(from, _)| *from).min().unwrap_or(record.stopped);
+    next.since(acknowledged)
 }
 
 fn lost_increments<'a>(record: &'a RunRecord, data: &FinalData) -> Vec<&'a Operation> {

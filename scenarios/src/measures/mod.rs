@@ -17,7 +17,7 @@ mod values;
 
 use squall_clock::Nanos;
 use squall_sim::checkers::Linearizability;
-use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome};
+use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
 
 use self::amount::Amount;
 use self::checked_run::Outage;
@@ -75,6 +75,16 @@ pub const MEASURES: &[Measure] = &[
     })
     .of(Subject::KEPT_WRITES)
     .and_of_programs()
+    .at_the_end(),
+    measure(
+        "oldest-lost-write",
+        "the longest time for which a lost write had been acknowledged before anything went wrong",
+        |run| Amount::Time(run.lost().oldest.map_or(Nanos::ZERO, |(age, _)| age)),
+    )
+    .in_time()
+    .counted("from the acknowledgement to the next fault or forced change of the primary")
+    .with_proof(|run| run.lost().oldest.iter().map(|(_, write)| *write).collect())
+    .of(Subject::KEPT_WRITES)
     .at_the_end(),
     measure(
         "resurrected-writes",
@@ -490,6 +500,14 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::PROMISES)
     .must_be_zero("clients saw a state that no merging of their writes explains")
     .with_proof(|run| run.ids(has_found_broken_promise)),
+    measure(
+        "wrong-query-results",
+        "queries whose result lacked an acknowledged write, or had a key twice",
+        |run| run.operations(has_wrong_result),
+    )
+    .of(Subject::QUERIES)
+    .harm("query results wrong")
+    .with_proof(|run| run.ids(has_wrong_result)),
     measure("conflicts", "the most writes at one node that met another site's write", |run| {
         count(run.most_of_sites(|site| site.conflicts))
     })
@@ -580,4 +598,8 @@ fn time_or_never(time: Option<Nanos>) -> Amount {
 
 fn has_found_broken_promise(operation: &Operation) -> bool {
     matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(BROKEN_PROMISE))
+}
+
+fn has_wrong_result(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(WRONG_RESULT))
 }

@@ -41,6 +41,7 @@ impl Subject {
     pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
     pub(crate) const PROMISES: Subject =
         Subject::Work(|kind| matches!(kind, WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions));
+    pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
     pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
     pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);

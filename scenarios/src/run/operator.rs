@@ -21,6 +21,8 @@ use crate::run::reshard::SlotMover;
 /// An order that a node has accepted.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct CompletedOrder {
+    /// When the operator began to give it.
+    pub(crate) began: Mono,
     pub(crate) at: Mono,
     pub(crate) order: Order,
     /// The machines that the order named, or that had the named roles when it was given.
@@ -68,12 +70,14 @@ pub(crate) async fn run_orders<H: TestbedHost>(
 ) {
     for step in steps {
         operator.host.sleep_until(begin + step.at.0).await;
+        let began = operator.host.now().mono;
         let named = step.order.node_names().into_iter();
         let machines = named.filter_map(|name| operator.roles.resolve(name)).collect();
         if !operator.execute(&step.order).await {
             return;
         }
         completed.borrow_mut().push(CompletedOrder {
+            began,
             at: operator.host.now().mono,
             order: step.order,
             machines,
@@ -87,6 +91,20 @@ impl CompletedOrder {
         match &self.order {
             Order::Promote { node } => Some(node),
             _ => None,
+        }
+    }
+
+    /// Whether the order ends a process, or replaces a primary that may have writes which its successor lacks.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        match &self.order {
+            Order::Promote { .. } | Order::Replicate { .. } => true,
+            Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
+            Order::Failover { how, .. } => *how != FailoverMode::Agreed,
+            Order::Send { words, .. } | Order::SendOnce { words, .. } => {
+                let is_failover = words.iter().take(2).any(|word| word.eq_ignore_ascii_case("failover"));
+                is_failover || words.first().is_some_and(|word| word.eq_ignore_ascii_case("replicaof"))
+            }
+            _ => false,
         }
     }
 

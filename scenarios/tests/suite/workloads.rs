@@ -41,6 +41,7 @@ fn every_workload_runs_without_violations() {
                     | WorkKind::Promises
                     | WorkKind::Caches
                     | WorkKind::Sessions
+                    | WorkKind::Queries
                     | WorkKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };
@@ -68,6 +69,7 @@ fn every_workload_runs_without_violations() {
             "impossible-offsets",
             "memory-limit-violations",
             "unknown-operations",
+            "wrong-query-results",
         ];
         for measure in never {
             assert_eq!(counted(&report, measure), 0, "{name}: {measure}\n{report}");

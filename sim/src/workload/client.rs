@@ -10,6 +10,7 @@ use squall_resp::Value;
 
 use super::items::ItemClient;
 use super::keys::Keys;
+use super::queries::Queries;
 use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
@@ -43,6 +44,8 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     /// It takes the place of both, for Memcached's protocol.
     items: Option<ItemClient<H>>,
     keys: Keys,
+    /// For the workload `queries`: what the client has written.
+    queries: Option<Queries>,
     /// The receipt of the last claim, and the number of its connection.
     claimed: Option<(Vec<u8>, u64)>,
 }
@@ -88,6 +91,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             items: (workload.kind == WorkKind::CompareAndSwap)
                 .then(|| ItemClient::new(host, &write_to, workload)),
             keys: Keys::new(workload),
+            queries: (workload.kind == WorkKind::Queries).then(|| Queries::new(host.name())),
             claimed: None,
             host: host.clone(),
         }
@@ -156,8 +160,14 @@ impl<H: TestbedHost> WorkloadClient<H> {
             let window = self.host.now().unix_us / self.workload.lease.0.as_micros();
             key = format!("{key}:{window}{LIMIT_MARK}{}", self.workload.limit);
         }
+        if let Some(queries) = &mut self.queries {
+            key = queries.begin(&mut self.rng, &key);
+        }
         let sent = self.host.now().mono;
-        let (_, outcome) = self.execute(action, &key, since).await;
+        let (id, outcome) = self.execute(action, &key, since).await;
+        if let Some(queries) = &mut self.queries {
+            queries.end(&key, id, &outcome);
+        }
         match (action, outcome) {
             (Action::Acquire, Outcome::Done(_)) if self.workload.kind.is_locking() => {
                 self.hold_lock(key, sent).await
@@ -248,6 +258,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 
     fn requests(&mut self, action: Action, key: &str, id: OpId) -> Vec<Vec<Vec<u8>>> {
+        if let Some(queries) = &self.queries {
+            return vec![queries.request(key, id)];
+        }
         let value = match (&self.claimed, action) {
             (Some((receipt, _)), Action::Confirm) => receipt.clone(),
             _ => encode_value(id.0, &self.workload, &mut self.letters),
@@ -299,6 +312,12 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
         let replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
+        if let (Some(queries), Ok(reply)) = (&self.queries, &reply)
+            && let Some(outcome) = queries.interpret(reply)
+        {
+            return AttemptResult::Completed(outcome);
+        }
+        let client = self.client(action);
         match reply {
             Ok(Value::Error(message))
                 if matches!(kind, WorkKind::Races | WorkKind::EditRaces)

@@ -10,6 +10,7 @@ mod items;
 mod keys;
 mod merging;
 mod mixed_commands;
+mod queries;
 mod released;
 mod replies;
 mod requests;
@@ -32,6 +33,7 @@ pub use client::WorkloadClient;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
+pub use queries::WRONG_RESULT;
 pub use released::{Workload, WorkloadKind};
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
 pub use user::is_denial;
@@ -193,6 +195,8 @@ pub enum WorkKind {
     KeyspaceEvents,
     /// Scripts that write keys as they expire, prolong them at the last moment, and check that those keep every write.
     Sessions,
+    /// FT.SEARCH, FT.AGGREGATE and TS.MRANGE over what the client has written.
+    Queries,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -348,6 +352,9 @@ impl WorkSpec {
         if self.kind == WorkKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
             return Err("compare-and-swap reads before each write, and has no reads, read_from, retries, database or wait".to_owned());
         }
+        if self.kind == WorkKind::Queries && (has_options || self.keys > 10_000) {
+            return Err("queries has at most 10000 keys, and no retries, database or wait".to_owned());
+        }
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
@@ -381,6 +388,7 @@ impl WorkKind {
         WorkKind::CompareAndSwap,
         WorkKind::Caches,
         WorkKind::Sessions,
+        WorkKind::Queries,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
@@ -443,6 +451,10 @@ impl WorkKind {
                 "sessions",
                 "scripts write keys before and after their `lease` ends, and prolong some just in time: those keep every write",
             ),
+            WorkKind::Queries => (
+                "queries",
+                "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
+            ),
             WorkKind::Caches => (
                 "caches",
                 "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
@@ -488,6 +500,7 @@ impl WorkKind {
             | WorkKind::Promises
             | WorkKind::Caches
             | WorkKind::Sessions
+            | WorkKind::Queries
             | WorkKind::MixedCommands => Action::Change,
             WorkKind::Queues if reads => Action::Pop,
             WorkKind::ReliableQueues | WorkKind::Streams if reads => Action::Claim,
@@ -536,6 +549,7 @@ impl WorkKind {
             WorkKind::Promises => "promise",
             WorkKind::Caches => "cache",
             WorkKind::Sessions => "session",
+            WorkKind::Queries => "query",
         }
     }
 }

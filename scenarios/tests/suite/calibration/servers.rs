@@ -35,6 +35,21 @@ pub(super) fn of_replication() -> Vec<Calibration> {
             .exactly("promotions", 1)
             .within("failover", millis(1_020..=1_135))
             .within("peak-lag", millis(900..=1_004)),
+        // A node without files loses all writes. The first one is acknowledged within the first 100 ms.
+        lasting(4)
+            .alone()
+            .writer()
+            .fault(2_000, 100, "crash", "node = 'a'")
+            .within("oldest-lost-write", millis(1_890..=2_000)),
+        // Every query finds a document or a series that its client has not written. All writes succeed.
+        lasting(4)
+            .alone()
+            .client("w", "kind = 'queries', rate = 10")
+            .send(0, "a", "HSET w1:document:other n 1")
+            .send(0, "a", "TS.ADD other 1 1 LABELS owner w1")
+            .equal_to_count("wrong-query-results", |record| {
+                record.history.iter().filter(|operation| !operation.is_acknowledged()).count() as u64
+            }),
         // The replica is told to return 2 s after the fault's end. Its handshake takes a few round trips.
         lasting(5)
             .with_replica()

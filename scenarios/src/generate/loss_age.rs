@@ -1,0 +1,60 @@
+//! Bounds the age of lost writes in a generated scenario by what its persistence promises.
+//!
+//! Asynchronous replication may lose the last writes before a fault, so most scenarios cannot expect that none is lost. But
+//! a write that has had seconds to reach the disks and the replicas has to survive.
+
+use squall_sim::{DiskFault, Fault};
+
+use super::swarm::unspanned;
+use crate::format::file::{Bound, Expectation, Order, Scenario};
+use crate::measures::subject::Subject;
+
+/// With a sync or a snapshot each second: that second, the one in which the last began, and one for replicas and disks.
+pub(super) const EVERY_SECOND_MS: u64 = 3_000;
+
+pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
+    let at_most = Some(Bound::Text(format!("{at_most_ms}ms")));
+    Expectation { measure: "oldest-lost-write".to_owned(), program: None, at_least: None, at_most }
+}
+
+/// Adds the bound, if the set-up promises one.
+pub(crate) fn bounded(mut scenario: Scenario) -> Scenario {
+    if Subject::KEPT_WRITES.is_in(&scenario) && keeps_old_writes(&scenario) {
+        scenario.expectations.push(unspanned(oldest_lost_write(EVERY_SECOND_MS)));
+    }
+    scenario
+}
+
+fn keeps_old_writes(scenario: &Scenario) -> bool {
+    let is = |name: &str, wanted: &str| {
+        scenario
+            .server
+            .get(name)
+            .is_some_and(|value| value.config_lines(name) == [format!("{name} {wanted}")])
+    };
+    let faults = || scenario.faults.iter().map(|step| &step.get_ref().fault);
+    let loses_power = faults().any(|fault| matches!(fault, Fault::PowerLoss { .. }));
+    // The simulated kernel writes nothing back by itself.
+    let is_logged = is("appendonly", "yes") && !(is("appendfsync", "no") && loses_power);
+    let is_saved = !is("appendonly", "yes") && is("save", "1 1");
+    let destroys_files = |fault: &Fault| match fault {
+        Fault::PowerLoss { empty_disk, .. } => *empty_disk,
+        Fault::FlipBit { .. } => true,
+        Fault::Disk { state, .. } => {
+            let DiskFault { latency, capacity, read_only, fails, .. } = state.clone();
+            *state != DiskFault { latency, capacity, read_only, fails, ..DiskFault::default() }
+        }
+        _ => false,
+    };
+    // Such an operator may promote a server that has long been without its primary.
+    let first = &scenario.first_primary().name;
+    let chooses_primary = scenario.operator.iter().any(|step| match &step.get_ref().order {
+        Order::Promote { node } => node != first,
+        Order::Replicate { node, .. } => node == first,
+        _ => false,
+    });
+    (is_logged || is_saved)
+        && !scenario.server.contains_key("maxmemory")
+        && !faults().any(destroys_files)
+        && !chooses_primary
+}

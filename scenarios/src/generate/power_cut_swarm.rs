@@ -1,0 +1,231 @@
+//! Generates a cluster from each seed in which slots or copies move, and cuts the power of all its nodes during the move
+//! or just after it. Keys are as durable at their new owner as at the old one, so the cut may take no write that is older
+//! than the cluster's persistence allows.
+//!
+//! Writers begin long before the move, and each appends to one key. A key that is lost as a whole therefore loses writes
+//! that are far too old.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance, seeded_rng};
+use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+
+use super::cluster_swarm::scenario_of;
+use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
+use super::swarm::{expect_zero, family_of, links, pick};
+use super::templates::ClusterDraft;
+use crate::format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
+};
+use crate::nodes::roles::slots_of_shard;
+
+/// When the operator saves, where nothing else does.
+const SAVED_MS: u64 = 5_000;
+const MOVED_MS: u64 = 6_000;
+/// How many of the first slots of the first shard an operator moves. Some writers have their keys there.
+const MOVED_SLOTS: u16 = 4;
+
+/// How the nodes keep their data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Persistence {
+    /// Redis's default save points, which no run lasts long enough to reach, and a SAVE.
+    RareSnapshots,
+    /// No save points, and a SAVE.
+    ManualSnapshots,
+    FrequentSnapshots,
+    /// The append-only file, with this `appendfsync`.
+    Log(&'static str),
+}
+
+impl Persistence {
+    /// Where nothing is synced by itself, the operator gives every node a moment that it must not fall behind.
+    fn saving_command(self) -> Option<&'static str> {
+        match self {
+            Persistence::RareSnapshots | Persistence::ManualSnapshots => Some("SAVE"),
+            Persistence::Log("no") => Some("BGREWRITEAOF"),
+            Persistence::FrequentSnapshots | Persistence::Log(_) => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Move {
+    Atomic,
+    KeyByKey,
+    /// All nodes of a shard leave a cluster that runs itself, and the others take its slots.
+    DrainShard,
+    /// All nodes of a shard leave, and spares take their places.
+    ReplaceShard,
+}
+
+/// Generates the scenario of a seed.
+pub fn draw(seed: u64) -> Scenario {
+    use Persistence::{FrequentSnapshots, Log, ManualSnapshots, RareSnapshots};
+    let family = &mut seeded_rng(family_of(seed), "power cut swarm shape", 0);
+    let persistence = *pick(
+        family,
+        &[
+            RareSnapshots,
+            RareSnapshots,
+            ManualSnapshots,
+            FrequentSnapshots,
+            Log("everysec"),
+            Log("no"),
+            Log("always"),
+        ],
+    );
+    let moves =
+        [Move::Atomic, Move::Atomic, Move::KeyByKey, Move::KeyByKey, Move::DrainShard, Move::ReplaceShard];
+    let (how, groups) = (*pick(family, &moves), chance(family, 0.25));
+    let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1]) };
+    let is_managed = matches!(how, Move::DrainShard | Move::ReplaceShard);
+    let spec = ClusterSpec {
+        // Plain replicas need three primaries to elect them.
+        primaries: if groups { 2 } else { 3 + u16::from(how == Move::DrainShard) },
+        replicas,
+        spares: if how == Move::ReplaceShard { replicas + 1 } else { 0 },
+        formed: if is_managed && groups { ClusterFormation::ByItself } else { ClusterFormation::FromFiles },
+        groups,
+    };
+    let mut links = links(family);
+    // The simulated bus delivers whole messages only, and a report of many slots may be long.
+    links.window = links.window.max(Size(64 << 10));
+    if persistence.saving_command().is_some() {
+        // A lost segment could delay the operator's order until after the cut, and the limit counts on it.
+        links.loss = 0.0;
+    }
+    // A cluster that founds itself is ready later, and the times count from the start of its processes.
+    let delay = if spec.formed == ClusterFormation::ByItself { 4_000 } else { 0 };
+
+    let course = &mut seeded_rng(seed, "power cut swarm course", 0);
+    let spares = (1..=spec.spares).map(|number| format!("x{number}"));
+    let nodes: Vec<String> = spec.member_names().into_iter().chain(spares).collect();
+    let save = |node: &String| Some(send(delay + SAVED_MS, node, &[persistence.saving_command()?]));
+    let mut operator: Vec<OperatorStep> = nodes.iter().filter_map(save).collect();
+    operator.extend(orders(course, how, spec, delay + MOVED_MS));
+    // An operator's move takes milliseconds, and a drain seconds. Either may be long over.
+    let windows: &[u64] = if is_managed { &[500, 2_000, 6_000] } else { &[15, 60, 250, 1_500] };
+    let within = *pick(course, windows);
+    let cut = delay + MOVED_MS + below(course, within);
+    let mut faults = power_cuts(course, cut, &nodes);
+    let lasting = faults.iter().map(|step| step.at.0.as_millis()).max().unwrap_or(cut) + 2_000;
+    let limit_ms = match persistence {
+        RareSnapshots | ManualSnapshots | Log("no") => cut - delay - SAVED_MS + 100,
+        FrequentSnapshots | Log("everysec") => EVERY_SECOND_MS,
+        // A replica may be elected that lacks the last moments.
+        Log(_) => 500,
+    };
+    let mut expectations = vec![oldest_lost_write(limit_ms)];
+    expectations.extend((groups && persistence == Log("always")).then(|| expect_zero("lost-writes")));
+    faults.sort_by_key(|step| step.at);
+    let draft = ClusterDraft {
+        spec,
+        server: server(family, persistence, is_managed.then_some(replicas)),
+        links,
+        clients: writers(spec),
+        lasting: Span::from_millis(lasting),
+        faults,
+        operator,
+        without: Vec::new(),
+        expectations,
+    };
+    let mut scenario = scenario_of(seed, draft);
+    scenario.recovery.within = Span::from_secs(60);
+    scenario
+}
+
+/// `managed_replicas`: the replicas of each shard, in a cluster that runs itself.
+fn server(
+    rng: &mut ChaCha8Rng,
+    persistence: Persistence,
+    managed_replicas: Option<u16>,
+) -> BTreeMap<String, Setting> {
+    let mut lines = vec![
+        ("cluster-node-timeout", *pick(rng, &["1000", "2000"])),
+        ("repl-diskless-sync-delay", "0"),
+        ("repl-timeout", "3"),
+    ];
+    lines.extend(match persistence {
+        Persistence::RareSnapshots => vec![("save", "3600 1 300 100 60 10000")],
+        Persistence::ManualSnapshots => Vec::new(),
+        Persistence::FrequentSnapshots => vec![("save", "1 1")],
+        Persistence::Log(policy) => vec![("appendonly", "yes"), ("appendfsync", policy)],
+    });
+    let replicas = managed_replicas.map(|count| count.to_string());
+    if let Some(replicas) = &replicas {
+        lines.extend([
+            ("cluster-seeds", "a1:6379 a2:6379"),
+            ("cluster-replicas", replicas),
+            ("cluster-announce-hostname", "{node}"),
+        ]);
+    }
+    lines.into_iter().map(|(name, value)| (name.to_owned(), Setting::Text(value.to_owned()))).collect()
+}
+
+fn moved_slots(spec: ClusterSpec) -> [u16; 2] {
+    let (first, _) = slots_of_shard(spec.primaries, 1);
+    [first, first + MOVED_SLOTS - 1]
+}
+
+/// Some write to the slots that an operator moves, and the others anywhere.
+fn writers(spec: ClusterSpec) -> Vec<ClientGroup> {
+    let group = |name: &str, count, slots| {
+        let work =
+            Workload { rate: 1.0, slots, ..Workload::on_nodes(WorkloadKind::Appends, Vec::new(), 1_000) };
+        ClientGroup { name: name.to_owned(), count, work: work.into() }
+    };
+    vec![group("m", u32::from(MOVED_SLOTS), Some(moved_slots(spec))), group("w", 8, None)]
+}
+
+fn send(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
+    let words = words.iter().map(|word| (*word).to_owned()).collect();
+    OperatorStep { at: Span::from_millis(at_ms), order: Order::Send { node: node.to_owned(), words } }
+}
+
+fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec<OperatorStep> {
+    let (from, to, slots) = ("primary of shard 1", "primary of shard 2", moved_slots(spec));
+    let at = Span::from_millis(at_ms);
+    // A snapshot at either end has the keys in part, or a record of the move.
+    let snapshot = chance(rng, 0.3).then(|| {
+        let (node, words) = ((*pick(rng, &[from, to])).to_owned(), vec!["BGSAVE".to_owned()]);
+        OperatorStep { at: Span::from_millis(at_ms + below(rng, 10)), order: Order::SendOnce { node, words } }
+    });
+    let mut steps = match how {
+        Move::Atomic => {
+            let (range, target) = (slots.map(|slot| slot.to_string()), format!("{{id {to}}}"));
+            let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
+            let words = words.map(str::to_owned).to_vec();
+            vec![OperatorStep { at, order: Order::SendOnce { node: from.to_owned(), words } }]
+        }
+        Move::KeyByKey => {
+            vec![OperatorStep {
+                at,
+                order: Order::Reshard { from: from.to_owned(), to: to.to_owned(), slots },
+            }]
+        }
+        Move::DrainShard | Move::ReplaceShard => {
+            // The nodes of the last shard. In a cluster that has founded itself, they may be of any shard.
+            let shards = usize::from(spec.primaries);
+            let drained = spec.member_names().into_iter().skip(shards - 1).step_by(shards);
+            drained.map(|node| send(at_ms, &node, &["CLUSTER", "DRAIN"])).collect()
+        }
+    };
+    steps.extend(snapshot);
+    steps
+}
+
+/// All nodes lose their power at once, and return in any order. Sometimes that happens again while they recover.
+fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String]) -> Vec<FaultStep> {
+    let downtime_max = *pick(rng, &[10, 1_000, 4_000]);
+    let again = chance(rng, 0.2).then(|| at_ms + downtime_max + 1 + below(rng, 4_000));
+    let mut steps = Vec::new();
+    for at in [at_ms].into_iter().chain(again) {
+        steps.extend(nodes.iter().map(|node| FaultStep {
+            at: Span::from_millis(at),
+            lasting: Some(Span::from_millis(1 + below(rng, downtime_max))),
+            fault: Fault::PowerLoss { node: node.clone(), empty_disk: false },
+        }));
+    }
+    steps
+}
