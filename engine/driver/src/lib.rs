@@ -110,6 +110,11 @@ impl<H: Host> RunningServer<H> {
         self.driver().continue_turn().0.report_defrag(progress, elapsed);
     }
 
+    /// Updates the second up to which `--backup --follow` has shipped the log, from which INFO computes the lag.
+    pub fn report_followed_until(&self, unix_seconds: Option<u64>) {
+        self.driver().continue_turn().0.report_followed_until(unix_seconds);
+    }
+
     /// Reads the node between two turns.
     pub fn inspect<R>(&self, look: impl FnOnce(&Node) -> R) -> R {
         self.driver().inspect(look)

@@ -291,12 +291,10 @@ fn expose_instance(engine: &Engine, logs: LogSummary, info: &Info<'_>, page: &mu
     gauge("redis_config_maxmemory", "The directive maxmemory.", config.maxmemory_bytes as f64);
     let backlog = config.repl_backlog_bytes_max as f64;
     gauge("redis_config_repl_backlog_size", "The directive repl-backlog-size.", backlog);
-    let backup = engine.process_info.last_backup_unix_seconds;
-    gauge(
-        "squall_last_backup_timestamp_seconds",
-        "When --backup copied the files; 0 if never.",
-        backup as f64,
-    );
+    let backup = info.number("squall_last_backup_time").unwrap_or(0.0);
+    gauge("squall_last_backup_timestamp_seconds", "When --backup last succeeded; 0 if never.", backup);
+    let backup_lag = info.number("squall_backup_lag_time_sec").unwrap_or(-1.0);
+    gauge("squall_backup_lag_seconds", "How far --backup --follow is behind; -1 without it.", backup_lag);
     let fork_usec = info.number("latest_fork_usec").unwrap_or(0.0);
     gauge("redis_latest_fork_seconds", "INFO's latest_fork_usec.", fork_usec / 1e6);
     gauge("redis_config_io_threads", "The directive io-threads.", f64::from(config.io_threads));

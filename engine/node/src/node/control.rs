@@ -89,6 +89,11 @@ impl ReplicationControl for Subsystems {
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(EXPECT_NODE.as_bytes()) {
             return self.cluster_state.check_identity(engine, session, args.at(2)).map(|()| reply.ok());
         }
+        if args.len() == 3 && args.at(1).eq_ignore_ascii_case(crate::check::BACKED_UP.as_bytes()) {
+            self.persistence.backup_status.note_cluster_backup(engine, &mut self.effects);
+            reply.ok();
+            return Ok(());
+        }
         // Without its capabilities the replica is refused at PSYNC, and keeps its data.
         let own = engine.config.site_id.as_bytes();
         if !own.is_empty()

@@ -177,6 +177,11 @@ impl Node {
         self.engine.stats.defrag_nanos += elapsed.0;
     }
 
+    /// Updates the second up to which `--backup --follow` has shipped the log. None if it does not follow this server.
+    pub fn report_followed_until(&mut self, unix_seconds: Option<u64>) {
+        self.subsystems.persistence.backup_status.followed_until = unix_seconds;
+    }
+
     /// The current configuration.
     pub fn config(&self) -> &Config {
         &self.engine.config

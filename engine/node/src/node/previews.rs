@@ -18,16 +18,10 @@ pub struct Preview {
 }
 
 impl Preview {
-    pub const BACKUPS: Preview = Preview::new("backups", |node| {
-        node.engine.process_info.last_backup_unix_seconds > 0
-            || has_run(node, |row| row.full_name == "backup|start")
-    });
-
     /// A node cannot tell what has started it, so the program announces this preview itself.
     pub const HELM_CHART: Preview = Preview::new("the Helm chart", |_| false);
 
     pub const ALL: &[Preview] = &[
-        Preview::BACKUPS,
         Preview::new("queries over several shards", |node| {
             // The node that asks and the nodes that answer all take part.
             node.engine.stats.has_queried_other_shards()

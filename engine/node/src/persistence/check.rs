@@ -9,13 +9,20 @@ use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{LoadOptions, Loader, Loading, NO_DATASET_ID};
 use squall_store::{Keyspace, Partitioning, Slot};
 
+pub use super::aof::SILENCE_SECONDS_MAX;
 pub use super::aof::manifest::{LogFile, Manifest, ManifestError};
-pub use super::aof::reader::{LogCut, LogProgress, LogReader, Timeline};
+pub use super::aof::reader::{
+    LogCut, LogHistory, LogProgress, LogReader, LogStop, LogTimes, log_began_at, log_ended_at,
+};
 use super::aof::{Item, Scanned, Scanner};
+pub use super::backup_status::{BACKED_UP, LAST_BACKUP_NOTE};
+pub use super::expired_keys::ExpiredBetween;
 pub use super::snapshot_reader::{CopiedKey, SnapshotReader, slot_in};
 
 /// The highest number of databases that a configuration allows.
-const DATABASES_MAX: usize = 1 << 14;
+pub const DATABASES_MAX: usize = 1 << 14;
+const LOAD_OPTIONS: LoadOptions =
+    LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock: AccessClock::Off };
 
 /// One file that is checked: an RDB file, commands, or an RDB file followed by commands.
 pub struct FileCheck {
@@ -122,7 +129,13 @@ impl FileCheck {
         }
         let Content::Dataset { loader, entries } = &mut self.content else { return };
         match loader.feed(&mut self.input, entries) {
-            Ok(Loading::NeedMore) => drop(entries.flush_all()),
+            Ok(Loading::NeedMore) => {
+                for db in 0..entries.databases() {
+                    if !entries.db(db).is_empty() {
+                        drop(entries.flush(db));
+                    }
+                }
+            }
             Ok(Loading::Done(loaded)) => {
                 self.keys = loaded.keys;
                 self.whole_bytes = loader.offset();
@@ -183,23 +196,61 @@ fn dataset() -> Content {
 
 /// For the RDB file of any server.
 pub(super) fn loader_and_keyspace() -> (Box<Loader>, Box<Keyspace>) {
-    let options =
-        LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock: AccessClock::Off };
-    (Box::new(Loader::new(options)), Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)))
+    (Box::new(Loader::new(LOAD_OPTIONS)), Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)))
 }
 
-/// The id of the dataset in an RDB file that begins with these bytes, and that of the dataset which it replaced.
-pub fn dataset_ids_in(header: &[u8]) -> Vec<String> {
-    let (mut loader, mut entries) = loader_and_keyspace();
-    let aux = match loader.feed(&mut BytesMut::from(header), &mut entries) {
-        Ok(Loading::Done(loaded)) => loaded.aux.dataset_id,
-        _ => loader.progress().aux.dataset_id.clone(),
-    };
-    let words = aux.iter().flat_map(|text| text.split(|letter: char| !letter.is_ascii_hexdigit()));
-    words
-        .filter(|word| ReplId::parse(word.as_bytes()).is_some() && *word != NO_DATASET_ID)
-        .map(str::to_owned)
-        .collect()
+/// What a snapshot, or a base of the append-only file, says about itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct BaseHeader {
+    /// The id of the dataset, and that of the dataset which it replaced.
+    pub dataset_ids: Vec<String>,
+    /// The server says that it has no dataset id, as a replica does before its first synchronisation.
+    pub denies_dataset: bool,
+    /// When it was written, in seconds since 1970. Zero if that is unknown.
+    pub created: u64,
+    /// The replication id and offset.
+    pub position: Option<(String, u64)>,
+}
+
+impl BaseHeader {
+    /// Reads the first and the last bytes of the file. A base that consists of commands has its position at its end.
+    pub fn read(front: &[u8], tail: &[u8]) -> BaseHeader {
+        if let Some(rest) = front.strip_prefix(b"#LINEAGE:") {
+            let line = rest.split(|byte| *byte == b'\r').next().unwrap_or_default();
+            let header = BaseHeader::of_dataset(Some(&String::from_utf8_lossy(line)));
+            return BaseHeader { position: position_in_last_group(tail), ..header };
+        }
+        // The header precedes all keys, so it does not matter that those of other databases are refused.
+        let mut entries = Keyspace::new(1, 0, Partitioning::ByHash);
+        let mut loader = Loader::new(LOAD_OPTIONS);
+        let aux = match loader.feed(&mut BytesMut::from(front), &mut entries) {
+            Ok(Loading::Done(loaded)) => loaded.aux,
+            _ => loader.progress().aux.clone(),
+        };
+        BaseHeader {
+            created: aux.created_s,
+            position: aux.replication.map(|position| (position.id, position.offset)),
+            ..BaseHeader::of_dataset(aux.dataset_id.as_deref())
+        }
+    }
+
+    fn of_dataset(field: Option<&str>) -> BaseHeader {
+        let words = field.iter().flat_map(|text| text.split(|letter: char| !letter.is_ascii_hexdigit()));
+        let ids = words.filter(|word| ReplId::parse(word.as_bytes()).is_some() && *word != NO_DATASET_ID);
+        BaseHeader {
+            dataset_ids: ids.map(str::to_owned).collect(),
+            denies_dataset: field == Some(NO_DATASET_ID),
+            ..BaseHeader::default()
+        }
+    }
+}
+
+fn position_in_last_group(tail: &[u8]) -> Option<(String, u64)> {
+    let start = memchr::memmem::rfind(tail, b"#SYNCED:")?;
+    let mut reader = LogReader::new(0, LogProgress::default());
+    reader.take(&tail[start..], None).ok()?;
+    let history = reader.whole().1.history.clone()?;
+    history.id.zip(history.offset)
 }
 
 /// The id and the slots of the shard whose node has this nodes.conf.

@@ -44,7 +44,7 @@ impl Persistence {
         fields.add("rdb_last_load_keys_expired", self.last_load.1);
         fields.add("rdb_last_load_keys_loaded", self.last_load.0);
         fields.add("backup_in_progress", self.backup.is_in_progress());
-        fields.add("squall_last_backup_time", engine.process_info.last_backup_unix_seconds);
+        self.backup_status.info(engine, &mut fields);
         self.log.info(text, engine.data.now.mono);
         text.push_str("module_fork_in_progress:0\r\nmodule_fork_last_cow_size:0\r\n");
         self.log.info_of_writing(text);

@@ -7,8 +7,10 @@
 mod aof;
 mod backup;
 mod backup_command;
+mod backup_status;
 pub mod check;
 mod debug_reload;
+mod expired_keys;
 mod info;
 mod load;
 mod save;
@@ -25,8 +27,9 @@ use crate::effect::{DiskDone, Effects};
 use crate::probes::Probe;
 pub use aof::first_log;
 pub(crate) use aof::{AppendLog, LogPosition, Recorded};
-use aof::{LoadStep, LogLoad, LogLoaded, Replayed};
+use aof::{LoadStep, LogLoad, LogLoaded, Replayed, Stamp};
 use backup::Backup;
+use backup_status::BackupStatus;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;
@@ -51,6 +54,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Persistence {
     pub log: AppendLog,
     pub backup: Backup,
+    pub backup_status: BackupStatus,
     log_loading: Option<Box<LogLoad>>,
     loading: Option<Load>,
     saving: Option<Save>,
@@ -86,6 +90,7 @@ impl Persistence {
         Persistence {
             log: AppendLog::new(&engine.config),
             backup: Backup::new(&engine.config),
+            backup_status: BackupStatus::default(),
             log_loading: None,
             loading: None,
             saving: None,
@@ -301,7 +306,7 @@ impl Persistence {
     /// (`no-appendfsync-on-rewrite`).
     pub fn record(&mut self, engine: &Engine, effects: &mut Effects, recorded: &Recorded<'_>) {
         let saving = self.is_saving();
-        self.log.record(recorded, &engine.config, saving, effects, engine.data.now);
+        self.log.record(recorded, engine, saving, effects);
         self.backup.record(recorded, effects);
     }
 
@@ -370,7 +375,7 @@ impl Persistence {
         let (purpose, target) = if self.log.wants_cursor() {
             // The field tells a reader that this server wrote the commands after the base.
             aux.dataset_id.get_or_insert_with(|| NO_DATASET_ID.to_owned());
-            (SaveFor::LogBase, self.log.switch(&engine.config, engine.data.now))
+            (SaveFor::LogBase, self.log.switch(&engine.config, Stamp::of(engine), engine.data.now.mono))
         } else {
             // A restored dataset begins a history of its own.
             (aux.replication, aux.dataset_id) = (None, None);
@@ -386,6 +391,7 @@ impl Persistence {
         self.abort_needless_base(engine, effects);
         self.backup.expire(engine, effects);
         self.log.clean_up(&engine.config, effects);
+        self.log.note_time(engine);
         engine.data.propagation.feeds_aof = self.log.is_recording() || self.backup.is_recording();
         let saving = self.is_saving();
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);

@@ -1,12 +1,13 @@
 //! An RDB file as the commands that give its keys to a running server, for restoring the backup of a cluster.
 
 use bytes::{Bytes, BytesMut};
+use squall_clock::UnixMs;
 use squall_commands::memcached::with_flags_command;
 use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 use squall_store::rdb::{Attachments, Loader, Loading, VersionSeries};
 use squall_store::{Entry, Keyspace, slot_of};
 
-use super::check::loader_and_keyspace;
+use super::check::{ExpiredBetween, loader_and_keyspace};
 use crate::key_copy::{Form, LargeKey, put_entry};
 
 /// A larger key is sent in parts, since an argument has a limit.
@@ -18,6 +19,10 @@ pub struct SnapshotReader {
     input: BytesMut,
     /// Once the file is complete.
     attachments: Option<Attachments>,
+    /// What has expired in this time loses its expiry time.
+    pub keeps_expired: Option<ExpiredBetween>,
+    /// The number of keys that this has changed.
+    pub kept_keys: u64,
 }
 
 /// A key, and the commands that replace it. They can be sent twice.
@@ -26,6 +31,8 @@ pub struct CopiedKey {
     pub name: Vec<u8>,
     pub commands: Bytes,
     pub command_count: usize,
+    /// The earliest expiry time of the key, or of a field or member.
+    pub first_expiry: Option<UnixMs>,
 }
 
 /// The slot of a key in a cluster with these whole databases.
@@ -36,7 +43,14 @@ pub fn slot_in(whole_databases: &[usize], db: usize, key: &[u8]) -> u16 {
 impl Default for SnapshotReader {
     fn default() -> SnapshotReader {
         let (loader, entries) = loader_and_keyspace();
-        SnapshotReader { loader, entries, input: BytesMut::new(), attachments: None }
+        SnapshotReader {
+            loader,
+            entries,
+            input: BytesMut::new(),
+            attachments: None,
+            keeps_expired: None,
+            kept_keys: 0,
+        }
     }
 }
 
@@ -51,6 +65,9 @@ impl SnapshotReader {
             self.loader.feed(&mut self.input, &mut self.entries).map_err(|error| error.to_string())?;
         if let Loading::Done(loaded) = loading {
             self.attachments = Some(loaded.aux.attachments);
+        }
+        if let Some(between) = self.keeps_expired {
+            self.kept_keys += between.persist_in(&mut self.entries);
         }
         let mut keys = Vec::new();
         for db in 0..self.entries.databases() {
@@ -87,5 +104,6 @@ fn copy(db: usize, entry: &Entry) -> CopiedKey {
     while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
         (rest, command_count) = (&rest[consumed..], command_count + 1);
     }
-    CopiedKey { db, name: entry.key().to_vec(), commands: commands.freeze(), command_count }
+    let first_expiry = entry.expire_at().into_iter().chain(entry.next_field_expiry()).min();
+    CopiedKey { db, name: entry.key().to_vec(), commands: commands.freeze(), command_count, first_expiry }
 }

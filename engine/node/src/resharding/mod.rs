@@ -16,6 +16,7 @@ use squall_store::{
     Entry, Keyspace, LazyFreeQueue, SLOT_COUNT, SnapshotOptions, SnapshotState, slot_of, slot_of_database,
 };
 
+use crate::check::ExpiredBetween;
 pub use crate::persistence::first_log;
 pub use layout::Layout;
 
@@ -39,6 +40,13 @@ pub struct Part {
 impl Part {
     pub fn key_count(&self) -> usize {
         self.keyspace.len()
+    }
+
+    /// Takes the expiry time from what has expired in this time, and returns the number of changed keys. The data then
+    /// belongs to no offset of the replication history.
+    pub fn keep_expired(&mut self, between: ExpiredBetween) -> u64 {
+        self.aux.replication = None;
+        between.persist_in(&mut self.keyspace)
     }
 
     /// The next pieces of an RDB file, and whether they are the last.

@@ -1,9 +1,11 @@
 //! Lines in the log that are no commands. Redis ignores every line that begins with `#`, and so does
-//! whoever reads its files; this server writes six kinds:
+//! whoever reads its files; this server writes eight kinds:
 //!
 //! ```text
 //! #TS:1700000000                     Redis's own: what follows was written in this second
 //! #UNTIMED                           the times of what follows are unknown, until the next #TS
+//! #ROLE:<primary or replica>         after the first #TS of a run of them: what the server is during that run
+//! #ENDED:1700000000                  the last line of a log that the server gave up in this second
 //! #LINEAGE:<40 hex digits, or ->     at the front of a base that is no RDB file: which dataset it is
 //! #SYNCED:<16 hex digits>            a group begins; so many bytes of the file were durable when it was written
 //! #ID:<40 hex digits, or ->          what follows belongs to the replication history of this id
@@ -31,6 +33,10 @@ pub(crate) enum Annotation {
     },
     /// What follows was written in this second, if that is known.
     Time(Option<u64>),
+    Role {
+        is_primary: bool,
+    },
+    Ended(u64),
     /// A line for other readers.
     Other,
 }
@@ -63,6 +69,12 @@ impl Annotation {
         if line == b"#UNTIMED" {
             return Some(Annotation::Time(None));
         }
+        if line == b"#ROLE:primary" || line == b"#ROLE:replica" {
+            return Some(Annotation::Role { is_primary: line == b"#ROLE:primary" });
+        }
+        if let Some(seconds) = line.strip_prefix(b"#ENDED:") {
+            return std::str::from_utf8(seconds).ok()?.parse().ok().map(Annotation::Ended);
+        }
         if let Some(bytes) = line.strip_prefix(b"#SYNCED:") {
             return Some(Annotation::Synced(parse_hexadecimal(std::str::from_utf8(bytes).ok()?)?));
         }
@@ -88,6 +100,14 @@ pub(crate) fn put_time(log: &mut BytesMut, unix_seconds: Option<u64>) {
         Some(seconds) => log.extend_from_slice(format!("#TS:{seconds}\r\n").as_bytes()),
         None => log.extend_from_slice(b"#UNTIMED\r\n"),
     }
+}
+
+pub(crate) fn put_role(log: &mut BytesMut, is_primary: bool) {
+    log.extend_from_slice(if is_primary { b"#ROLE:primary\r\n" } else { b"#ROLE:replica\r\n" });
+}
+
+pub(crate) fn put_ended(log: &mut BytesMut, unix_seconds: u64) {
+    log.extend_from_slice(format!("#ENDED:{unix_seconds}\r\n").as_bytes());
 }
 
 pub(crate) fn put_dataset_id(log: &mut BytesMut, dataset_id: &str) {

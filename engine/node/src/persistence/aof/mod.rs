@@ -28,7 +28,8 @@ mod writer;
 
 use std::io::ErrorKind;
 
-use squall_clock::{Mono, Now};
+use squall_clock::Mono;
+use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_replication::Position;
 
@@ -46,6 +47,8 @@ pub(crate) use recorded::Recorded;
 use recorded::SyncPolicy;
 use rewrite::{Kind, Rewrite, Step};
 pub(crate) use scanner::{Item, Scanned, Scanner};
+pub use time_notes::SILENCE_SECONDS_MAX;
+pub(crate) use time_notes::Stamp;
 use time_notes::TimeNotes;
 use unsynced_note::UnsyncedNote;
 pub(crate) use writer::LogPosition;
@@ -76,6 +79,8 @@ pub(crate) struct AppendLog {
     /// BGREWRITEAOF waits for the snapshot cursor, or for another rewrite.
     pub scheduled: bool,
     stats: LogStats,
+    /// The wall clock at the last call of `note_time`, for the line that ends a log.
+    unix_seconds: u64,
 }
 
 /// Statistics for INFO and for automatic rewrites.
@@ -123,6 +128,7 @@ impl AppendLog {
             cleanup: None,
             has_leftovers: false,
             scheduled: false,
+            unix_seconds: 0,
             stats: LogStats {
                 earlier_bytes: 0,
                 base_bytes: 0,
@@ -141,13 +147,18 @@ impl AppendLog {
     pub fn resume(&mut self, manifest: Manifest, file: FileId, path: String, sizes: Sizes, now: Mono) {
         self.take_manifest(manifest);
         let writer = self.writer.insert(Writer::open(file, path, sizes.last_bytes, self.last_end, now));
-        writer.time_notes = TimeNotes::of_other_process();
+        writer.time_notes = TimeNotes::OfOtherProcess;
         if self.unsynced_note.may_be_there {
             writer.distrust("a sync of it has failed before");
         }
         (self.published, self.has_leftovers) = (true, true);
         self.stats.earlier_bytes = sizes.earlier_bytes;
         self.stats.base_bytes = sizes.earlier_bytes + sizes.last_bytes;
+    }
+
+    /// The log that was loaded had been given up.
+    pub fn revoke_end(&mut self) {
+        self.writer.iter_mut().for_each(Writer::revoke_end);
     }
 
     /// There is no append-only file yet. It starts as soon as the snapshot cursor is free.
@@ -186,7 +197,7 @@ impl AppendLog {
     /// Later writes are not logged any more.
     fn end_log(&mut self, effects: &mut Effects) {
         if let Some(writer) = &mut self.writer {
-            writer.note_end();
+            writer.note_end(self.unix_seconds);
         }
         self.stop_writing(effects);
     }
@@ -238,17 +249,18 @@ impl AppendLog {
     // --- What is recorded, and who waits for it ---
 
     /// Records writes, and starts to append them if nothing else is being appended.
-    pub fn record(
-        &mut self,
-        recorded: &Recorded<'_>,
-        config: &Config,
-        saving: bool,
-        effects: &mut Effects,
-        now: Now,
-    ) {
+    pub fn record(&mut self, recorded: &Recorded<'_>, engine: &Engine, saving: bool, effects: &mut Effects) {
         let Some(writer) = &mut self.writer else { return };
-        writer.record(recorded, config.aof_timestamp_enabled, now);
-        self.flush(config, saving, effects, now.mono);
+        writer.record(recorded, Stamp::of(engine));
+        self.flush(&engine.config, saving, effects, engine.data.now.mono);
+    }
+
+    /// Notes the time in the log if that is due.
+    pub fn note_time(&mut self, engine: &Engine) {
+        self.unix_seconds = engine.data.now.unix_seconds();
+        if let Some(writer) = &mut self.writer {
+            writer.note_time(Stamp::of(engine));
+        }
     }
 
     /// The replication offset has advanced by something that is not logged.
@@ -408,20 +420,21 @@ impl AppendLog {
     }
 
     /// The snapshot starts now: returns its file. Later commands go to the new increment.
-    pub fn switch(&mut self, config: &Config, now: Now) -> SaveTarget {
+    pub fn switch(&mut self, config: &Config, stamp: Option<Stamp>, now: Mono) -> SaveTarget {
         let rewrite = self.rewrite.as_mut().expect("a rewrite wants the cursor");
         let (target, increment) = rewrite.start_saving(&self.names, config.aof_rewrite_incremental_fsync);
         if let Some((file, path)) = increment {
             match &mut self.writer {
                 Some(writer) => {
+                    writer.note_before_switch(stamp);
                     self.stats.earlier_bytes += writer.size_bytes();
                     self.increment_sizes.note(writer.last_file());
                     writer.switch(file, path);
                 }
-                None => self.writer = Some(Writer::open(file, path, 0, self.last_end, now.mono)),
+                None => self.writer = Some(Writer::open(file, path, 0, self.last_end, now)),
             }
-            if let Some(writer) = self.writer.as_mut().filter(|_| config.aof_timestamp_enabled) {
-                writer.note_switch(now.unix_seconds());
+            if let (Some(writer), Some(stamp)) = (&mut self.writer, stamp) {
+                writer.note_switch(stamp);
             }
         }
         target
@@ -433,6 +446,9 @@ impl AppendLog {
         match result {
             Ok(bytes) => {
                 self.stats.earlier_bytes = bytes;
+                if self.writer.as_ref().is_some_and(Writer::has_unfinished_file) {
+                    rewrite.keep_no_history();
+                }
                 rewrite.publish(&self.names, &self.manifest, &self.increment_sizes, effects);
             }
             Err(reason) => self.rewrite_failed(&reason, effects, now),

@@ -1,21 +1,38 @@
-//! The log as a backup reads it: where it could end, and which seconds it can be restored to.
+//! The log as a backup reads it: where it could end, which seconds it can be restored to, and how far it has come in the
+//! replication history.
 //!
-//! A log can be cut before the first `#TS` that is later than a second: what is left is the dataset as it was at the
-//! end of that second. If the clock was set back, this is the first time that it passed the second.
+//! A log can be cut before the `#TS` with which a run of notes passes a second: what is left is the dataset as it was at
+//! the end of that second. If the clock was set back, this is the first time that it passed the second.
 
 use bytes::{Buf, Bytes, BytesMut};
 
+use super::annotation::Annotation;
 use super::scanner::{Item, Place, Scanned, Scanner};
 
-/// The seconds that a log can be restored to, up to some place in it.
+/// So many replication ids before the current one are remembered.
+const EARLIER_IDS_MAX: usize = 4;
+
+/// The seconds that a log can be restored to, up to some place in it. All spans include both ends.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Timeline {
-    /// The latest second that was noted so far.
+pub struct LogTimes {
+    /// The latest second of the last run of notes.
     pub newest: u64,
-    /// The first second since which all times are known. None if the time of the last command is unknown.
+    /// The first second of the current run. None if the time of the last command is unknown.
     pub since: Option<u64>,
-    /// Earlier spans of seconds, both ends included, before commands of unknown times.
+    /// The role of the server in the last run. None if the log does not say, like those of Redis.
+    pub is_primary: Option<bool>,
+    /// The spans of earlier runs, except those of a replica.
     pub closed: Vec<(u64, u64)>,
+    pub closed_as_replica: Vec<(u64, u64)>,
+}
+
+/// The place of a log's dataset in the replication history.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LogHistory {
+    pub id: Option<String>,
+    pub offset: Option<u64>,
+    /// The ids that the log had before, the latest one last.
+    pub earlier_ids: Vec<String>,
 }
 
 /// What a log holds up to some place in it.
@@ -23,7 +40,20 @@ pub struct Timeline {
 pub struct LogProgress {
     /// Writes, without SELECT, MULTI and EXEC.
     pub commands: u64,
-    pub timeline: Timeline,
+    /// Those of them that are FLUSHALL or FLUSHDB.
+    pub flushes: u64,
+    pub times: LogTimes,
+    /// None until the log says anything about replication.
+    pub history: Option<LogHistory>,
+}
+
+/// Where a restored log ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LogStop {
+    /// At the end of a second in which the server was a replica, or in which it was not.
+    AfterSecond { second: u64, as_replica: bool },
+    /// Before the flush with this number, counted from 1.
+    BeforeFlush(u64),
 }
 
 /// Reads one file of a log, as its bytes arrive. It keeps no more of them than the command that is incomplete.
@@ -48,28 +78,71 @@ pub struct LogCut {
     pub ending: Bytes,
     /// Writes that stay, with those of earlier files.
     pub commands: u64,
+    /// The latest second that is noted before the cut, or zero.
+    pub newest: u64,
 }
 
-impl Timeline {
-    /// All spans of seconds. Everything that was written up to the end of `complete_until` is in the log.
-    pub fn spans(&self, complete_until: u64) -> Vec<(u64, u64)> {
+impl LogTimes {
+    /// The spans in which the server was a replica, or those in which it was not. Everything that was written up to the
+    /// end of `complete_until` is in the log.
+    pub fn spans(&self, complete_until: u64, as_replica: bool) -> Vec<(u64, u64)> {
+        let mut spans = if as_replica { self.closed_as_replica.clone() } else { self.closed.clone() };
+        if self.is_replica() == as_replica {
+            spans.extend(self.open_span(complete_until));
+        }
+        spans
+    }
+
+    pub fn is_replica(&self) -> bool {
+        self.is_primary == Some(false)
+    }
+
+    fn open_span(&self, complete_until: u64) -> Option<(u64, u64)> {
         // The newest second may not be over.
         let end = complete_until.max(self.newest.saturating_sub(1));
-        let open = self.since.map(|since| (since, end)).filter(|(since, end)| since <= end);
-        self.closed.iter().copied().chain(open).collect()
+        self.since.filter(|since| *since <= end).map(|since| (since, end))
     }
 
     fn note(&mut self, second: Option<u64>) {
-        match second {
-            Some(second) => {
-                self.newest = self.newest.max(second);
-                // If the clock was set back, only this second follows all that was written before.
-                self.since = self.since.or(Some(self.newest));
+        match (second, self.since) {
+            // If the clock was set back a little, only the newest second follows all that was written before.
+            (Some(second), Some(_)) => self.newest = self.newest.max(second),
+            (Some(second), None) => {
+                self.newest = second;
+                self.since = Some(second);
             }
-            None => {
-                let last = self.newest.saturating_sub(1);
-                self.closed.extend(self.since.take().map(|since| (since, last)).filter(|(a, b)| a <= b));
+            (None, _) => {
+                let span = self.open_span(0);
+                let closed = if self.is_replica() { &mut self.closed_as_replica } else { &mut self.closed };
+                closed.extend(span);
+                self.since = None;
             }
+        }
+    }
+}
+
+impl LogHistory {
+    fn rename(&mut self, id: Option<String>) {
+        if self.id == id {
+            return;
+        }
+        self.earlier_ids.extend(std::mem::replace(&mut self.id, id));
+        if self.earlier_ids.len() > EARLIER_IDS_MAX {
+            self.earlier_ids.remove(0);
+        }
+    }
+}
+
+impl LogStop {
+    /// Whether a log with this progress goes beyond the stop.
+    pub fn is_within(self, progress: &LogProgress) -> bool {
+        match self {
+            LogStop::AfterSecond { second, as_replica } => progress
+                .times
+                .spans(0, as_replica)
+                .iter()
+                .any(|(from, until)| (*from..=*until).contains(&second)),
+            LogStop::BeforeFlush(number) => progress.flushes >= number,
         }
     }
 }
@@ -89,9 +162,8 @@ impl LogReader {
         }
     }
 
-    /// Reads more of the file. With `until`, returns the cut that leaves the dataset of that second, once it is found;
-    /// nothing may be read after it.
-    pub fn take(&mut self, bytes: &[u8], until: Option<u64>) -> Result<Option<LogCut>, String> {
+    /// Reads more of the file. With `stop`, returns its cut once that is found; nothing may be read after it.
+    pub fn take(&mut self, bytes: &[u8], stop: Option<LogStop>) -> Result<Option<LogCut>, String> {
         self.input.extend_from_slice(bytes);
         let mut passed = 0;
         let cut = loop {
@@ -100,19 +172,16 @@ impl LogReader {
                 Scanned::Incomplete => break None,
                 Scanned::Item { item, len } => (item, len),
             };
-            match item {
-                Item::Command => self.note_command(passed),
-                Item::Time(second)
-                    if second.is_some_and(|second| until.is_some_and(|until| second > until)) =>
-                {
-                    break Some(LogCut {
-                        offset: self.place.offset,
-                        ending: self.place.ending().freeze(),
-                        commands: self.place_commands,
-                    });
-                }
-                Item::Time(second) => self.now.timeline.note(second),
-                _ => {}
+            let newest = self.now.times.newest;
+            let may_stop = self.note(item, passed);
+            if may_stop && stop.is_some_and(|stop| stop.is_within(&self.now)) {
+                let ending = self.place.ending().freeze();
+                break Some(LogCut {
+                    offset: self.place.offset,
+                    ending,
+                    commands: self.place_commands,
+                    newest,
+                });
             }
             self.scanner.pass(item, &self.input[passed..passed + len]);
             passed += len;
@@ -134,15 +203,53 @@ impl LogReader {
         (self.whole.0, &self.whole.1)
     }
 
-    fn note_command(&mut self, passed: usize) {
+    /// Counts the item that begins at `passed`. True if it is of a kind before which a log is cut.
+    fn note(&mut self, item: Item, passed: usize) -> bool {
+        match item {
+            Item::Command => return self.note_command(passed),
+            Item::Time(second) => {
+                self.now.times.note(second);
+                return true;
+            }
+            Item::Role { is_primary } => self.now.times.is_primary = Some(is_primary),
+            Item::History(id) => self.now.history.get_or_insert_default().rename(id.map(|id| id.to_string())),
+            Item::Offset(offset) => self.now.history.get_or_insert_default().offset = offset,
+            Item::DatasetId(_) | Item::Synced(_) | Item::Ended | Item::Other => {}
+        }
+        false
+    }
+
+    /// True for a flush.
+    fn note_command(&mut self, passed: usize) -> bool {
         let name = self.scanner.args(&self.input[passed..]).at(0);
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+        let is_flush = is(b"flushall") || is(b"flushdb");
         if is(b"multi") {
             self.in_transaction = true;
         } else if is(b"exec") {
             self.in_transaction = false;
         } else if !is(b"select") {
             self.now.commands += 1;
+            self.now.flushes += u64::from(is_flush);
         }
+        is_flush
+    }
+}
+
+/// The second in which the server began a file, if these first bytes of the file name it.
+pub fn log_began_at(front: &[u8]) -> Option<u64> {
+    let end = front.windows(2).position(|pair| pair == b"\r\n")?;
+    match Annotation::parse(&front[..end]) {
+        Annotation::Time(second) => second,
+        _ => None,
+    }
+}
+
+/// The second in which the server gave up a log, if these last bytes of it say so.
+pub fn log_ended_at(tail: &[u8]) -> Option<u64> {
+    let last_line = tail.strip_suffix(b"\r\n")?.rsplit(|byte| *byte == b'\n').next()?;
+    match Annotation::parse(last_line) {
+        Annotation::Ended(second) => Some(second),
+        _ => None,
     }
 }

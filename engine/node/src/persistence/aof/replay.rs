@@ -27,6 +27,8 @@ pub(super) struct Replay {
     /// The metadata of the base.
     base: Aux,
     limits: TailLimits,
+    /// The last item says that the server had given up this log.
+    pub has_ended: bool,
 }
 
 /// What may be cut off the end of the file.
@@ -62,6 +64,7 @@ impl Replay {
             position: None,
             db: 0,
             base: Aux::default(),
+            has_ended: false,
             limits: TailLimits {
                 truncated: engine.config.aof_load_truncated,
                 corrupt_bytes_max: engine.config.aof_load_corrupt_tail_bytes_max,
@@ -177,8 +180,9 @@ impl Replay {
         item: Item,
         rest: &[u8],
     ) -> Result<(), String> {
+        self.has_ended = item == Item::Ended;
         match item {
-            Item::Other | Item::Synced(_) | Item::Time(_) => {}
+            Item::Other | Item::Synced(_) | Item::Time(_) | Item::Role { .. } | Item::Ended => {}
             Item::DatasetId(dataset_id) => {
                 self.base.dataset_id = Some(dataset_id.map_or(NO_DATASET_ID.to_owned(), |id| id.to_string()));
             }

@@ -155,6 +155,11 @@ impl Rewrite {
         (SaveTarget { path, as_commands: self.as_commands, sync_often }, increment)
     }
 
+    /// The writer will drop what an earlier increment still lacks. A backup would take the rest for a log without a gap.
+    pub fn keep_no_history(&mut self) {
+        self.history_bytes_max = 0;
+    }
+
     /// The base is durable.
     pub fn publish(
         &mut self,

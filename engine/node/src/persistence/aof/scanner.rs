@@ -53,6 +53,11 @@ pub(crate) enum Item {
     Offset(Option<u64>),
     /// What follows was written in this second, if that is known.
     Time(Option<u64>),
+    Role {
+        is_primary: bool,
+    },
+    /// The server has given up this log.
+    Ended,
     /// Another annotation.
     Other,
 }
@@ -207,6 +212,8 @@ impl Scanner {
         let item = match Annotation::parse(line) {
             Annotation::Other => Item::Other,
             Annotation::Time(seconds) => Item::Time(seconds),
+            Annotation::Role { is_primary } => Item::Role { is_primary },
+            Annotation::Ended(_) => Item::Ended,
             Annotation::DatasetId(dataset_id) => Item::DatasetId(dataset_id),
             Annotation::Synced(synced_bytes) => match self.group {
                 Some(group) => return Err(Damage { offset: group.start, what: DamageKind::Checksum }),

@@ -11,19 +11,20 @@
 //! Positions count recorded bytes since the process began, over all files. Nothing is appended to a file
 //! before all of the file before it is durable: the log is a prefix of history wherever it ends.
 
+mod notes;
 mod target;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use squall_clock::{Mono, Nanos, Now, soonest};
+use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::config::AppendFsync;
 use squall_replication::Position;
 use squall_resp::long_input::LONG_BYTES;
 
 use self::target::Target;
 use super::recorded::{Recorded, SyncPolicy};
-use super::time_notes::TimeNotes;
+use super::time_notes::{Stamp, TimeNotes};
 use super::unsynced_note::FailedSync;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects, FileId};
 use crate::key_copy::put_select;
@@ -161,13 +162,9 @@ impl Writer {
         self.db = None;
     }
 
-    /// Notes the second of the base: the log is complete from there on.
-    pub fn note_switch(&mut self, unix_seconds: u64) {
-        self.time_notes = TimeNotes::default();
-        let target = self.files.back_mut().expect("there is always a file");
-        self.time_notes.put(&mut target.recorded, Some(unix_seconds));
-        // It is in no group. The base holds the position that a group would state.
-        target.group_start = target.recorded.len();
+    /// Whether a file before the last one still lacks something, or is not durable.
+    pub fn has_unfinished_file(&self) -> bool {
+        self.files.len() > 1
     }
 
     /// A new base holds everything that was recorded before the last file.
@@ -187,15 +184,6 @@ impl Writer {
         self.failed_sync.take_if(|failed| failed.file != file);
     }
 
-    /// Later writes are not logged, so no later second can be restored from this log.
-    pub fn note_end(&mut self) {
-        let position = self.position;
-        let target = self.files.back_mut().expect("there is always a file");
-        target.end_group(position);
-        self.time_notes.put(&mut target.recorded, None);
-        target.group_start = target.recorded.len();
-    }
-
     /// Writes and syncs the rest, and closes the files. No client waits for it.
     pub fn close(self, effects: &mut Effects) {
         for mut target in self.files {
@@ -211,7 +199,7 @@ impl Writer {
 
     /// The stream is copied, not shared with the backlog: the writes of many turns are appended at once, with lines
     /// between them that only this file has. Long commands are shared, and appended in slices.
-    pub fn record(&mut self, recorded: &Recorded<'_>, timestamps: bool, now: Now) {
+    pub fn record(&mut self, recorded: &Recorded<'_>, stamp: Option<Stamp>) {
         if recorded.is_for_replicas_alone() {
             return;
         }
@@ -223,7 +211,7 @@ impl Writer {
             target.end_group(position);
         }
         target.begin_group(id, position);
-        self.time_notes.put(&mut target.recorded, timestamps.then(|| now.unix_seconds()));
+        self.time_notes.put_before_write(&mut target.recorded, stamp);
         if let Some(begins_in) = recorded.begins_in.filter(|_| recorded.begins_in != db) {
             put_select(begins_in, &mut target.recorded);
         }

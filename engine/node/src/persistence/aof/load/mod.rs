@@ -607,6 +607,9 @@ impl LogLoad {
         self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
         log.note_increments(self.sources.iter().map(|source| (source.path.as_str(), source.size_bytes)));
         log.resume(self.manifest.clone(), file, last.path.clone(), sizes, engine.data.now.mono);
+        if self.replay.has_ended {
+            log.revoke_end();
+        }
         if log.is_distrusted() {
             effects.probe(Probe::LogSyncFailed);
             effects.warning(

@@ -11,8 +11,7 @@ use crate::effect::{DiskResult, Effect};
 fn record(writer: &mut Writer, position: Position) {
     let stream = &[Bytes::from_static(b"*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n")];
     let (begins_in, ends_in, position) = (Some(0), Some(0), Some(position));
-    let now = Now { mono: Mono(0), unix_us: 0 };
-    writer.record(&Recorded { stream, unlogged: &[], begins_in, ends_in, position }, false, now);
+    writer.record(&Recorded { stream, unlogged: &[], begins_in, ends_in, position }, None);
 }
 
 /// Starts what can be started, and finishes it.
