@@ -1,227 +1,214 @@
-//! The backups of a target, and which one of them has a certain second.
+//! The backups of a target, and which of them has the newest state. Other processes may add and remove backups at any time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::error::{About, BackupError, Result};
-use crate::index::{Backup, Piece, Span, merged};
+use futures_util::{StreamExt, stream};
+use squall_net::Host;
+
+use crate::error::{BackupError, Result};
+use crate::index::{Backup, FORMAT, Span};
+use crate::inventory::Inventory;
+use crate::names::{INDEXES, IndexName, is_index};
 use crate::origin::Origin;
-use crate::target::{DAMAGED, INDEXES, PIECES, Target};
+use crate::repository::{REQUESTS_AT_A_TIME, Repository};
+use crate::standing::{Standing, is_behind};
+use crate::target::Target;
 
-/// The names of all backups, the oldest first.
-pub struct Catalog {
-    names: Vec<String>,
+/// How often a listing is repeated because a continuous backup has replaced its index meanwhile.
+pub(crate) const LISTINGS_MAX: usize = 20;
+
+/// All backups, in order. An error says why an index cannot be read.
+#[derive(Clone, Default)]
+pub(crate) struct Catalog {
+    pub entries: BTreeMap<IndexName, Result<Summary>>,
 }
 
-/// One backup, as a list shows it.
-pub struct Listed {
-    pub name: String,
-    /// An error says what is missing or damaged.
-    pub content: Result<Content>,
-}
-
+/// What is known of a backup without the list of its pieces.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Content {
+#[non_exhaustive]
+pub struct Summary {
+    /// When it was made, in seconds since 1970.
+    pub made: u64,
     /// The size of all its files.
     pub bytes: u64,
     /// The seconds that it can restore, besides its end.
     pub spans: Vec<Span>,
+    /// Seconds in which its server was a replica. The primary may have had later data then.
+    pub replica_spans: Vec<Span>,
     pub origin: Origin,
+    pub standing: Standing,
+    pub is_of_cluster: bool,
+    pub is_encrypted: bool,
+    pub(crate) is_of_earlier_release: bool,
+    /// Tells the base of its first shard from others.
+    pub(crate) base_mark: Option<String>,
+    /// The writes in its logs.
+    pub(crate) commands: u64,
 }
 
-/// An index of a hundred terabytes.
-const INDEX_BYTES_MAX: u64 = 4 << 30;
+/// One backup, as a list shows it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Listed {
+    pub name: String,
+    /// An error says what is missing or damaged.
+    pub content: Result<Summary>,
+    /// An earlier backup has a newer state.
+    pub is_behind: bool,
+}
+
+impl Summary {
+    pub(crate) fn of(backup: &Backup) -> Summary {
+        let base = backup.last_datasets().next().and_then(|dataset| dataset.base.as_ref());
+        Summary {
+            made: backup.made,
+            bytes: backup.bytes(),
+            spans: backup.spans(false),
+            replica_spans: backup.spans(true),
+            origin: backup.origin.clone(),
+            standing: backup.standing.clone(),
+            is_of_cluster: !backup.shards.is_empty(),
+            is_encrypted: backup.is_encrypted,
+            is_of_earlier_release: backup.format < FORMAT,
+            base_mark: base.map(|base| base.mark.clone()),
+            commands: backup.last_datasets().map(|dataset| dataset.log().commands).sum(),
+        }
+    }
+}
 
 impl Catalog {
-    pub async fn read<T: Target>(target: &T) -> Result<Catalog> {
-        let found = target.list(INDEXES).await.about(target.name())?;
-        Ok(Catalog { names: found.into_keys().collect() })
+    /// Reads the indexes that are new, and forgets those that are gone.
+    pub async fn refresh<H: Host, T: Target>(&mut self, repository: &Repository<'_, H, T>) -> Result<()> {
+        self.refresh_with(repository, |_, _| {}).await
     }
 
-    /// Leaves only the backup that an interrupted restore has begun with.
-    pub(crate) fn retain(&mut self, name: &str) -> Result<()> {
-        self.names.retain(|other| other == name);
-        match self.names.is_empty() {
-            false => Ok(()),
-            true => Err(BackupError::NotThere(format!(
-                "backup {name} is gone, which the restore has begun with. Empty the directory to restore another one"
-            ))),
-        }
-    }
-
-    pub fn names(&self) -> &[String] {
-        &self.names
-    }
-
-    pub async fn load<T: Target>(&self, target: &T, name: &str) -> Result<Backup> {
-        let text = target.get(&format!("{INDEXES}/{name}"), INDEX_BYTES_MAX).await;
-        Backup::parse(name, &text.about(&format!("backup {name}"))?)
-    }
-
-    /// A backup whose pieces are all there. They are looked for, but not read: `verify` does that.
-    pub(crate) async fn load_whole<T: Target>(
-        &self,
-        target: &T,
-        pieces: &Pieces,
-        name: &str,
-    ) -> Result<Backup> {
-        let backup = self.load(target, name).await?;
-        pieces.check(name, &backup)?;
-        Ok(backup)
-    }
-
-    /// The newest backup that can be read.
-    pub(crate) async fn newest<T: Target>(&self, target: &T) -> Option<Backup> {
-        for name in self.names.iter().rev() {
-            if let Ok(backup) = self.load(target, name).await {
-                return Some(backup);
-            }
-        }
-        None
-    }
-
-    /// All backups.
-    pub async fn list<T: Target>(&self, target: &T) -> Result<Vec<Listed>> {
-        let pieces = Pieces::of(target).await?;
-        let mut listed = Vec::new();
-        for name in &self.names {
-            let backup = self.load_whole(target, &pieces, name).await;
-            let content = backup.map(|backup| Content {
-                bytes: backup.bytes(),
-                spans: backup.spans(),
-                origin: backup.origin,
-            });
-            listed.push(Listed { name: name.clone(), content });
-        }
-        Ok(listed)
-    }
-
-    /// The newest backup of a cluster, or the last one up to a second.
-    pub(crate) async fn choose_cluster<T: Target>(
-        &self,
-        target: &T,
-        second: Option<u64>,
-    ) -> Result<(String, Backup)> {
-        for name in self.names.iter().rev() {
-            let backup = self.load(target, name).await?;
-            if backup.shards.is_empty() {
-                return Err(BackupError::Failed(format!(
-                    "backup {name} is of one server: restore it with --dir"
-                )));
-            }
-            if second.is_none_or(|second| backup.made <= second) {
-                Pieces::of(target).await?.check(name, &backup)?;
-                return Ok((name.clone(), backup));
-            }
-        }
-        let until = second.map(|second| format!(" up to {}", crate::command::time::text(second)));
-        Err(BackupError::NotThere(format!("there is no backup here{}", until.unwrap_or_default())))
-    }
-
-    /// The backup to restore a second from, or the newest state: the one with the shortest log before it. It is returned
-    /// with one dataset for each shard.
-    pub(crate) async fn choose<T: Target>(
-        &self,
-        target: &T,
-        second: Option<u64>,
-    ) -> Result<(String, Backup)> {
-        let Some(newest) = self.names.last() else {
-            return Err(BackupError::NotThere("there is no backup here".to_owned()));
-        };
-        if self.load(target, newest).await.is_ok_and(|backup| !backup.shards.is_empty()) {
-            return Err(BackupError::Failed(format!(
-                "backup {newest} is of a whole cluster: restore it into a running one, with --cluster HOST:PORT"
-            )));
-        }
-        let pieces = Pieces::of(target).await?;
-        let Some(second) = second else {
-            let backup = self.load_whole(target, &pieces, newest).await.map_err(|error| match error {
-                BackupError::Damaged(what) => {
-                    BackupError::Damaged(format!("{what}. A time restores from an earlier backup"))
-                }
-                other => other,
-            })?;
-            let none = || BackupError::Damaged(format!("backup {newest}: it is empty"));
-            return Ok((newest.clone(), backup.at(None).ok_or_else(none)?));
-        };
-        let mut damage = None;
-        let mut spans = Vec::new();
-        for name in self.names.iter().rev() {
-            match self.load_whole(target, &pieces, name).await {
-                Ok(backup) => {
-                    if let Some(chosen) = backup.at(Some(second)) {
-                        return Ok((name.clone(), chosen));
+    /// The same, and shows each new backup to `visit`.
+    pub async fn refresh_with<H: Host, T: Target>(
+        &mut self,
+        repository: &Repository<'_, H, T>,
+        mut visit: impl FnMut(&IndexName, &Backup),
+    ) -> Result<()> {
+        for _ in 0..LISTINGS_MAX {
+            let names = names_in(repository).await?;
+            self.entries.retain(|name, _| names.contains(name));
+            // The newest ones first, because they may soon be replaced.
+            let unknown: Vec<_> =
+                names.into_iter().rev().filter(|name| !self.entries.contains_key(name)).collect();
+            let loads = stream::iter(&unknown).map(async |name| (name, repository.load(name).await));
+            let mut loads = loads.buffered(REQUESTS_AT_A_TIME);
+            let mut is_complete = true;
+            while let Some((name, loaded)) = loads.next().await {
+                match loaded {
+                    Ok(Some(backup)) => {
+                        visit(name, &backup);
+                        self.entries.insert(name.clone(), Ok(Summary::of(&backup)));
                     }
-                    spans.extend(backup.spans());
+                    // The index that has replaced it may be missing from the listing.
+                    Ok(None) => is_complete = false,
+                    Err(damage @ BackupError::Damaged(_)) => {
+                        self.entries.insert(name.clone(), Err(damage));
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) => damage = damage.or(Some(error)),
+            }
+            if is_complete {
+                return Ok(());
             }
         }
-        spans.sort_unstable();
-        Err(refusal(second, &merged(spans), damage))
+        Err(too_busy(repository))
+    }
+
+    /// The sequence number of a backup that begins now.
+    pub fn next_sequence(&self) -> u64 {
+        self.entries.last_key_value().map_or(0, |(name, _)| name.sequence).saturating_add(1)
+    }
+
+    /// The backups whose indexes can be read, in order.
+    pub fn summaries(&self) -> impl DoubleEndedIterator<Item = (&IndexName, &Summary)> {
+        self.entries.iter().filter_map(|(name, summary)| Some((name, summary.as_ref().ok()?)))
+    }
+
+    pub fn standings(&self) -> Vec<&Standing> {
+        self.summaries().map(|(_, summary)| &summary.standing).collect()
+    }
+
+    /// The backup with the newest state.
+    pub fn newest(&self) -> Option<(&IndexName, &Summary)> {
+        leading(self.summaries()).pop()
     }
 }
 
-/// The pieces of a target.
-pub(crate) struct Pieces {
-    /// By name, with their sizes.
-    pub present: BTreeMap<String, u64>,
-    pub damaged: BTreeMap<String, u64>,
-}
-
-impl Pieces {
-    pub async fn of<T: Target>(target: &T) -> Result<Pieces> {
-        let present = target.list(PIECES).await.about(target.name())?;
-        let damaged = target.list(DAMAGED).await.about(target.name())?;
-        Ok(Pieces { present, damaged })
-    }
-
-    /// Their size in all.
-    pub fn bytes(&self) -> u64 {
-        self.present.values().sum()
-    }
-
-    /// Whether a piece is there, with the right size, and was not found damaged.
-    pub fn has(&self, piece: &Piece) -> bool {
-        self.present.get(&piece.sha256) == Some(&piece.bytes) && !self.damaged.contains_key(&piece.sha256)
-    }
-
-    /// Says which piece of a backup is not there, with the right size.
-    pub fn check(&self, name: &str, backup: &Backup) -> Result<()> {
-        for piece in backup.pieces() {
-            let what = match self.present.get(&piece.sha256) {
-                _ if self.damaged.contains_key(&piece.sha256) => "is damaged",
-                None => "is missing",
-                Some(bytes) if *bytes != piece.bytes => "has another size",
-                Some(_) => continue,
-            };
-            return Err(BackupError::Damaged(format!("backup {name}: piece {} {what}", piece.sha256)));
+/// Those of these backups that are not behind an earlier one, in order.
+pub(crate) fn leading<'a>(
+    backups: impl Iterator<Item = (&'a IndexName, &'a Summary)>,
+) -> Vec<(&'a IndexName, &'a Summary)> {
+    let mut leading: Vec<(&IndexName, &Summary)> = Vec::new();
+    for (name, summary) in backups {
+        if leading.last().is_none_or(|(_, newest)| !is_behind(summary, newest)) {
+            leading.push((name, summary));
         }
-        Ok(())
     }
+    leading
 }
 
-/// Why no backup has this second.
-fn refusal(second: u64, spans: &[Span], damage: Option<BackupError>) -> BackupError {
-    use crate::command::time::text;
-    let before = spans.iter().rev().find(|span| span.1 < second);
-    let after = spans.iter().find(|span| span.0 > second);
-    let mut why = format!("no backup has {}: ", text(second));
-    why += &match (before, after) {
-        (None, None) => {
-            "none has a log with times, which 'aof-timestamp-enabled yes' writes, or all its times are in the last \
-             ten seconds before the backup. Without a time, the newest state is restored"
-                .to_owned()
+pub(crate) async fn names_in<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+) -> Result<BTreeSet<IndexName>> {
+    let listing = repository.list(INDEXES, is_index).await?;
+    Ok(listing.keys().filter_map(|name| IndexName::parse(name)).collect())
+}
+
+pub(crate) fn too_busy<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> BackupError {
+    BackupError::Failed(format!(
+        "{}: its backups are replaced faster than they can be read",
+        repository.name()
+    ))
+}
+
+/// The backups of a target, and what each one lacks. Pieces are looked for, but not read: `verify` does that.
+pub(crate) async fn survey<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+) -> Result<(Catalog, BTreeMap<IndexName, BackupError>)> {
+    let inventory = Inventory::read(repository).await?;
+    let mut catalog = Catalog::default();
+    let mut suspects = Vec::new();
+    let look_for_pieces = |name: &IndexName, backup: &Backup| {
+        if inventory.check(name, backup).is_err() {
+            suspects.push(name.clone());
         }
-        (None, Some(after)) => format!("the first second that can be restored is {}", text(after.0)),
-        (Some(before), None) => format!("the last second that can be restored is {}", text(before.1)),
-        (Some(before), Some(after)) => format!(
-            "the log between {} and {} was not backed up, or has no times",
-            text(before.1),
-            text(after.0)
-        ),
     };
-    match damage {
-        Some(damage) => BackupError::Damaged(format!("{why}. {damage}")),
-        None => BackupError::NotThere(why),
+    catalog.refresh_with(repository, look_for_pieces).await?;
+    let mut lacking = BTreeMap::new();
+    if suspects.is_empty() {
+        return Ok((catalog, lacking));
     }
+    // A backup may be newer than the first inventory. And one that is removed loses its index before its pieces, so only
+    // an index that outlasts the second inventory shows damage.
+    let inventory = Inventory::read(repository).await?;
+    for name in suspects {
+        let checked = match repository.load(&name).await {
+            Ok(Some(backup)) => inventory.check(&name, &backup),
+            Ok(None) => {
+                catalog.entries.remove(&name);
+                continue;
+            }
+            Err(damage @ BackupError::Damaged(_)) => Err(damage),
+            Err(error) => return Err(error),
+        };
+        lacking.extend(checked.err().map(|damage| (name, damage)));
+    }
+    Ok((catalog, lacking))
+}
+
+/// All backups of a target, in order.
+pub async fn list<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Vec<Listed>> {
+    let (catalog, mut lacking) = survey(repository).await?;
+    let leading: BTreeSet<&IndexName> =
+        leading(catalog.summaries()).into_iter().map(|(name, _)| name).collect();
+    let listed = catalog.entries.iter().map(|(name, summary)| Listed {
+        name: name.text.clone(),
+        content: lacking.remove(name).map_or_else(|| summary.clone(), Err),
+        is_behind: summary.is_ok() && !leading.contains(name),
+    });
+    Ok(listed.collect())
 }

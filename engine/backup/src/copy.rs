@@ -1,109 +1,124 @@
-//! Copies files in pieces. A piece that the target has is not written again.
+//! Copies a file in pieces, and checks on the way that a server could load it. A piece that the target has is not sent again.
 
 use bytes::{Bytes, BytesMut};
 use squall_net::{DiskFile, Host};
-use squall_node::check::{LogFile, LogProgress, LogReader};
+use squall_node::check::{FileCheck, FileKind, LogFile, LogProgress, LogReader};
 
-use crate::catalog::Pieces;
-use crate::error::{About, BackupError, Result};
-use crate::index::{Piece, StoredFile, hash};
+use crate::error::{BackupError, Result};
+use crate::index::{Log, Piece, StoredFile};
+use crate::key::hash;
 use crate::pace::Pace;
 use crate::source::OpenFile;
-use crate::target::{DAMAGED, PIECES, Target};
+use crate::target::Target;
+use crate::upload::{Uploader, Uploads};
 
-/// Size of a piece, and the memory that copying takes, a few times over.
+/// Size of a piece before compression.
 pub(crate) const PIECE_BYTES: usize = 4 << 20;
-/// A smaller piece at the end of a log is replaced by a larger one, so that frequent backups do not leave crumbs.
-const SMALL_PIECE_BYTES: u64 = 1 << 20;
-/// Reading a log of this length takes about 0.1 ms, after which others may have the processor.
-const CHUNK_BYTES: usize = 64 << 10;
+/// At most so much of the end of a log is sent again, to replace small pieces by a larger one.
+const RESENT_BYTES_MAX: u64 = 1 << 20;
+/// Reading and checking this takes less than a millisecond, after which others may have the processor.
+const CHUNK_BYTES: usize = 128 << 10;
 /// Bytes at the beginning and at the end of a file that tell it from others.
 const MARK_BYTES: u64 = 4096;
 
-pub(crate) struct Copier<'a, 'b, H, T> {
-    target: &'a T,
-    pace: &'a mut Pace<'b, H>,
-    pieces: Pieces,
-    pub written_bytes: u64,
+pub(crate) struct Copier<'a, H, T> {
+    pub uploader: &'a Uploader<'a, H, T>,
+    pub pace: &'a Pace<'a, H>,
 }
 
-impl<'a, 'b, H: Host, T: Target> Copier<'a, 'b, H, T> {
-    pub async fn new(target: &'a T, pace: &'a mut Pace<'b, H>) -> Result<Copier<'a, 'b, H, T>> {
-        Ok(Copier { target, pace, pieces: Pieces::of(target).await?, written_bytes: 0 })
-    }
+/// The pieces of one file that are being sent.
+struct Transfer<'a, H, T> {
+    uploads: Uploads<'a, H, T>,
+    pace: &'a Pace<'a, H>,
+    /// They get their ids at the end.
+    pieces: Vec<Piece>,
+    /// What was read and is in no piece yet.
+    buffer: BytesMut,
+}
 
-    /// Copies a file that never changes. `known` is the file of the same name in the previous backup.
+impl<H: Host, T: Target> Copier<'_, H, T> {
+    /// Copies a file that never changes. `known` is the base of the previous backup.
     pub async fn copy_base<F: DiskFile>(
-        &mut self,
+        &self,
         source: &OpenFile<F>,
+        kind: FileKind,
         known: Option<&StoredFile>,
     ) -> Result<StoredFile> {
         let name = &source.entry.name;
-        if let Some(known) = known.filter(|known| known.bytes() == source.bytes && self.has(&known.pieces))
-            && known.mark == mark(source, source.bytes).await?
+        if let Some(known) = known
+            && is_same_base(source, known).await?
+            && self.uploader.has_all(&known.pieces)
         {
             return Ok(known.clone());
         }
         self.pace.expect(source.bytes);
-        let mut pieces = Vec::new();
-        let mut piece = BytesMut::new();
+        let mut transfer = self.transfer();
+        let mut check = FileCheck::begin(kind);
         let mut offset = 0;
         while offset < source.bytes {
-            let chunk = self.read(source, offset).await?;
-            if chunk.is_empty() {
-                return Err(BackupError::Failed(format!("{name} became shorter while it was copied")));
-            }
+            let chunk = transfer.read(source, offset).await?;
             offset += chunk.len() as u64;
-            add(&mut piece, &chunk);
-            if piece.len() >= PIECE_BYTES || offset >= source.bytes {
-                pieces.push(self.put(piece.split().freeze()).await?);
+            if chunk.is_empty() || !check.take(kind, &chunk) {
+                break;
+            }
+            if transfer.buffer.len() >= PIECE_BYTES || offset >= source.bytes {
+                transfer.send(transfer.buffer.len(), None).await?;
             }
         }
-        self.stored(source, pieces).await
+        // A backup that no server can load would count for `--keep`, and push out those that can be restored.
+        if let Some(fault) = check.finish(source.bytes).fault {
+            return Err(BackupError::Failed(format!("{name} is damaged, so no backup was made: {fault}")));
+        }
+        stored(source, transfer.end().await?).await
     }
 
     /// Copies what a log file has more than `known`. `before` is what the log holds up to this file. The copy ends
     /// where the log can end: a command that is being written is left to the next backup.
     pub async fn copy_log<F: DiskFile>(
-        &mut self,
+        &self,
         source: &OpenFile<F>,
         known: Option<&StoredFile>,
-        before: LogProgress,
+        before: Log,
     ) -> Result<StoredFile> {
+        let name = &source.entry.name;
+        let mark_before = mark(source, source.bytes).await?;
         let mut pieces = self.reusable(source, known).await?;
         let mut offset: u64 = pieces.iter().map(|piece| piece.bytes).sum();
-        let progress = pieces.last().and_then(|piece| piece.log.clone()).map_or(before, LogProgress::from);
-        let mut reader = LogReader::new(offset, progress);
+        let log = pieces.last().and_then(|piece| piece.log.clone()).unwrap_or(before);
+        let mut reader = LogReader::new(offset, LogProgress::from(log));
         self.pace.expect(source.bytes.saturating_sub(offset));
-        let mut piece = BytesMut::new();
+        let mut transfer = self.transfer();
         let mut piece_start = offset;
         while offset < source.bytes {
-            let chunk = self.read(source, offset).await?;
+            let chunk = transfer.read(source, offset).await?;
             if chunk.is_empty() {
                 break;
             }
             offset += chunk.len() as u64;
-            add(&mut piece, &chunk);
             reader.take(&chunk, None).map_err(|damage| {
-                let name = &source.entry.name;
                 BackupError::Failed(format!("{name}: {damage}. 'squall-server --check-aof' shows more"))
             })?;
-            if piece.len() >= PIECE_BYTES {
+            if transfer.buffer.len() >= PIECE_BYTES {
                 let (whole, progress) = reader.whole();
                 // Within a long command the piece ends anywhere.
                 let log = (whole > piece_start).then(|| progress.into());
-                let len = if log.is_some() { (whole - piece_start) as usize } else { piece.len() };
+                let len = if log.is_some() { (whole - piece_start) as usize } else { transfer.buffer.len() };
                 piece_start += len as u64;
-                pieces.push(Piece { log, ..self.put(piece.split_to(len).freeze()).await? });
+                transfer.send(len, log).await?;
             }
         }
         let (whole, progress) = reader.whole();
         if whole > piece_start {
-            piece.truncate((whole - piece_start) as usize);
-            pieces.push(Piece { log: Some(progress.into()), ..self.put(piece.freeze()).await? });
+            transfer.send((whole - piece_start) as usize, Some(progress.into())).await?;
         }
-        pieces.truncate(pieces.iter().rposition(|piece| piece.log.is_some()).map_or(0, |last| last + 1));
-        self.stored(source, pieces).await
+        pieces.append(&mut transfer.end().await?);
+        drop_unfinished_command(&mut pieces);
+        let copied = stored(source, pieces).await?;
+        // A server that starts cuts off a torn end, and writes something else there. The mark would be of that.
+        if mark(source, source.bytes).await? != mark_before {
+            return Err(BackupError::Failed(format!("{name} was cut while it was copied. Try again")));
+        }
+        Ok(copied)
     }
 
     /// The pieces of the previous backup that still are the beginning of the file.
@@ -112,76 +127,92 @@ impl<'a, 'b, H: Host, T: Target> Copier<'a, 'b, H, T> {
         source: &OpenFile<F>,
         known: Option<&StoredFile>,
     ) -> Result<Vec<Piece>> {
-        let Some(known) = known.filter(|known| known.bytes() <= source.bytes && self.has(&known.pieces))
-        else {
-            return Ok(Vec::new());
-        };
-        // After a loss of power a server cuts off what was not durable, and may write something else there.
-        if known.mark != mark(source, known.bytes()).await? {
+        let Some(known) = known else { return Ok(Vec::new()) };
+        if !begins_with(source, known).await? {
             return Ok(Vec::new());
         }
         let mut pieces = known.pieces.clone();
-        if source.bytes > known.bytes() && pieces.last().is_some_and(|last| last.bytes < SMALL_PIECE_BYTES) {
+        pieces.truncate(pieces.iter().take_while(|piece| self.uploader.has_all([*piece])).count());
+        // Frequent backups must leave no crumbs. If each small piece is more than twice as large as all behind it, there are
+        // few of them, and a byte is sent only a few times.
+        let new_bytes = source.bytes - known.bytes();
+        let mut resent_bytes = 0;
+        while let Some(last) = pieces.last()
+            && last.bytes <= 2 * (new_bytes + resent_bytes)
+            && resent_bytes + last.bytes <= RESENT_BYTES_MAX
+        {
+            resent_bytes += last.bytes;
             pieces.pop();
-            pieces.truncate(pieces.iter().rposition(|piece| piece.log.is_some()).map_or(0, |last| last + 1));
         }
+        drop_unfinished_command(&mut pieces);
         Ok(pieces)
     }
 
-    fn has(&self, pieces: &[Piece]) -> bool {
-        pieces.iter().all(|piece| self.pieces.has(piece))
+    fn transfer(&self) -> Transfer<'_, H, T> {
+        Transfer {
+            uploads: Uploads::new(self.uploader),
+            pace: self.pace,
+            pieces: Vec::new(),
+            buffer: BytesMut::new(),
+        }
     }
+}
 
+impl<H: Host, T: Target> Transfer<'_, H, T> {
+    /// Reads the next chunk, and adds it to the buffer.
     async fn read<F: DiskFile>(&mut self, source: &OpenFile<F>, offset: u64) -> Result<Bytes> {
-        let len = (source.bytes - offset).min(CHUNK_BYTES as u64) as usize;
-        let chunk = source.file.read(offset, len).await.about(&source.entry.name)?;
-        self.pace.passed(chunk.len() as u64).await;
+        let left_bytes = usize::try_from(source.bytes - offset).unwrap_or(usize::MAX);
+        let chunk = self.uploads.beside(source.read(offset, left_bytes.min(CHUNK_BYTES))).await??;
+        self.uploads.beside(self.pace.passed(chunk.len() as u64)).await?;
+        // The room for a piece is reserved at once. With a buffer that grows, a backup takes 13 MB more memory.
+        if self.buffer.capacity() - self.buffer.len() < chunk.len() {
+            self.buffer.reserve(left_bytes.min(PIECE_BYTES + CHUNK_BYTES));
+        }
+        self.buffer.extend_from_slice(&chunk);
         Ok(chunk)
     }
 
-    pub fn expect(&mut self, bytes: usize) {
-        self.pace.expect(bytes as u64);
+    /// Makes a piece of the first `len` bytes of the buffer.
+    async fn send(&mut self, len: usize, log: Option<Log>) -> Result<()> {
+        self.pieces.push(Piece { id: String::new(), bytes: len as u64, log });
+        let content = self.buffer.split_to(len).freeze();
+        // The rest must not keep the piece's memory alive.
+        self.buffer = BytesMut::from(&self.buffer[..]);
+        self.uploads.begin(content).await
     }
 
-    /// Writes a piece that has come from no file.
-    pub async fn put_received(&mut self, data: Bytes) -> Result<Piece> {
-        self.pace.passed(data.len() as u64).await;
-        self.put(data).await
-    }
-
-    async fn put(&mut self, data: Bytes) -> Result<Piece> {
-        let piece = Piece { sha256: hash(&data), bytes: data.len() as u64, log: None };
-        if !self.pieces.has(&piece) {
-            self.target.put(&format!("{PIECES}/{}", piece.sha256), data).await.about(self.target.name())?;
-            if self.pieces.damaged.remove(&piece.sha256).is_some() {
-                self.target.finish().await.about(self.target.name())?;
-                self.target.remove(&format!("{DAMAGED}/{}", piece.sha256)).await.about(self.target.name())?;
-            }
-            self.pieces.present.insert(piece.sha256.clone(), piece.bytes);
-            self.written_bytes += piece.bytes;
-        }
-        Ok(piece)
-    }
-
-    async fn stored<F: DiskFile>(&self, source: &OpenFile<F>, pieces: Vec<Piece>) -> Result<StoredFile> {
-        let LogFile { name, sequence, .. } = source.entry.clone();
-        let bytes = pieces.iter().map(|piece| piece.bytes).sum();
-        Ok(StoredFile { name, sequence, pieces, mark: mark(source, bytes).await? })
+    async fn end(self) -> Result<Vec<Piece>> {
+        let ids = self.uploads.end().await?;
+        Ok(self.pieces.into_iter().zip(ids).map(|(piece, id)| Piece { id, ..piece }).collect())
     }
 }
 
-/// The room for a piece is reserved at once. With a buffer that grows, a backup takes 13 MB more memory.
-fn add(piece: &mut BytesMut, chunk: &[u8]) {
-    if piece.is_empty() {
-        piece.reserve(PIECE_BYTES + CHUNK_BYTES);
-    }
-    piece.extend_from_slice(chunk);
+/// Removes the pieces after the last one at which the log can end.
+fn drop_unfinished_command(pieces: &mut Vec<Piece>) {
+    pieces.truncate(pieces.iter().rposition(|piece| piece.log.is_some()).map_or(0, |last| last + 1));
+}
+
+async fn stored<F: DiskFile>(source: &OpenFile<F>, pieces: Vec<Piece>) -> Result<StoredFile> {
+    let LogFile { name, sequence, .. } = source.entry.clone();
+    let bytes = pieces.iter().map(|piece| piece.bytes).sum();
+    Ok(StoredFile { name, sequence, pieces, mark: mark(source, bytes).await? })
+}
+
+pub(crate) async fn is_same_base<F: DiskFile>(source: &OpenFile<F>, known: &StoredFile) -> Result<bool> {
+    Ok(source.bytes == known.bytes() && begins_with(source, known).await?)
+}
+
+/// Whether a file still begins with what was copied of it. After a loss of power a server cuts off what was not durable,
+/// and may write something else there.
+pub(crate) async fn begins_with<F: DiskFile>(source: &OpenFile<F>, known: &StoredFile) -> Result<bool> {
+    let may_be_same = source.entry.name == known.name && source.bytes >= known.bytes();
+    Ok(may_be_same && mark(source, known.bytes()).await? == known.mark)
 }
 
 /// Tells the first `len` bytes of a file from those of another file with the same name.
-pub(crate) async fn mark<F: DiskFile>(source: &OpenFile<F>, len: u64) -> Result<String> {
+async fn mark<F: DiskFile>(source: &OpenFile<F>, len: u64) -> Result<String> {
     let part = len.min(MARK_BYTES) as usize;
-    let front = source.file.read(0, part).await.about(&source.entry.name)?;
-    let end = source.file.read(len - part as u64, part).await.about(&source.entry.name)?;
+    let front = source.read(0, part).await?;
+    let end = source.read(len - part as u64, part).await?;
     Ok(hash(&[front, end].concat()))
 }

@@ -11,13 +11,18 @@ pub enum BackupError {
     NotThere(String),
     /// The files, the target or the options do not allow it.
     Failed(String),
+    /// The target belongs to another dataset or another key. Trying again does not help.
+    Refused(String),
 }
 
 pub type Result<T> = std::result::Result<T, BackupError>;
 
 impl fmt::Display for BackupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (BackupError::Damaged(what) | BackupError::NotThere(what) | BackupError::Failed(what)) = self;
+        let (BackupError::Damaged(what)
+        | BackupError::NotThere(what)
+        | BackupError::Failed(what)
+        | BackupError::Refused(what)) = self;
         f.write_str(what)
     }
 }

@@ -1,23 +1,14 @@
-//! What a backup consists of, as JSON. The name of an index is the time of the backup and the beginning of the
-//! SHA-256 of its text: `20261220T140305Z-0123456789abcdef`.
+//! What a backup consists of. Its index holds this as JSON.
 
-use jiff::Timestamp;
-use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
-use squall_node::check::{LogProgress, Timeline};
+use squall_node::check::{LogHistory, LogProgress, LogStop, LogTimes};
 
-use crate::error::{BackupError, Result};
 use crate::origin::Origin;
+use crate::standing::Standing;
 
-/// The formats that this version writes. Earlier releases would take the backup of a cluster for an empty one, and
-/// restore only one shard of a server.
-const FORMAT: u32 = 1;
-const CLUSTER_FORMAT: u32 = 2;
-const SHARDED_FORMAT: u32 = 3;
-/// Hexadecimal digits of the hash in a name.
-const HASH_DIGITS: usize = 16;
-/// Hashing this takes about 0.1 ms.
-const HASH_STEP_BYTES: usize = 128 << 10;
+/// The format that this version writes. Formats 1 to 3 are those of one server, a cluster and a server with shards, with
+/// pieces that are not compressed, and without a `standing`.
+pub const FORMAT: u32 = 4;
 
 /// Seconds since 1970, the first and the last.
 pub type Span = (u64, u64);
@@ -36,6 +27,11 @@ pub struct Backup {
     pub shards: Vec<Shard>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sharding: Option<Sharding>,
+    #[serde(default)]
+    pub standing: Standing,
+    /// It holds for the index and all pieces. How the index is stored tells it.
+    #[serde(skip)]
+    pub is_encrypted: bool,
 }
 
 /// What a server with several shards has beside their folders.
@@ -70,7 +66,7 @@ pub struct Dataset {
     pub manifest: Option<String>,
     pub base: Option<StoredFile>,
     pub increments: Vec<StoredFile>,
-    /// Everything that was written up to the end of this second is in the log.
+    /// Everything that was written up to the end of this second is in the log, even if no later second is noted there.
     pub complete_until: u64,
 }
 
@@ -84,10 +80,13 @@ pub struct StoredFile {
     pub mark: String,
 }
 
-/// A part of a file. Its name in the target is its hash.
+/// A part of a file.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Piece {
-    pub sha256: String,
+    /// The SHA-256 of its content. In an encrypted backup it is an HMAC, so that it tells nothing about the content.
+    #[serde(rename = "sha256")]
+    pub id: String,
+    /// Its size before compression.
     pub bytes: u64,
     /// What the log holds up to the end of this piece. None in a base, and if the log could not end here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,46 +102,44 @@ pub struct Log {
     pub since: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub closed: Vec<Span>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub closed_as_replica: Vec<Span>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_primary: Option<bool>,
+    #[serde(default)]
+    pub flushes: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<History>,
+}
+
+/// `LogHistory`, as it is stored.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct History {
+    pub id: Option<String>,
+    pub offset: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_ids: Vec<String>,
 }
 
 impl Backup {
-    pub fn new(made: u64, datasets: Vec<Dataset>, origin: Origin, sharding: Option<Sharding>) -> Backup {
-        let format = if sharding.is_some() { SHARDED_FORMAT } else { FORMAT };
-        Backup { format, made, datasets, origin, shards: Vec::new(), sharding }
-    }
-
-    pub fn of_cluster(made: u64, shards: Vec<Shard>, origin: Origin) -> Backup {
-        Backup { format: CLUSTER_FORMAT, made, datasets: Vec::new(), origin, shards, sharding: None }
-    }
-
-    /// The name and the text of the index.
-    pub fn render(&self) -> (String, Vec<u8>) {
-        let text = serde_json::to_vec(self).expect("these types have a form in JSON");
-        let seconds = i64::try_from(self.made).unwrap_or(i64::MAX);
-        let at = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).strftime("%Y%m%dT%H%M%SZ");
-        (format!("{at}-{}", &hash(&text)[..HASH_DIGITS]), text)
-    }
-
-    pub fn parse(name: &str, text: &[u8]) -> Result<Backup> {
-        let complain = |what: &str| BackupError::Damaged(format!("backup {name}: {what}"));
-        let hash = hash(text);
-        if name.rsplit('-').next() != Some(&hash[..HASH_DIGITS]) {
-            return Err(complain("its index is not the one that was written"));
-        }
-        let backup: Backup =
-            serde_json::from_slice(text).map_err(|error| complain(&format!("its index: {error}")))?;
-        match backup.format {
-            1..=SHARDED_FORMAT => Ok(backup),
-            newer => Err(complain(&format!("its format {newer} needs a newer version of this program"))),
+    /// A backup that has no files yet.
+    pub fn new(made: u64, origin: Origin, is_encrypted: bool) -> Backup {
+        Backup {
+            format: FORMAT,
+            made,
+            datasets: Vec::new(),
+            origin,
+            shards: Vec::new(),
+            sharding: None,
+            standing: Standing::default(),
+            is_encrypted,
         }
     }
 
-    /// All seconds that it can restore, in order.
-    pub fn spans(&self) -> Vec<Span> {
+    /// The seconds that it can restore, in order: those in which its server was a replica, or the others.
+    pub fn spans(&self, as_replica: bool) -> Vec<Span> {
         let of_shard = |datasets: &[Dataset]| {
-            let mut spans: Vec<Span> = datasets.iter().flat_map(Dataset::spans).collect();
-            spans.sort_unstable();
-            merged(spans)
+            merged(datasets.iter().flat_map(|dataset| dataset.spans(as_replica)).collect())
         };
         self.by_shard().map(of_shard).reduce(|one, other| intersection(&one, &other)).unwrap_or_default()
     }
@@ -151,22 +148,23 @@ impl Backup {
         self.datasets.chunk_by(|one, other| one.folder == other.folder)
     }
 
-    /// This backup with one dataset for each shard: the last one that has the second, if all shards have it.
-    pub(crate) fn at(&self, second: Option<u64>) -> Option<Backup> {
-        let has = |dataset: &&Dataset| {
-            second.is_none_or(|second| dataset.spans().iter().any(|span| (span.0..=span.1).contains(&second)))
-        };
-        let datasets: Vec<_> =
-            self.by_shard().map(|all| all.iter().rfind(has).cloned()).collect::<Option<_>>()?;
-        (!datasets.is_empty())
-            .then(|| Backup::new(self.made, datasets, self.origin.clone(), self.sharding.clone()))
+    /// For each shard, the dataset that leads to its newest state.
+    pub fn last_datasets(&self) -> impl Iterator<Item = &Dataset> {
+        self.by_shard().filter_map(<[Dataset]>::last)
     }
 
-    /// The first second from which on the times in a log are known.
+    /// For each shard, the last dataset that has the second. None unless all shards have it.
+    pub fn datasets_at(&self, second: u64, as_replica: bool) -> Option<Vec<Dataset>> {
+        let has_second = |dataset: &&Dataset| span_around(&dataset.spans(as_replica), second).is_some();
+        self.by_shard().map(|datasets| datasets.iter().rfind(has_second).cloned()).collect()
+    }
+
+    /// The first second from which on the times in a primary's log are known.
     pub fn begins(&self) -> Option<u64> {
         let begin = |dataset: &Dataset| {
-            let log = dataset.log();
-            log.closed.first().map(|span| span.0).or(log.since)
+            let times = LogProgress::from(dataset.log()).times;
+            let open = times.since.filter(|_| !times.is_replica());
+            times.closed.first().map(|span| span.0).or(open)
         };
         let of_shards: Option<Vec<u64>> = self.by_shard().map(|all| all.iter().find_map(begin)).collect();
         of_shards?.into_iter().max()
@@ -190,12 +188,11 @@ impl Dataset {
 
     /// What its log holds.
     pub fn log(&self) -> Log {
-        let last = self.increments.iter().rev().find_map(|file| file.pieces.last());
-        last.and_then(|piece| piece.log.clone()).unwrap_or_default()
+        log_through(&self.increments)
     }
 
-    pub fn spans(&self) -> Vec<Span> {
-        LogProgress::from(self.log()).timeline.spans(self.complete_until)
+    pub fn spans(&self, as_replica: bool) -> Vec<Span> {
+        LogProgress::from(self.log()).times.spans(self.complete_until, as_replica)
     }
 }
 
@@ -205,18 +202,47 @@ impl StoredFile {
     }
 }
 
+impl Piece {
+    /// Whether the log goes beyond a stop by the end of this piece.
+    pub fn passes(&self, stop: LogStop) -> bool {
+        self.log.clone().is_some_and(|log| stop.is_within(&log.into()))
+    }
+}
+
 impl From<Log> for LogProgress {
     fn from(log: Log) -> LogProgress {
-        let Log { commands, newest, since, closed } = log;
-        LogProgress { commands, timeline: Timeline { newest, since, closed } }
+        let Log { commands, newest, since, closed, closed_as_replica, is_primary, flushes, history } = log;
+        LogProgress {
+            commands,
+            flushes,
+            times: LogTimes { newest, since, is_primary, closed, closed_as_replica },
+            history: history.map(|History { id, offset, earlier_ids }| LogHistory {
+                id,
+                offset,
+                earlier_ids,
+            }),
+        }
     }
 }
 
 impl From<&LogProgress> for Log {
     fn from(progress: &LogProgress) -> Log {
-        let Timeline { newest, since, closed } = progress.timeline.clone();
-        Log { commands: progress.commands, newest, since, closed }
+        let LogProgress { commands, flushes, times, history } = progress.clone();
+        let LogTimes { newest, since, is_primary, closed, closed_as_replica } = times;
+        let history =
+            history.map(|LogHistory { id, offset, earlier_ids }| History { id, offset, earlier_ids });
+        Log { commands, newest, since, closed, closed_as_replica, is_primary, flushes, history }
     }
+}
+
+/// What a log holds that consists of these increments.
+pub fn log_through(increments: &[StoredFile]) -> Log {
+    let last = increments.iter().rev().find_map(|file| file.pieces.last());
+    last.and_then(|piece| piece.log.clone()).unwrap_or_default()
+}
+
+pub fn span_around(spans: &[Span], second: u64) -> Option<Span> {
+    spans.iter().copied().find(|(from, until)| (*from..=*until).contains(&second))
 }
 
 fn intersection(one: &[Span], other: &[Span]) -> Vec<Span> {
@@ -224,8 +250,9 @@ fn intersection(one: &[Span], other: &[Span]) -> Vec<Span> {
     overlaps.filter(|(from, until)| from <= until).collect()
 }
 
-/// Joins spans that overlap or touch. They are in order.
-pub fn merged(spans: Vec<Span>) -> Vec<Span> {
+/// Sorts spans, and joins those that overlap or touch.
+pub fn merged(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable();
     let mut joined: Vec<Span> = Vec::new();
     for (from, until) in spans {
         match joined.last_mut().filter(|last| from <= last.1.saturating_add(1)) {
@@ -234,16 +261,4 @@ pub fn merged(spans: Vec<Span>) -> Vec<Span> {
         }
     }
     joined
-}
-
-/// SHA-256, in hexadecimal digits. It is most of what a restore does. On processors without instructions for it `ring`
-/// is twice as fast as `sha2`.
-pub fn hash(bytes: &[u8]) -> String {
-    let mut context = Context::new(&SHA256);
-    for step in bytes.chunks(HASH_STEP_BYTES) {
-        context.update(step);
-        // A kernel may let a process compute for 4 ms while others wait for the processor, whatever its priority.
-        std::thread::yield_now();
-    }
-    context.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }

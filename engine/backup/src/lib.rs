@@ -3,53 +3,71 @@
 //!
 //! ```text
 //! source                              target: a folder, or a place in an object store
-//!   appendonlydir/                      backups/<time>-<hash>   an index: which pieces make which files
-//!     ...manifest                       pieces/<hash>           parts of files, shared by all backups
-//!     ...base.rdb    never changes
-//!     ...incr.aof    only grows
+//!   appendonlydir/                      backups/   an index for each backup: which pieces make which files
+//!     ...manifest                       pieces/    compressed parts of files, shared by all backups
+//!     ...base.rdb    never changes      damaged/   pieces that a verification has found damaged
+//!     ...incr.aof    only grows         removals/  pieces that are about to be removed
+//!                                       leases/    backups and restores that are under way
 //! ```
-//! - `source`: opens the files of one moment; `make`: copies what the target lacks; `copy`: one file, in pieces;
-//! - `index`: what a backup consists of; `catalog`: the backups of a target, and which one has a second;
-//! - `verify`, `restore`, `retention`: reading, restoring and removing backups;
-//! - `read`: pieces, checked; `syncs`: files that become durable meanwhile;
-//! - `target`: where backups are kept; `pace`: the bandwidth limit and the progress;
+//! - `source`: opens the files of one moment; `make`: copies what the target lacks; `follow`: does so continuously;
+//! - `copy`: one file, in pieces; `upload`: pieces on their way, and the index that publishes them;
+//! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline, and whether it is the newest;
+//! - `catalog`: the backups of a target; `choice`: which one a restore takes; `inventory`: the pieces of a target;
+//! - `verify`, `restore`, `retention`: reading, restoring and removing backups; `read`: pieces, checked;
+//! - `garbage`: how pieces are removed while other processes make backups; `lease`: what those are spared by;
+//! - `target`: where backups are kept; `names`: which objects there are Squall's; `repository`: their encoding; `key`:
+//!   their encryption; `pace`: the bandwidth limit and the progress;
 //! - `cluster`: all shards of a cluster at one moment, over the network;
 //! - `command`: the command line of `squall-server --backup` and its relatives.
 //!
-//! A server with `shards` has such files in a folder for each, and one index names them all.
+//! All but `command` and the object stores runs on any [`Host`](squall_net::Host), and so in the simulator.
 //!
 //! The index is written last, and its name holds its hash. So an interrupted backup does not exist, and every change
-//! of an index or a piece is found out.
+//! of an index or a piece is found out. A server with `shards` has its files in a folder for each, and one index names
+//! them all.
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod choice;
 pub mod cluster;
 pub mod command;
 mod copy;
 mod error;
+mod follow;
+mod garbage;
 mod index;
+mod inventory;
+mod key;
+mod lease;
 mod make;
+mod names;
 mod origin;
 mod pace;
 mod read;
+mod repository;
 mod restore;
 mod retention;
 mod source;
-mod syncs;
+mod standing;
 mod target;
+mod upload;
 mod verify;
 
-pub use catalog::{Catalog, Content, Listed};
+pub use catalog::{Listed, Summary, list};
+pub use choice::{RestorePoint, RestoreRequest};
 pub use error::{BackupError, Result};
-pub use index::{Backup, Dataset, Span};
+pub use follow::{FollowEvent, follow};
+pub use index::Span;
+pub use key::Key;
 pub use make::{Made, back_up};
 #[cfg(feature = "object-store")]
 pub use object_store;
 pub use pace::{Pace, Progress};
+pub use repository::Repository;
 pub use restore::{LeftOut, Restored, restore};
 pub use retention::{Keep, Removed, remove_old};
-pub use source::Source;
+pub use source::{Source, note_whether_log_is_used};
 #[cfg(feature = "object-store")]
-pub use target::objects::{Objects, Settings};
-pub use target::{Target, folder::Folder};
+pub use target::objects::{Objects, Patience, Settings};
+pub use target::{Listing, Target, folder::Folder};
 pub use verify::{Verified, verify};

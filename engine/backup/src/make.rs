@@ -1,161 +1,326 @@
 //! Makes a backup: the files of the server, less what the target already has.
 
-use squall_net::{Disk, Host};
-use squall_node::check::LogProgress;
+use futures_util::future::try_join;
+use squall_net::{DiskFile, Host};
+use squall_node::check::{FileKind, SILENCE_SECONDS_MAX, log_began_at};
 
-use crate::catalog::Catalog;
-use crate::copy::{Copier, mark};
-use crate::error::{About, Result};
-use crate::index::{Backup, Dataset, Sharding, Span, StoredFile};
+use crate::catalog::{Catalog, Summary};
+use crate::copy::{Copier, begins_with, is_same_base};
+use crate::error::{BackupError, Result};
+use crate::index::{Backup, Dataset, FORMAT, Sharding, Span, StoredFile, log_through};
+use crate::names::IndexName;
 use crate::origin::Origin;
 use crate::pace::Pace;
-use crate::source::{Source, SourceFiles};
-use crate::target::{INDEXES, Target};
+use crate::repository::Repository;
+use crate::source::{FileOf, OpenFile, Source, SourceFiles};
+use crate::standing::{Branch, Standing};
+use crate::target::Target;
+use crate::upload::Uploader;
+
+/// A backup begins again if another process removes its pieces. Its own lease protects those of the next attempt.
+pub(crate) const ATTEMPTS_MAX: usize = 3;
+/// A longer increment has checksums, which tell it from that of another server with the same name and times.
+const DISTINCT_INCREMENT_BYTES: u64 = 128;
+/// The first line of an increment fits.
+const FIRST_LINE_BYTES: usize = 32;
 
 /// A new backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct Made {
     pub name: String,
-    /// The size of all files, and what was written to the target.
-    pub bytes: u64,
+    pub summary: Summary,
+    /// What was written to the target, after compression.
     pub written_bytes: u64,
-    /// The seconds that it can restore.
-    pub spans: Vec<Span>,
     /// Whether there is a log behind the snapshot.
     pub has_log: bool,
     /// The first second that the log has. A new log is some seconds old before one can be restored.
     pub begins: Option<u64>,
     /// The seconds between the previous backup and this one that neither can restore.
     pub gap: Option<Span>,
+    /// It is the first backup of its timeline, and there are earlier timelines.
+    pub begins_timeline: bool,
+    /// An earlier backup that has a newer state.
+    pub behind: Option<String>,
+    /// The previous backup, if this one can restore all that it can.
+    pub(crate) supersedes: Option<IndexName>,
 }
 
-/// A write gets the second in which its turn began. Turns and appends that take longer than this are rare.
-const SETTLED_AFTER_SECONDS: u64 = 10;
+/// What a backup copies after the server has rewritten its log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Extent {
+    /// The new base, and the log.
+    Everything,
+    /// Only the log, as the continuation of the previous backup. No backup is made unless there is a new base, and the log
+    /// leads to it without a gap.
+    LogBehindOldBase,
+}
+
+/// The backups that one process makes of one server.
+pub(crate) struct Session<'a, H, T> {
+    pub uploader: Uploader<'a, H, T>,
+    pace: &'a Pace<'a, H>,
+    pub catalog: Catalog,
+    /// The backup that the next one builds on.
+    pub previous: Option<(IndexName, Backup)>,
+}
+
+/// The datasets of one shard.
+struct CopiedShard {
+    datasets: Vec<Dataset>,
+    /// They hold the whole last dataset of the previous backup.
+    extends_previous: bool,
+}
 
 pub async fn back_up<H: Host, T: Target>(
-    host: &H,
+    repository: &Repository<'_, H, T>,
     source: &Source,
-    target: &T,
-    pace: &mut Pace<'_, H>,
+    pace: &Pace<'_, H>,
 ) -> Result<Made> {
-    let (layout, shards) = source.open_shards(host).await?;
-    let previous = Catalog::read(target).await?.newest(target).await;
-    let origin = Origin::of(host.disk(), source, &shards).await;
-    origin.check_target(target, previous.as_ref(), source.is_new_dataset)?;
-    let sharding = (layout.count > 1)
-        .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
-    let alike = previous.as_ref().filter(|previous| previous.sharding == sharding);
-    let mut copier = Copier::new(target, pace).await?;
-    let mut datasets = Vec::new();
-    for (folder, files) in layout.folders().into_iter().zip(&shards) {
-        let old = alike.and_then(|previous| previous.datasets.iter().rfind(|old| old.folder == folder));
-        let dataset = copy_dataset(&mut copier, folder, files, old).await?;
-        if let Some(old) = old.filter(|old| old.base != dataset.base) {
-            datasets.extend(complete(&mut copier, files, old, &dataset).await?);
-        }
-        datasets.push(dataset);
+    let mut session = Session::new(repository, pace);
+    let made = session.back_up(source).await;
+    // After a failure the lease stays, so that the next backup finds what this one has sent.
+    if matches!(made, Ok(_) | Err(BackupError::Refused(_))) {
+        session.uploader.lease.release(repository).await;
     }
-    let written_bytes = copier.written_bytes;
-    let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(shards[0].opened_at);
-    let backup = Backup::new(made, datasets, origin, sharding);
-    let name = publish(target, &backup).await?;
-    let spans = backup.spans();
-    let begins = backup.begins();
-    // The seconds after the ones that the previous backup has, up to the first one of this backup.
-    let missing_from = previous.and_then(|previous| {
-        let last = previous.spans().last().map(|span| span.1 + 1);
-        last.or(previous.begins())
-    });
-    let gap = missing_from.zip(begins).map(|(from, begins)| (from, begins.saturating_sub(1)));
-    Ok(Made {
-        name,
-        bytes: backup.bytes(),
-        written_bytes,
-        spans,
-        has_log: shards[0].manifest.is_some(),
-        begins,
-        gap: gap.filter(|(from, until)| from <= until),
-    })
+    made
 }
 
-/// Writes the index, and returns its name.
-pub(crate) async fn publish<T: Target>(target: &T, backup: &Backup) -> Result<String> {
-    let (name, text) = backup.render();
-    // The pieces before the index that names them.
-    target.finish().await.about(target.name())?;
-    target.put(&format!("{INDEXES}/{name}"), text.into()).await.about(target.name())?;
-    target.finish().await.about(target.name())?;
-    Ok(name)
+impl<'a, H: Host, T: Target> Session<'a, H, T> {
+    pub fn new(repository: &'a Repository<'a, H, T>, pace: &'a Pace<'a, H>) -> Session<'a, H, T> {
+        Session { uploader: Uploader::new(repository), pace, catalog: Catalog::default(), previous: None }
+    }
+
+    pub async fn back_up(&mut self, source: &Source) -> Result<Made> {
+        for _ in 0..ATTEMPTS_MAX {
+            if let Some(made) = self.attempt(source, Extent::Everything).await? {
+                return Ok(made);
+            }
+        }
+        Err(pieces_were_removed(self.uploader.repository.name()))
+    }
+
+    /// None if no backup was made: the extent does not apply, or pieces were removed meanwhile.
+    pub async fn attempt(&mut self, source: &Source, extent: Extent) -> Result<Option<Made>> {
+        let repository = self.uploader.repository;
+        let disk = repository.host.disk();
+        // A source that cannot be read must leave no trace in the target.
+        source.open_shards(repository.host).await?;
+        try_join(self.catalog.refresh(repository), self.uploader.prepare()).await?;
+        self.find_previous(source).await?;
+        // The files are opened after the number is drawn. So they are newer than those of all complete backups.
+        let sequence = self.catalog.next_sequence();
+        let (layout, shards) = source.open_shards(repository.host).await?;
+        let branch = Branch::read(disk, source).await?;
+        let origin = Origin::of(disk, source, &shards).await;
+        let newest = self.catalog.newest().map(|(_, summary)| &summary.origin);
+        let is_other_dataset = origin.replaces(newest, repository.name(), source.is_new_dataset)?;
+
+        let mut backup = Backup::new(shards[0].opened_at, origin, repository.key.is_some());
+        backup.sharding = (layout.count > 1)
+            .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
+        let previous = self.previous.as_ref().map(|(_, previous)| previous);
+        let previous = previous.filter(|previous| previous.sharding == backup.sharding);
+        let mut extends_previous = previous.is_some_and(|previous| previous.datasets.len() == shards.len());
+        for (folder, files) in layout.folders().into_iter().zip(&shards) {
+            let Some(copied) = self.copy_shard(source, folder, files, previous, extent).await? else {
+                return Ok(None);
+            };
+            extends_previous &= copied.extends_previous;
+            backup.datasets.extend(copied.datasets);
+        }
+        backup.standing = Standing::of(source, &shards, &backup, branch.as_ref());
+        backup.standing.timeline =
+            backup.standing.timeline_among(&self.catalog.standings(), branch, is_other_dataset);
+
+        let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };
+        let mut made = Made::of(&name, &backup, &mut self.catalog, self.uploader.written_bytes.take());
+        if let Some((previous_name, previous)) = self.previous.replace((name, backup))
+            && previous.standing.timeline == made.summary.standing.timeline
+        {
+            made.gap = gap_after(&previous, made.begins);
+            made.supersedes = extends_previous.then_some(previous_name);
+        }
+        Ok(Some(made))
+    }
+
+    /// The previous backup is the last one of this server, or else the last one at all.
+    async fn find_previous(&mut self, source: &Source) -> Result<()> {
+        let repository = self.uploader.repository;
+        if self.previous.take_if(|(name, _)| !self.catalog.entries.contains_key(name)).is_some() {
+            // If the target was emptied by hand, no collector has announced it.
+            self.uploader.forget_inventory();
+            self.uploader.prepare().await?;
+        }
+        if self.previous.is_some() {
+            return Ok(());
+        }
+        let alike = || self.catalog.summaries().filter(|(_, it)| it.is_encrypted == repository.key.is_some());
+        let own = alike().rfind(|(_, summary)| summary.standing.server == source.server);
+        let Some((name, _)) = own.or_else(|| alike().next_back()) else { return Ok(()) };
+        self.previous = match repository.load(name).await {
+            Err(BackupError::Damaged(_)) => None,
+            loaded => loaded?.map(|backup| (name.clone(), backup)),
+        };
+        Ok(())
+    }
+
+    /// None if the extent does not apply.
+    async fn copy_shard(
+        &self,
+        source: &Source,
+        folder: String,
+        files: &SourceFiles<FileOf<H>>,
+        previous: Option<&Backup>,
+        extent: Extent,
+    ) -> Result<Option<CopiedShard>> {
+        let copier = Copier { uploader: &self.uploader, pace: self.pace };
+        let old = previous.and_then(|previous| previous.last_datasets().find(|old| old.folder == folder));
+        let has_old_base = match (&files.base, old.map(|old| &old.base)) {
+            (Some(base), Some(Some(old_base))) => is_same_base(base, old_base).await?,
+            (None, Some(None)) => true,
+            _ => false,
+        };
+        let is_same_server = previous.is_some_and(|previous| previous.standing.server == source.server);
+        let replaced = old.filter(|old| !has_old_base && (is_same_server || has_distinct_increment(old)));
+        if extent == Extent::LogBehindOldBase {
+            let Some(old) = replaced else { return Ok(None) };
+            let continued = continue_log(&copier, old, files.kept.iter().chain(&files.increments)).await?;
+            return Ok(
+                continued.map(|dataset| CopiedShard { datasets: vec![dataset], extends_previous: true })
+            );
+        }
+
+        // Earlier releases have checked no base, and have noted less about a log. So their files are read again.
+        let known =
+            old.filter(|_| has_old_base && previous.is_some_and(|previous| previous.format == FORMAT));
+        let mut copied = CopiedShard { datasets: Vec::new(), extends_previous: known.is_some() };
+        for file in known.iter().flat_map(|known| &known.increments) {
+            copied.extends_previous &= position_of(file, &files.increments).await?.is_some();
+        }
+        let current = copy_dataset(&copier, folder, files, known).await?;
+        if let Some(old) = replaced
+            && let Some(mut completed) = continue_log(&copier, old, &files.kept).await?
+        {
+            completed.complete_until = complete_until(&completed, files).await?;
+            copied.datasets.push(completed);
+            copied.extends_previous = true;
+        }
+        copied.datasets.push(current);
+        Ok(Some(copied))
+    }
 }
 
-/// The dataset as it is now. `old` is the newest one of the previous backup.
+impl Made {
+    /// Enters a backup that was published into the catalog, and describes it.
+    pub(crate) fn of(name: &IndexName, backup: &Backup, catalog: &mut Catalog, written_bytes: u64) -> Made {
+        let number = backup.standing.timeline.number;
+        let is_first = catalog.standings().iter().all(|other| other.timeline.number != number);
+        let summary = Summary::of(backup);
+        catalog.entries.insert(name.clone(), Ok(summary.clone()));
+        let newest = catalog.newest().map(|(newest, _)| newest);
+        Made {
+            name: name.text.clone(),
+            summary,
+            written_bytes,
+            has_log: backup.datasets.iter().any(|dataset| dataset.manifest.is_some()),
+            begins: backup.begins(),
+            gap: None,
+            begins_timeline: is_first && number > 1,
+            behind: newest.filter(|newest| *newest < name).map(|newest| newest.text.clone()),
+            supersedes: None,
+        }
+    }
+}
+
+pub(crate) fn pieces_were_removed(target: &str) -> BackupError {
+    BackupError::Failed(format!(
+        "{target}: another process has removed pieces of this backup {ATTEMPTS_MAX} times, so no backup was made. The \
+         clocks of the machines that back up there may differ by more than an hour"
+    ))
+}
+
+/// The dataset as it is now. `known` is that of the previous backup, if it has the same base.
 async fn copy_dataset<H: Host, T: Target>(
-    copier: &mut Copier<'_, '_, H, T>,
+    copier: &Copier<'_, H, T>,
     folder: String,
-    files: &SourceFiles<<H::Disk as Disk>::File>,
-    old: Option<&Dataset>,
+    files: &SourceFiles<FileOf<H>>,
+    known: Option<&Dataset>,
 ) -> Result<Dataset> {
-    let old_base = old.and_then(|old| old.base.as_ref());
+    let kind = if files.manifest.is_some() { FileKind::Log } else { FileKind::Rdb };
     let base = match &files.base {
-        Some(file) => Some(copier.copy_base(file, old_base).await?),
+        Some(file) => Some(copier.copy_base(file, kind, known.and_then(|known| known.base.as_ref())).await?),
         None => None,
     };
-    // The files of another base may have the same names.
-    let old = old.filter(|old| old.base == base);
-    let mut increments = Vec::new();
-    let mut before = LogProgress::default();
-    for file in &files.increments {
-        let known = old.and_then(|old| known_file(old, &file.entry.name, &before));
-        let stored = copier.copy_log(file, known, before.clone()).await?;
-        before = progress_after(&stored, before);
-        increments.push(stored);
+    let known = known.map_or(&[][..], |known| &known.increments);
+    let mut increments: Vec<StoredFile> = Vec::new();
+    for (place, file) in files.increments.iter().enumerate() {
+        // What is noted about a piece covers the whole log before it.
+        let known_file =
+            known.get(place).filter(|_| log_through(&known[..place]) == log_through(&increments));
+        increments.push(copier.copy_log(file, known_file, log_through(&increments)).await?);
     }
-    let complete_until = files.opened_at.saturating_sub(SETTLED_AFTER_SECONDS);
-    Ok(Dataset { folder, manifest: files.manifest.clone(), base, increments, complete_until })
+    Ok(Dataset { folder, manifest: files.manifest.clone(), base, increments, complete_until: 0 })
 }
 
-/// An increment of the previous backup, if the log before it is still the same.
-fn known_file<'a>(old: &'a Dataset, name: &str, before: &LogProgress) -> Option<&'a StoredFile> {
-    let index = old.increments.iter().position(|known| known.name == name)?;
-    let old_before = progress_through(&old.increments[..index]);
-    Some(&old.increments[index]).filter(|known| known.pieces.is_empty() || old_before == *before)
-}
-
-/// The log of the previous backup up to the new base, if the server still has it.
-async fn complete<H: Host, T: Target>(
-    copier: &mut Copier<'_, '_, H, T>,
-    files: &SourceFiles<<H::Disk as Disk>::File>,
+/// A dataset of the previous backup, with what these files add to its log. None if they do not continue it.
+async fn continue_log<'f, H: Host, T: Target>(
+    copier: &Copier<'_, H, T>,
     old: &Dataset,
-    next: &Dataset,
+    files: impl IntoIterator<Item = &'f OpenFile<FileOf<H>>>,
 ) -> Result<Option<Dataset>> {
-    // An empty increment may have been prepared for a rewrite that had not begun.
-    let index = old.increments.iter().rposition(|file| !file.pieces.is_empty()).unwrap_or(0);
-    let (earlier, rest) = old.increments.split_at(index.min(old.increments.len()));
-    let Some(last) = rest.first() else { return Ok(None) };
-    let Some(first) = files.kept.iter().position(|file| file.entry.name == last.name) else {
-        return Ok(None);
-    };
-    let is_same =
-        files.kept[first].bytes >= last.bytes() && mark(&files.kept[first], last.bytes()).await? == last.mark;
-    if !is_same {
+    let files: Vec<_> = files.into_iter().collect();
+    let Some(place) = last_increment(old) else { return Ok(None) };
+    let last = &old.increments[place];
+    let Some(first) = position_of(last, files.iter().copied()).await? else { return Ok(None) };
+    let mut increments = old.increments[..place].to_vec();
+    // These files cannot be read again, and the new backup must not inherit their damage.
+    if !copier.uploader.has_all(old.base.iter().chain(&increments).flat_map(|file| &file.pieces)) {
         return Ok(None);
     }
-    let mut increments = earlier.to_vec();
-    let mut before = progress_through(earlier);
-    for (index, file) in files.kept[first..].iter().enumerate() {
-        let stored = copier.copy_log(file, Some(last).filter(|_| index == 0), before.clone()).await?;
-        before = progress_after(&stored, before);
-        increments.push(stored);
+    for (number, file) in files[first..].iter().enumerate() {
+        increments
+            .push(copier.copy_log(file, (number == 0).then_some(last), log_through(&increments)).await?);
     }
-    // Nothing was written between the end of this log and the moment of the new base.
-    let complete_until = next.spans().first().map_or(0, |span| span.0.saturating_sub(1));
-    Ok(Some(Dataset { increments, complete_until, ..old.clone() }))
+    Ok(Some(Dataset { increments, complete_until: 0, ..old.clone() }))
 }
 
-fn progress_through(files: &[StoredFile]) -> LogProgress {
-    files.iter().fold(LogProgress::default(), |before, file| progress_after(file, before))
+/// The place of the increment that was being written. An empty one may have been prepared for a rewrite.
+fn last_increment(dataset: &Dataset) -> Option<usize> {
+    let written = dataset.increments.iter().rposition(|file| !file.pieces.is_empty());
+    written.or((!dataset.increments.is_empty()).then_some(0))
 }
 
-fn progress_after(file: &StoredFile, before: LogProgress) -> LogProgress {
-    file.pieces.last().and_then(|piece| piece.log.clone()).map_or(before, LogProgress::from)
+fn has_distinct_increment(dataset: &Dataset) -> bool {
+    last_increment(dataset).is_some_and(|place| dataset.increments[place].bytes() > DISTINCT_INCREMENT_BYTES)
+}
+
+/// Which of these files begins with what was copied.
+async fn position_of<'f, F: DiskFile>(
+    known: &StoredFile,
+    files: impl IntoIterator<Item = &'f OpenFile<F>>,
+) -> Result<Option<usize>> {
+    for (place, file) in files.into_iter().enumerate() {
+        if begins_with(file, known).await? {
+            return Ok(Some(place));
+        }
+    }
+    Ok(None)
+}
+
+/// The last second of a log that a rewrite has replaced. Nothing was written between its end and the new base.
+async fn complete_until<F: DiskFile>(replaced: &Dataset, files: &SourceFiles<F>) -> Result<u64> {
+    let Some(next) = files.increments.first() else { return Ok(0) };
+    let Some(began) = log_began_at(&next.read(0, FIRST_LINE_BYTES).await?) else { return Ok(0) };
+    // A server that notes its role also notes the time while it is idle. Without these notes it was not running.
+    let log = replaced.log();
+    let is_unbroken = log.is_primary.is_none() || began <= log.newest + SILENCE_SECONDS_MAX;
+    Ok(if is_unbroken { began.saturating_sub(1) } else { 0 })
+}
+
+/// The seconds after those of the previous backup, up to the first one of its successor.
+fn gap_after(previous: &Backup, begins: Option<u64>) -> Option<Span> {
+    let from = previous.spans(false).last().map(|span| span.1 + 1).or(previous.begins())?;
+    let until = begins?.checked_sub(1)?;
+    (from <= until).then_some((from, until))
 }

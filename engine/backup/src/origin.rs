@@ -5,15 +5,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use squall_net::{Disk, DiskFile, OpenMode};
-use squall_node::check::{dataset_ids_in, shard_in};
+use squall_node::check::shard_in;
 
 use crate::error::{BackupError, Result};
-use crate::index::Backup;
 use crate::source::{Source, SourceFiles};
-use crate::target::Target;
 
-/// The id of a dataset precedes its first key.
-pub(crate) const HEADER_BYTES: usize = 64 << 10;
 /// The nodes.conf of ten thousand nodes fits.
 const NODES_CONF_BYTES_MAX: usize = 16 << 20;
 const SHOWN_ID_DIGITS: usize = 8;
@@ -43,10 +39,8 @@ impl Origin {
     /// What cannot be read stays unknown: it must not prevent a backup.
     pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, shards: &[SourceFiles<D::File>]) -> Origin {
         let mut origin = Origin::default();
-        for base in shards.iter().filter_map(|files| files.base.as_ref()) {
-            if let Ok(header) = base.file.read(0, HEADER_BYTES).await {
-                origin.dataset_ids.extend(dataset_ids_in(&header));
-            }
+        for files in shards {
+            origin.dataset_ids.extend_from_slice(&files.header.dataset_ids);
         }
         origin.dataset_ids.dedup();
         if shards.len() == 1
@@ -54,7 +48,8 @@ impl Origin {
             && let Ok(text) = file.read(0, NODES_CONF_BYTES_MAX).await
             && let Some((shard, slots)) = shard_in(&String::from_utf8_lossy(&text))
         {
-            (origin.shard, origin.slots) = (Some(shard), slots);
+            origin.shard = Some(shard);
+            origin.slots = slots;
         }
         origin
     }
@@ -73,23 +68,21 @@ impl Origin {
             || has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps)
     }
 
-    /// Refuses a target whose last backup is of another dataset.
-    pub(crate) fn check_target(
+    /// Whether this dataset replaces that of a target's newest backup. That is refused without `--new-dataset`.
+    pub(crate) fn replaces(
         &self,
-        target: &impl Target,
-        last: Option<&Backup>,
+        newest: Option<&Origin>,
+        target: &str,
         is_new_dataset: bool,
-    ) -> Result<()> {
-        match last.map(|last| &last.origin) {
-            Some(earlier) if self.differs_from(earlier) && !is_new_dataset => {
-                Err(BackupError::Failed(format!(
-                    "{} holds the backups of {earlier}, and this server has {self}. Give each server or shard a target of its \
-                 own. If this dataset has replaced the other one, add --new-dataset once",
-                    target.name()
-                )))
-            }
-            _ => Ok(()),
+    ) -> Result<bool> {
+        let Some(earlier) = newest.filter(|earlier| self.differs_from(earlier)) else { return Ok(false) };
+        if is_new_dataset {
+            return Ok(true);
         }
+        Err(BackupError::Refused(format!(
+            "{target} holds the backups of {earlier}, and this server has {self}. Give each server or shard a target of \
+             its own. If this dataset has replaced the other one, add --new-dataset once"
+        )))
     }
 }
 

@@ -1,15 +1,22 @@
 //! The bandwidth limit and the progress of a long operation.
 
+use std::cell::Cell;
+
 use squall_clock::{Mono, Nanos};
 use squall_net::Host;
+
+/// After a pause, the limit may be exceeded by the bytes of this much time.
+const BURST: Nanos = Nanos::from_secs(1);
 
 /// Counts bytes, and waits if there were too many in too short a time.
 pub struct Pace<'a, H> {
     host: &'a H,
     bytes_per_second: Option<u64>,
     began: Mono,
-    done_bytes: u64,
-    total_bytes: u64,
+    /// When the bytes so far may have passed.
+    due: Cell<Mono>,
+    done_bytes: Cell<u64>,
+    total_bytes: Cell<u64>,
     report: &'a dyn Fn(Progress),
 }
 
@@ -25,28 +32,38 @@ impl<'a, H: Host> Pace<'a, H> {
     /// Reports the progress to `report`.
     pub fn new(host: &'a H, bytes_per_second: Option<u64>, report: &'a dyn Fn(Progress)) -> Pace<'a, H> {
         let began = host.now().mono;
-        Pace { host, bytes_per_second, began, done_bytes: 0, total_bytes: 0, report }
+        Pace {
+            host,
+            bytes_per_second,
+            began,
+            due: Cell::new(began),
+            done_bytes: Cell::new(0),
+            total_bytes: Cell::new(0),
+            report,
+        }
     }
 
-    pub fn host(&self) -> &'a H {
-        self.host
+    pub(crate) fn expect(&self, bytes: u64) {
+        self.total_bytes.update(|total| total + bytes);
     }
 
-    pub fn expect(&mut self, bytes: u64) {
-        self.total_bytes += bytes;
-    }
-
-    pub fn expect_less(&mut self, bytes: u64) {
-        self.total_bytes = self.total_bytes.saturating_sub(bytes);
+    pub(crate) fn expect_less(&self, bytes: u64) {
+        self.total_bytes.update(|total| total.saturating_sub(bytes));
     }
 
     /// These bytes have been copied.
-    pub async fn passed(&mut self, bytes: u64) {
-        self.done_bytes += bytes;
-        let elapsed = self.host.now().mono.since(self.began);
-        (self.report)(Progress { done_bytes: self.done_bytes, total_bytes: self.total_bytes, elapsed });
+    pub(crate) async fn passed(&self, bytes: u64) {
+        self.done_bytes.update(|done| done + bytes);
+        let now = self.host.now().mono;
+        (self.report)(Progress {
+            done_bytes: self.done_bytes.get(),
+            total_bytes: self.total_bytes.get(),
+            elapsed: now.since(self.began),
+        });
         let Some(limit) = self.bytes_per_second else { return };
-        let due = u128::from(self.done_bytes) * 1_000_000_000 / u128::from(limit.max(1));
-        self.host.sleep_until(self.began + Nanos(u64::try_from(due).unwrap_or(u64::MAX))).await;
+        let duration = u128::from(bytes) * 1_000_000_000 / u128::from(limit.max(1));
+        let start = self.due.get().max(Mono(now.0.saturating_sub(BURST.0)));
+        self.due.set(Mono(start.0.saturating_add(u64::try_from(duration).unwrap_or(u64::MAX))));
+        self.host.sleep_until(self.due.get()).await;
     }
 }

@@ -7,36 +7,75 @@ use futures_util::{Stream, StreamExt, stream};
 use squall_net::Host;
 
 use crate::error::{About, BackupError, Result};
-use crate::index::{Piece, hash};
-use crate::target::{PIECES, Target};
+use crate::index::Piece;
+use crate::inventory::{Inventory, StoredCopy};
+use crate::key::{Key, piece_id};
+use crate::lease::Lease;
+use crate::names::PIECES;
+use crate::repository::{Repository, decode_piece};
+use crate::target::Target;
 
 /// Pieces that are read and checked at a time.
-const PIECES_AT_A_TIME: usize = 4;
+pub(crate) const PIECES_AT_A_TIME: usize = 6;
 
-/// The contents of pieces, in order. The next ones are read while the caller works on one.
-pub(crate) fn read_pieces<'a, H: Host, T: Target>(
-    host: &'a H,
-    target: &'a T,
-    backup: &'a str,
-    pieces: impl IntoIterator<Item = &'a Piece, IntoIter: Unpin>,
-) -> impl Stream<Item = (&'a Piece, Result<Bytes>)> + Unpin {
-    let read = move |piece| async move { (piece, read_piece(host, target, backup, piece).await) };
-    stream::iter(pieces).map(read).buffered(PIECES_AT_A_TIME)
+/// Reads the pieces of one backup.
+pub(crate) struct PieceReader<'a, H, T> {
+    pub repository: &'a Repository<'a, H, T>,
+    pub inventory: &'a Inventory,
+    /// The name of the backup, and its key.
+    pub backup: &'a str,
+    pub key: Option<Key>,
+    /// That of a restore, which is renewed while pieces are read.
+    pub lease: Option<&'a Lease>,
 }
 
-/// The content of a piece, if it is what was written.
-async fn read_piece<H: Host, T: Target>(host: &H, target: &T, backup: &str, piece: &Piece) -> Result<Bytes> {
-    let about = format!("backup {backup}: piece {}", piece.sha256);
-    let complain = |what: &str| BackupError::Damaged(format!("{about} {what}"));
-    // One byte more, so that a longer piece is noticed.
-    let data = match target.get(&format!("{PIECES}/{}", piece.sha256), piece.bytes + 1).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Err(complain("is missing")),
-        Err(error) if error.kind() == ErrorKind::InvalidData => return Err(complain("has another size")),
-        data => data.about(&about)?,
-    };
-    let hashed = data.clone();
-    match host.offload(move || hash(&hashed)).await.about(&about)? == piece.sha256 {
-        true => Ok(data),
-        false => Err(complain("is damaged")),
+/// What a stored copy of a piece has turned out to be.
+pub(crate) enum Found {
+    Content(Bytes),
+    Missing,
+    Damaged,
+}
+
+impl<H: Host, T: Target> PieceReader<'_, H, T> {
+    /// The contents of pieces, in order. The next ones are read while the caller works on one.
+    pub fn read_all<'s>(&'s self, pieces: &'s [Piece]) -> impl Stream<Item = Result<Bytes>> + Unpin + 's {
+        stream::iter(pieces).map(|piece| self.read(piece)).buffered(PIECES_AT_A_TIME)
+    }
+
+    /// The content of a piece, from the first copy that has it.
+    async fn read(&self, piece: &Piece) -> Result<Bytes> {
+        if let Some(lease) = self.lease {
+            lease.try_to_hold(self.repository).await;
+        }
+        let mut what = "is missing";
+        for copy in self.inventory.intact_copies(piece) {
+            match self.read_copy(piece, copy).await? {
+                Found::Content(content) => return Ok(content),
+                Found::Missing => {}
+                Found::Damaged => what = "is damaged",
+            }
+        }
+        Err(BackupError::Damaged(format!("backup {}: piece {} {what}", self.backup, piece.id)))
+    }
+
+    /// An error means that the target cannot be read.
+    pub async fn read_copy(&self, piece: &Piece, copy: &StoredCopy) -> Result<Found> {
+        let about = format!("backup {}: piece {}", self.backup, piece.id);
+        // One byte more, so that a longer piece is noticed.
+        let stored =
+            match self.repository.target.get(&format!("{PIECES}/{}", copy.name), copy.bytes + 1).await {
+                Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Missing),
+                Err(error) if error.kind() == ErrorKind::InvalidData => return Ok(Found::Damaged),
+                stored => stored.about(&about)?,
+            };
+        let is_encoded = copy.encoded_bytes.is_some();
+        let key = self.key.clone();
+        let Piece { id, bytes, .. } = piece.clone();
+        let decode = move || {
+            let content = if is_encoded { decode_piece(&stored, key.as_ref(), &id, bytes)? } else { stored };
+            (piece_id(&content, key.as_ref()) == id).then_some(content)
+        };
+        let content = self.repository.host.offload(decode).await.about(&about)?;
+        Ok(content.map_or(Found::Damaged, Found::Content))
     }
 }

@@ -1,64 +1,139 @@
-//! Removes old backups, and the pieces that no backup needs.
+//! Removes old backups, and then the pieces that no backup needs.
 
 use std::collections::BTreeSet;
+use std::str::FromStr;
 
-use crate::catalog::Catalog;
-use crate::error::{About, BackupError, Result};
-use crate::target::{DAMAGED, INDEXES, PIECES, Target};
+use squall_net::Host;
 
-/// Which backups stay. The newest one always does.
+use crate::catalog::{Summary, leading, survey};
+use crate::error::{BackupError, Result};
+use crate::garbage::collect;
+use crate::make::Made;
+use crate::names::{INDEXES, IndexName};
+use crate::repository::Repository;
+use crate::target::Target;
+
+/// So many backups stay, however old they seem.
+const KEPT_BY_AGE_MIN: usize = 3;
+const DAY_SECONDS: u64 = 24 * 3600;
+
+/// Which backups stay. Only those count that lack no piece. Those that are behind another one count apart, so a stale
+/// replica cannot push out the backups of its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Keep {
     /// So many.
     Count(usize),
-    /// Those of so many seconds before the newest one. With the first of them, all later seconds can be restored.
+    /// Those of so many seconds before the last one. With the first of them, all later seconds can be restored.
     Seconds(u64),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct Removed {
     pub backups: usize,
     pub pieces: usize,
     pub bytes: u64,
 }
 
-/// No other backup to the same target may be under way.
-pub async fn remove_old<T: Target>(target: &T, keep: Keep) -> Result<Removed> {
-    let catalog = Catalog::read(target).await?;
-    let (mut newest, mut kept) = (None, 0);
-    let mut needed = BTreeSet::new();
-    let mut names = catalog.names().iter().rev().peekable();
-    while let Some(name) = names.peek() {
-        if matches!(keep, Keep::Count(count) if kept >= count.max(1)) {
-            break;
-        }
-        // Without its index nobody knows which pieces it needs.
-        let backup = catalog.load(target, name).await.map_err(|error| {
-            BackupError::Damaged(format!("{error}. Nothing is removed while {INDEXES}/{name} is there"))
-        })?;
-        let newest = *newest.get_or_insert(backup.made);
-        if matches!(keep, Keep::Seconds(seconds) if backup.made + seconds < newest) {
-            break;
-        }
-        needed.extend(backup.pieces().map(|piece| piece.sha256.clone()));
-        kept += 1;
-        names.next();
+/// Removes the backups that `made` has made needless.
+pub async fn remove_old<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    keep: Keep,
+    made: &Made,
+) -> Result<Removed> {
+    let name = IndexName::parse(&made.name)
+        .ok_or_else(|| BackupError::Failed(format!("{} is no backup", made.name)))?;
+    remove_up_to(repository, Some(keep), &name, None).await
+}
+
+/// `own` is a backup that the caller has just made, in `own_session` if that goes on.
+pub(crate) async fn remove_up_to<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    keep: Option<Keep>,
+    own: &IndexName,
+    own_session: Option<&str>,
+) -> Result<Removed> {
+    let mut old = Vec::new();
+    if let Some(keep) = keep {
+        old = old_backups(repository, keep, own).await?;
+        repository.remove_all(INDEXES, old.iter()).await?;
+        // After a loss of power, no index may return without its pieces.
+        repository.finish().await?;
     }
-    let mut removed = Removed::default();
-    for name in names {
-        target.remove(&format!("{INDEXES}/{name}")).await.about(target.name())?;
-        removed.backups += 1;
+    let pieces = collect(repository, own_session).await?;
+    Ok(Removed { backups: old.len(), pieces: pieces.len(), bytes: pieces.values().sum() })
+}
+
+async fn old_backups<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    keep: Keep,
+    own: &IndexName,
+) -> Result<Vec<String>> {
+    let (catalog, lacking) = survey(repository).await?;
+    // Later backups neither count nor go. They may still be withdrawn, and two processes must not remove each other's.
+    let is_good = |name: &IndexName| name <= own && !lacking.contains_key(name);
+    let good: Vec<_> = catalog.summaries().filter(|(name, _)| is_good(name)).collect();
+    let leading = leading(good.iter().copied());
+    let recent = keep.of(&good);
+    let Some((first_recent, _)) = recent.first() else { return Ok(Vec::new()) };
+    let protected: BTreeSet<&IndexName> = keep.of(&leading).iter().map(|(name, _)| *name).collect();
+    for (name, summary) in catalog.entries.range(*first_recent..) {
+        if let Err(damage) = summary {
+            return Err(BackupError::Damaged(format!(
+                "{damage}. Nothing is removed while {} is there",
+                name.path()
+            )));
+        }
     }
-    for folder in [PIECES, DAMAGED] {
-        for (name, bytes) in target.list(folder).await.about(target.name())? {
-            if !needed.contains(&name) {
-                target.remove(&format!("{folder}/{name}")).await.about(target.name())?;
-                removed.pieces += usize::from(folder == PIECES);
-                removed.bytes += bytes;
+    let older = catalog.entries.range(..*first_recent).map(|(name, _)| name);
+    Ok(older.filter(|name| !protected.contains(name)).map(|name| name.text.clone()).collect())
+}
+
+impl FromStr for Keep {
+    type Err = String;
+
+    /// Reads the value of `--keep`.
+    fn from_str(text: &str) -> std::result::Result<Keep, String> {
+        let days = text.strip_suffix('d');
+        match days.unwrap_or(text).parse::<u32>() {
+            Ok(number) if number > 0 && days.is_some() => Ok(Keep::Seconds(u64::from(number) * DAY_SECONDS)),
+            Ok(number) if number > 0 => Ok(Keep::Count(number as usize)),
+            _ => Err(format!("--keep {text}: write a number of backups like '7', or of days like '30d'")),
+        }
+    }
+}
+
+impl Keep {
+    /// The end of `backups` that stays.
+    fn of<'a, 'b>(self, backups: &'a [(&'b IndexName, &'b Summary)]) -> &'a [(&'b IndexName, &'b Summary)] {
+        let count = match self {
+            Keep::Count(count) => count.max(1),
+            Keep::Seconds(seconds) => {
+                let times: Vec<u64> = backups.iter().map(|(_, summary)| summary.made).collect();
+                count_within(&times, seconds).max(KEPT_BY_AGE_MIN)
             }
-        }
-        target.remove_unfinished(folder).await.about(target.name())?;
+        };
+        &backups[backups.len().saturating_sub(count)..]
     }
-    target.remove_unfinished(INDEXES).await.about(target.name())?;
-    Ok(removed)
+}
+
+/// How many of the last of these times lie within `seconds`. A clock that jumps ahead would make all earlier backups look
+/// old. So the time between two backups counts as a day at most, unless that much is usual.
+fn count_within(times: &[u64], seconds: u64) -> usize {
+    let Some((last, earlier)) = times.split_last() else { return 0 };
+    let mut earliest = *last;
+    let mut gaps = Vec::new();
+    for time in earlier.iter().rev() {
+        gaps.push(earliest.saturating_sub(*time));
+        earliest = earliest.min(*time);
+    }
+    let mut sorted = gaps.clone();
+    sorted.sort_unstable();
+    let usual_gap = sorted.get(sorted.len().saturating_sub(1) / 2).copied().unwrap_or(0);
+    let gap_max = usual_gap.max(DAY_SECONDS);
+    let ages = gaps.iter().scan(0, |age: &mut u64, gap| {
+        *age += gap.min(&gap_max);
+        Some(*age)
+    });
+    1 + ages.take_while(|age| *age <= seconds).count()
 }

@@ -1,19 +1,27 @@
 //! The files of a server, opened so that they belong together. What the server removes afterwards stays readable, so it
 //! need not wait for a backup.
+//!
+//! A directory can hold an append-only file and a snapshot, and `appendonly` can be changed while the server runs. So the
+//! configuration does not tell which of them is in use. A server ends a log that it gives up with a line that says so, and
+//! one that starts without using its log leaves a note beside it.
 
 use std::io::ErrorKind;
 
+use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::Config;
-use squall_node::check::{LogFile, Manifest};
+use squall_node::check::{BaseHeader, LogFile, Manifest, log_ended_at};
 use squall_node::resharding::Layout;
 
 use crate::error::{About, BackupError, Result};
+use crate::key::hash;
 
 /// Which files a server has.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Source {
+    /// Tells this server from others that back up to the same target: its machine and its directory.
+    pub server: String,
     /// The server's directory, and the names of its files in there.
     pub directory: String,
     pub manifest: String,
@@ -21,7 +29,7 @@ pub struct Source {
     pub nodes_conf: String,
     /// `--new-dataset`: the target may hold the backups of another dataset.
     pub is_new_dataset: bool,
-    /// `appendonly`. None: if there is an append-only file.
+    /// `appendonly` in the configuration, if one was given.
     pub has_log: Option<bool>,
 }
 
@@ -30,6 +38,7 @@ pub(crate) struct SourceFiles<F> {
     /// The name of the manifest. None for an RDB file alone.
     pub manifest: Option<String>,
     pub base: Option<OpenFile<F>>,
+    pub header: BaseHeader,
     pub increments: Vec<OpenFile<F>>,
     /// Replaced increments that lead to the first of `increments`.
     pub kept: Vec<OpenFile<F>>,
@@ -43,6 +52,12 @@ pub(crate) struct OpenFile<F> {
     pub bytes: u64,
 }
 
+pub(crate) type FileOf<H> = <<H as Host>::Disk as Disk>::File;
+
+/// The header of a snapshot precedes its first key, and fits.
+pub(crate) const HEADER_BYTES: usize = 64 << 10;
+/// The last lines of a file fit.
+const TAIL_BYTES: u64 = 256;
 /// A rewrite replaces files between the reading of the manifest and the opening. Two in a row are rare.
 const ATTEMPTS: usize = 10;
 /// How often, and how many times, a folder without a manifest is looked at until it counts as abandoned.
@@ -54,6 +69,7 @@ const LAYOUT_BYTES_MAX: usize = 128 << 10;
 impl Source {
     pub fn of(config: &Config, has_log: Option<bool>) -> Source {
         Source {
+            server: config.dir.clone(),
             directory: config.dir.clone(),
             manifest: format!("{}/{}.manifest", config.appenddirname, config.appendfilename),
             snapshot: config.dbfilename.clone(),
@@ -67,7 +83,7 @@ impl Source {
     pub(crate) async fn open_shards<H: Host>(
         &self,
         host: &H,
-    ) -> Result<(Layout, Vec<SourceFiles<<H::Disk as Disk>::File>>)> {
+    ) -> Result<(Layout, Vec<SourceFiles<FileOf<H>>>)> {
         let layout = self.layout(host.disk()).await?;
         let mut shards = Vec::new();
         for folder in layout.folders() {
@@ -114,18 +130,58 @@ impl Source {
         BackupError::Failed(format!("{} {why}", self.directory))
     }
 
-    async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<<H::Disk as Disk>::File>> {
+    /// The files that hold the server's current data.
+    async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<FileOf<H>>> {
         self.wait_for_first_log(host).await;
+        let log = match self.open_log(host).await {
+            // A configuration that has no log does not answer for what is left of one.
+            Err(_) if self.has_log == Some(false) => None,
+            opened => opened?,
+        };
+        let Some(log) = log else { return self.open_snapshot(host).await };
+        if let Some(ended_at) = ended_at(&log).await? {
+            let snapshot = self.open_snapshot(host).await.ok();
+            return snapshot.filter(|snapshot| snapshot.header.created >= ended_at).ok_or_else(|| {
+                self.refusal(
+                    "has no current data: the server has given up its append-only file, and has saved no snapshot \
+                     since. If 'appendonly' was switched off, run BGSAVE. After a full synchronisation, try again",
+                )
+            });
+        }
+        if self.has_log != Some(false) {
+            return Ok(log);
+        }
+        // The log may have been switched on by CONFIG SET, or be left over from a server that leaves no note.
+        match self.open_snapshot(host).await {
+            Ok(snapshot) if snapshot.header.created > log.header.created => Ok(snapshot),
+            _ => Ok(log),
+        }
+    }
+
+    /// None if the server has no append-only file, or has started without it.
+    async fn open_log<H: Host>(&self, host: &H) -> Result<Option<SourceFiles<FileOf<H>>>> {
+        let path = self.path_of(&self.manifest);
         for _ in 0..ATTEMPTS {
             let opened_at = host.now().unix_seconds();
-            let Some(manifest) = self.read_manifest(host.disk()).await? else {
-                return self.open_snapshot(host.disk(), opened_at).await;
+            let Some(text) = read_small_file(host.disk(), &path).await? else {
+                if self.has_log == Some(true) {
+                    return Err(self.refusal(&format!("has no {}", self.manifest)));
+                }
+                return Ok(None);
             };
-            if let Some(files) = self.open_log(host.disk(), &manifest, opened_at).await? {
+            let unused = read_small_file(host.disk(), &unused_note(&path)).await?;
+            if unused.is_some_and(|note| note == hash(&text)) {
+                return Ok(None);
+            }
+            let manifest =
+                Manifest::parse(&text).map_err(|error| BackupError::Failed(format!("{path}: {error}")))?;
+            let files = self.open_files_of(host.disk(), &manifest, opened_at).await?;
+            // Once a rewrite is published, the server no longer completes the increments that it has replaced.
+            if files.is_some() && read_small_file(host.disk(), &path).await? == Some(text) {
                 return Ok(files);
             }
         }
-        Err(BackupError::Failed(format!("{} names files that do not exist", self.path_of(&self.manifest))))
+        Err(BackupError::Failed(format!("{path} names files that do not exist")))
     }
 
     /// After `CONFIG SET appendonly yes` the server writes a base, and then the manifest that names it. Until then, an older
@@ -163,23 +219,8 @@ impl Source {
         if name.starts_with('/') { name.to_owned() } else { format!("{}/{name}", self.directory) }
     }
 
-    async fn read_manifest<D: Disk>(&self, disk: &D) -> Result<Option<Manifest>> {
-        if self.has_log == Some(false) {
-            return Ok(None);
-        }
-        let path = self.path_of(&self.manifest);
-        let file = match disk.open(&path, OpenMode::Read).await {
-            Err(error) if error.kind() == ErrorKind::NotFound && self.has_log.is_none() => return Ok(None),
-            opened => opened.about(&path)?,
-        };
-        let len = file.len().await.about(&path)?;
-        let text = file.read(0, usize::try_from(len).unwrap_or(usize::MAX)).await.about(&path)?;
-        let manifest = Manifest::parse(&text);
-        manifest.map(Some).map_err(|error| BackupError::Failed(format!("{path}: {error}")))
-    }
-
     /// None if a file of the manifest has been replaced meanwhile.
-    async fn open_log<D: Disk>(
+    async fn open_files_of<D: Disk>(
         &self,
         disk: &D,
         manifest: &Manifest,
@@ -200,34 +241,97 @@ impl Source {
         }
         let mut current = opened.split_off(manifest.kept().count());
         let increments = current.split_off(usize::from(manifest.base.is_some()));
+        let base = current.pop();
+        let header = match &base {
+            Some(base) => base.header().await?,
+            None => BaseHeader::default(),
+        };
         Ok(Some(SourceFiles {
             manifest: Some(self.manifest.clone()),
-            base: current.pop(),
+            base,
+            header,
             increments,
             kept: opened,
             opened_at,
         }))
     }
 
-    async fn open_snapshot<D: Disk>(&self, disk: &D, opened_at: u64) -> Result<SourceFiles<D::File>> {
+    async fn open_snapshot<H: Host>(&self, host: &H) -> Result<SourceFiles<FileOf<H>>> {
+        let opened_at = host.now().unix_seconds();
         let path = self.path_of(&self.snapshot);
-        let file = match disk.open(&path, OpenMode::Read).await {
+        let file = match host.disk().open(&path, OpenMode::Read).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(BackupError::Failed(format!(
-                    "there is nothing to back up in {}: neither {} nor {}",
+                    "there is nothing to back up in {}: no {} that is in use, and no {}",
                     self.directory, self.manifest, self.snapshot
                 )));
             }
             file => file.about(&path)?,
         };
         let bytes = file.len().await.about(&path)?;
-        let entry = LogFile::new(self.snapshot.clone(), 1);
+        let base = OpenFile { entry: LogFile::new(self.snapshot.clone(), 1), file, bytes };
         Ok(SourceFiles {
             manifest: None,
-            base: Some(OpenFile { entry, file, bytes }),
+            header: base.header().await?,
+            base: Some(base),
             increments: Vec::new(),
             kept: Vec::new(),
             opened_at,
         })
     }
+}
+
+impl<F: DiskFile> OpenFile<F> {
+    pub async fn read(&self, offset: u64, len: usize) -> Result<Bytes> {
+        self.file.read(offset, len).await.about(&self.entry.name)
+    }
+
+    async fn tail(&self) -> Result<Bytes> {
+        let len = self.bytes.min(TAIL_BYTES);
+        self.read(self.bytes - len, len as usize).await
+    }
+
+    async fn header(&self) -> Result<BaseHeader> {
+        Ok(BaseHeader::read(&self.read(0, HEADER_BYTES).await?, &self.tail().await?))
+    }
+}
+
+/// The second in which the server has given up this log, if it has.
+async fn ended_at<F: DiskFile>(log: &SourceFiles<F>) -> Result<Option<u64>> {
+    match log.increments.iter().rfind(|increment| increment.bytes > 0) {
+        Some(last) => Ok(log_ended_at(&last.tail().await?)),
+        None => Ok(None),
+    }
+}
+
+/// For a server that starts in the directory of `disk`. If it does not use the append-only file that lies there, this
+/// leaves a note for backups. The note holds the hash of the manifest, so it lapses when a new log begins.
+pub async fn note_whether_log_is_used<D: Disk>(disk: &D, config: &Config) -> Result<()> {
+    let manifest = Source::of(config, None).manifest;
+    let path = unused_note(&manifest);
+    if config.appendonly {
+        return match disk.remove(&path).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.about(&path),
+        };
+    }
+    let text = read_small_file(disk, &manifest).await?;
+    // A server with shards has a placeholder here, which never changes.
+    let Some(text) = text.filter(|text| text != Layout::PLACEHOLDER) else { return Ok(()) };
+    let note = disk.open(&path, OpenMode::Truncate).await.about(&path)?;
+    note.append(hash(&text).into()).await.about(&path)
+}
+
+fn unused_note(manifest: &str) -> String {
+    format!("{}.unused", manifest.trim_end_matches(".manifest"))
+}
+
+/// None if there is no such file.
+pub(crate) async fn read_small_file<D: Disk>(disk: &D, path: &str) -> Result<Option<Bytes>> {
+    let file = match disk.open(path, OpenMode::Read).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        opened => opened.about(path)?,
+    };
+    let len = file.len().await.about(path)?;
+    file.read(0, usize::try_from(len).unwrap_or(usize::MAX)).await.map(Some).about(path)
 }

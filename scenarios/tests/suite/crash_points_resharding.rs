@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use squall_backup::{Folder, Pace, Source, back_up, restore};
+use squall_backup::{Folder, Pace, Repository, RestorePoint, RestoreRequest, Source, back_up, restore};
 use squall_clock::Nanos;
 use squall_driver::{Config, Launcher, ProcessInfo, ServerOptions, start_shards};
 use squall_net::{Address, Disk, Host};
@@ -267,18 +267,15 @@ fn all_shards_are_restored_to_one_second() {
         server.ask("MSET a new b new").await;
         server.ask("SHUTDOWN").await;
         let copy = async |host: SimHost| {
-            let (target, mut pace) =
-                (Folder::new(host.disk().clone(), "target"), Pace::new(&host, None, &|_| ()));
-            let (source, now) = (
-                Source::of(&Config { dir: ".".into(), ..Config::default() }, None),
-                host.now().unix_seconds(),
-            );
-            back_up(&host, &source, &target, &mut pace).await.unwrap();
-            assert!(
-                restore(&host, &target, "copy", Some(now - 5), &mut pace).await.is_err(),
-                "that shard may lack it"
-            );
-            let restored = restore(&host, &target, "copy", Some(now - 15), &mut pace).await.unwrap();
+            let target = Folder::new(host.disk().clone(), "target");
+            let repository = Repository::new(&host, &target, None);
+            let pace = Pace::new(&host, None, &|_| ());
+            let source = Source::of(&Config { dir: ".".into(), ..Config::default() }, None);
+            let now = host.now().unix_seconds();
+            let ago = |seconds| RestoreRequest::to(RestorePoint::Second(now - seconds));
+            back_up(&repository, &source, &pace).await.unwrap();
+            assert!(restore(&repository, "copy", &ago(1), &pace).await.is_err(), "that shard may lack it");
+            let restored = restore(&repository, "copy", &ago(15), &pace).await.unwrap();
             assert_eq!((restored.commands, restored.left_out.commands), (6, 2));
             for folder in restored.layout.folders() {
                 let log = format!("{folder}/appendonlydir/appendonly.aof.1.incr.aof");

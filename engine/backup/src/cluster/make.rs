@@ -13,18 +13,21 @@ use futures_util::future::{Either, join_all, select, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use squall_clock::Nanos;
 use squall_net::Host;
-use squall_node::check::dataset_ids_in;
+use squall_node::check::{BACKED_UP, BaseHeader, FileCheck, FileKind};
 
 use super::view::View;
 use super::{Dialer, Info, Link, Socket};
 use crate::catalog::Catalog;
-use crate::copy::{Copier, PIECE_BYTES};
+use crate::copy::PIECE_BYTES;
 use crate::error::{BackupError, Result};
-use crate::index::{Backup, Shard};
-use crate::make::{Made, publish};
-use crate::origin::{HEADER_BYTES, Origin};
+use crate::index::{Backup, Piece, Shard};
+use crate::make::{self, Made, pieces_were_removed};
+use crate::origin::Origin;
 use crate::pace::Pace;
+use crate::repository::Repository;
+use crate::source::HEADER_BYTES;
 use crate::target::Target;
+use crate::upload::{Uploader, Uploads};
 
 /// Writes go on by themselves after this time, even if this process is killed.
 const PAUSE: Nanos = Nanos::from_secs(1);
@@ -34,6 +37,8 @@ const ATTEMPT_MAX: Nanos = Nanos::from_millis(900);
 const FIRST_WAIT: Nanos = Nanos::from_millis(50);
 const LONGEST_WAIT: Nanos = Nanos::from_secs(10);
 const ATTEMPTS_MAX: usize = 20;
+/// A node that has not taken note of the backup by then is passed over.
+const TELLING_MAX: Nanos = Nanos::from_secs(3);
 
 struct Node<S> {
     control: Link<S>,
@@ -47,50 +52,106 @@ struct Download<S> {
     shard: Shard,
     /// Unknown until the node has written it.
     left_bytes: Option<usize>,
+    check: Box<FileCheck>,
+    /// The places of its pieces among all uploads.
+    uploads: Vec<usize>,
 }
 
 /// Why an attempt has failed that another one may not.
 type Obstacle = String;
 
 pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
+    repository: &Repository<'_, H, T>,
     dialer: &D,
-    target: &T,
     is_new_dataset: bool,
-    pace: &mut Pace<'_, H>,
+    pace: &Pace<'_, H>,
 ) -> Result<Made> {
-    let host = pace.host();
-    let previous = Catalog::read(target).await?.newest(target).await;
-    let mut copier = Copier::new(target, pace).await?;
-    let downloads = begin(host, dialer).await?;
-    let made = previous.as_ref().map_or(0, |previous| previous.made + 1).max(host.now().unix_seconds());
-    let mut origin = Origin { shards: downloads.len(), ..Origin::default() };
-    let mut shards = Vec::new();
-    let mut running: FuturesUnordered<_> = downloads.into_iter().map(Download::next_piece).collect();
-    while let Some(next) = running.next().await {
-        let (mut download, piece) = next?;
-        if download.shard.pieces.is_empty() {
-            origin.dataset_ids.extend(dataset_ids_in(&piece[..piece.len().min(HEADER_BYTES)]));
-            copier.expect(piece.len() + download.left_bytes.unwrap_or(0));
+    let host = repository.host;
+    let uploader = Uploader::new(repository);
+    let mut catalog = Catalog::default();
+    let mut failure = pieces_were_removed(repository.name());
+    for _ in 0..make::ATTEMPTS_MAX {
+        catalog.refresh(repository).await?;
+        uploader.prepare().await?;
+        let downloads = begin(host, dialer).await?;
+        let origin = Origin { shards: downloads.len(), ..Origin::default() };
+        let mut backup = Backup::new(host.now().unix_seconds(), origin, repository.key.is_some());
+        // While the target stalls, nothing is read from the nodes, and they close their links after `repl-timeout`.
+        if let Err(broken) = receive(downloads, &mut backup, &uploader, pace).await? {
+            failure = broken;
+            continue;
         }
-        download.shard.pieces.push(copier.put_received(piece).await?);
-        match download.left_bytes {
-            Some(0) => shards.push(download.shard),
-            _ => running.push(download.next_piece()),
+        let newest = catalog.newest().map(|(_, summary)| &summary.origin);
+        let is_other_dataset = backup.origin.replaces(newest, repository.name(), is_new_dataset)?;
+        backup.standing.written = backup.made;
+        backup.standing.timeline =
+            backup.standing.timeline_among(&catalog.standings(), None, is_other_dataset);
+        if let Some(name) = uploader.publish(&backup, catalog.next_sequence()).await? {
+            uploader.lease.release(repository).await;
+            select(Box::pin(tell_nodes(dialer)), Box::pin(host.sleep_until(host.now().mono + TELLING_MAX)))
+                .await;
+            return Ok(Made::of(&name, &backup, &mut catalog, uploader.written_bytes.get()));
         }
     }
-    origin.dataset_ids.sort();
-    shards.sort_by(|one, other| one.slots.cmp(&other.slots));
-    origin.check_target(target, previous.as_ref(), is_new_dataset)?;
-    let backup = Backup::of_cluster(made, shards, origin);
-    Ok(Made {
-        name: publish(target, &backup).await?,
-        bytes: backup.bytes(),
-        written_bytes: copier.written_bytes,
-        spans: Vec::new(),
-        has_log: false,
-        begins: None,
-        gap: None,
-    })
+    Err(failure)
+}
+
+/// Sends the snapshots to the target, and enters them into `backup`. The inner error is that of a node's link.
+async fn receive<H: Host, T: Target, S: Socket>(
+    downloads: Vec<Download<S>>,
+    backup: &mut Backup,
+    uploader: &Uploader<'_, H, T>,
+    pace: &Pace<'_, H>,
+) -> Result<Result<()>> {
+    let mut uploads = Uploads::new(uploader);
+    let mut upload_count = 0;
+    let mut complete = Vec::new();
+    let mut running: FuturesUnordered<_> = downloads.into_iter().map(Download::next_piece).collect();
+    while let Some(next) = uploads.beside(running.next()).await? {
+        let (mut download, piece) = match next {
+            Ok(next) => next,
+            Err(broken) => return Ok(Err(broken)),
+        };
+        if download.uploads.is_empty() {
+            let header = BaseHeader::read(&piece[..piece.len().min(HEADER_BYTES)], &[]);
+            backup.origin.dataset_ids.extend(header.dataset_ids);
+            pace.expect((piece.len() + download.left_bytes.unwrap_or(0)) as u64);
+        }
+        download.check.take(FileKind::Rdb, &piece);
+        download.shard.pieces.push(Piece { id: String::new(), bytes: piece.len() as u64, log: None });
+        download.uploads.push(upload_count);
+        upload_count += 1;
+        uploads.beside(pace.passed(piece.len() as u64)).await?;
+        uploads.begin(piece).await?;
+        if download.left_bytes != Some(0) {
+            running.push(download.next_piece());
+            continue;
+        }
+        let bytes = download.shard.pieces.iter().map(|piece| piece.bytes).sum();
+        if let Some(fault) = download.check.finish(bytes).fault {
+            return Ok(Err(download.link.failed(&format!("its snapshot is damaged: {fault}"))));
+        }
+        complete.push((download.shard, download.uploads));
+    }
+    let ids = uploads.end().await?;
+    for (mut shard, places) in complete {
+        for (piece, place) in shard.pieces.iter_mut().zip(places) {
+            piece.id.clone_from(&ids[place]);
+        }
+        backup.shards.push(shard);
+    }
+    backup.origin.dataset_ids.sort();
+    backup.shards.sort_by(|one, other| one.slots.cmp(&other.slots));
+    Ok(Ok(()))
+}
+
+/// Tells all nodes of the backup, which they show as their last one. A node that does not hear of it raises an alert.
+async fn tell_nodes<D: Dialer>(dialer: &D) -> Result<()> {
+    let view = View::of(&mut Link::open(dialer, None).await?).await?;
+    let addresses = view.others.iter().map(Some).chain([None]);
+    let tell = async |address| Link::open(dialer, address).await?.ask(&["REPLCONF", BACKED_UP, "1"]).await;
+    join_all(addresses.map(&tell)).await;
+    Ok(())
 }
 
 async fn begin<H: Host, D: Dialer>(host: &H, dialer: &D) -> Result<Vec<Download<D::Socket>>> {
@@ -140,7 +201,8 @@ async fn attempt<H: Host, D: Dialer>(
             whole_databases: node.info.whole_databases(),
             pieces: Vec::new(),
         };
-        Download { link: node.snapshot, shard, left_bytes: None }
+        let check = Box::new(FileCheck::begin(FileKind::Rdb));
+        Download { link: node.snapshot, shard, left_bytes: None, check, uploads: Vec::new() }
     };
     Ok(Ok(nodes.into_iter().zip(&views).map(download).collect()))
 }

@@ -110,6 +110,14 @@ impl Info {
         self.get("cluster_whole_databases").split(' ').filter_map(|number| number.parse().ok()).collect()
     }
 
+    /// The keys in all databases.
+    fn keys(&self) -> u64 {
+        let of_database = |line: &str| {
+            line.strip_prefix("db")?.split_once(":keys=")?.1.split(',').next()?.parse::<u64>().ok()
+        };
+        self.0.lines().filter_map(of_database).sum()
+    }
+
     /// The databases that have keys.
     fn databases(&self) -> Vec<usize> {
         self.0

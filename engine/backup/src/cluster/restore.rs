@@ -1,21 +1,23 @@
 //! Fills a running cluster without keys, or a single server, from the backup of a cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
-use squall_clock::Nanos;
+use squall_clock::{Nanos, UnixMs};
 use squall_net::Host;
-use squall_node::check::{CopiedKey, SnapshotReader, slot_in};
+use squall_node::check::{CopiedKey, ExpiredBetween, SnapshotReader, slot_in};
 use squall_resp::Value;
 
 use super::view::{SLOT_COUNT, View};
 use super::{Dialer, Link, Socket};
-use crate::catalog::Catalog;
+use crate::choice::{Chosen, RestoreRequest, choose};
 use crate::error::{BackupError, Result};
 use crate::index::Shard;
+use crate::lease::Lease;
 use crate::pace::Pace;
-use crate::read::read_pieces;
+use crate::read::PieceReader;
+use crate::repository::Repository;
 use crate::target::Target;
 
 /// So much of a snapshot is sent before the replies are read.
@@ -25,10 +27,23 @@ const RETRY_WAIT: Nanos = Nanos::from_millis(100);
 const RETRIES_MAX: usize = 600;
 const PASSING_ERRORS: [&str; 6] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY"];
 
+/// The clocks of the nodes may be ahead by so much. Keys that expire within it may be missing after a restore.
+const CLOCK_MARGIN_MS: u64 = 5_000;
+/// Expiry times are counted by steps of this length, so that their number stays small.
+const EXPIRY_STEP_MS: u64 = 1_000;
+/// Keys that expire later than this after the restore began are not counted, as no restore takes so long.
+const EXPIRY_HORIZON_MS: u64 = 24 * 3_600_000;
+
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct RestoredCluster {
     pub backup: String,
+    /// The keys that the nodes have afterwards.
     pub keys: u64,
+    /// Keys of the backup that are missing because they have expired since.
+    pub expired_keys: u64,
+    /// Keys that had expired in whole or in part, and were kept.
+    pub kept_keys: u64,
     /// The shards that were filled.
     pub shards: usize,
 }
@@ -54,33 +69,72 @@ struct Restore<'a, H, D: Dialer> {
     /// The commands for libraries and indexes that have been sent.
     definitions: BTreeSet<Vec<Vec<u8>>>,
     keys: u64,
+    /// How many of these keys expire in each step after `began`.
+    expiring: BTreeMap<u64, u64>,
+    began: UnixMs,
+    keeps_expired: Option<ExpiredBetween>,
+    kept_keys: u64,
 }
 
-/// Restores the newest backup, or the last one up to `second`.
+/// Restores the newest backup, the one with a name, or the last one up to a second.
 pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
+    repository: &Repository<'_, H, T>,
     dialer: &D,
-    target: &T,
-    second: Option<u64>,
-    pace: &mut Pace<'_, H>,
+    request: &RestoreRequest,
+    pace: &Pace<'_, H>,
 ) -> Result<RestoredCluster> {
-    let (name, backup) = Catalog::read(target).await?.choose_cluster(target, second).await?;
+    let Chosen { name, backup, inventory, .. } = choose(repository, request, true).await?;
     let mut to = Destination::of(dialer).await?;
     to.check(&backup.shards).await?;
+    let evicted_before = to.census().await?.evicted;
     pace.expect(backup.bytes());
-    let open_slots = backup.shards.iter().flat_map(|shard| &shard.importing).copied().collect();
-    let (open_keys, definitions) = Default::default();
-    let mut restore = Restore { host: pace.host(), dialer, to, open_slots, open_keys, definitions, keys: 0 };
-    for shard in &backup.shards {
-        restore.shard(target, &name, shard, pace).await.map_err(|error| {
-            let advice =
-                "The cluster has a part of the backup: run FLUSHALL at all primaries before the next attempt";
-            match error {
-                BackupError::Failed(why) => BackupError::Failed(format!("{why}. {advice}")),
-                other => BackupError::Damaged(format!("{other}. {advice}")),
-            }
-        })?;
-    }
-    Ok(RestoredCluster { backup: name, keys: restore.keys, shards: restore.to.links.len() })
+    let began = repository.host.now().unix_ms();
+    let since_backup = ExpiredBetween { after: UnixMs(backup.made * 1_000), until: began };
+    let mut restore = Restore {
+        host: repository.host,
+        dialer,
+        to,
+        open_slots: backup.shards.iter().flat_map(|shard| &shard.importing).copied().collect(),
+        open_keys: BTreeSet::new(),
+        definitions: BTreeSet::new(),
+        keys: 0,
+        expiring: BTreeMap::new(),
+        began,
+        keeps_expired: request.keeps_expired.then_some(since_backup),
+        kept_keys: 0,
+    };
+    let lease = Lease::for_restore(repository.host);
+    let key = repository.key_of(&backup);
+    let reader =
+        PieceReader { repository, inventory: &inventory, backup: &name.text, key, lease: Some(&lease) };
+    let filled = async {
+        for shard in &backup.shards {
+            restore.shard(&reader, shard, pace).await?;
+        }
+        restore.check_result(evicted_before).await
+    };
+    let filled = filled.await;
+    lease.release(repository).await;
+    let advice =
+        "The cluster has a part of the backup: run FLUSHALL at all primaries before the next attempt";
+    let keys = filled.map_err(|error| match error {
+        BackupError::Damaged(why) => BackupError::Damaged(format!("{why}. {advice}")),
+        other => BackupError::Failed(format!("{other}. {advice}")),
+    })?;
+    Ok(RestoredCluster {
+        backup: name.text,
+        keys,
+        expired_keys: restore.keys.saturating_sub(keys),
+        kept_keys: restore.kept_keys,
+        shards: restore.to.links.len(),
+    })
+}
+
+/// What the primaries have in all.
+#[derive(Default)]
+struct Census {
+    keys: u64,
+    evicted: u64,
 }
 
 impl<S: Socket> Destination<S> {
@@ -123,6 +177,15 @@ impl<S: Socket> Destination<S> {
         }
         let last = shards.iter().flat_map(|shard| &shard.databases).max();
         self.select(last.copied().unwrap_or(0)).await
+    }
+
+    async fn census(&mut self) -> Result<Census> {
+        let mut census = Census::default();
+        for info in try_join_all(self.links.iter_mut().map(Link::info)).await? {
+            census.keys += info.keys();
+            census.evicted += info.get("evicted_keys").parse().unwrap_or(0);
+        }
+        Ok(census)
     }
 
     async fn select(&mut self, db: usize) -> Result<()> {
@@ -177,16 +240,17 @@ async fn send_to<'k, S: Socket>(
 impl<H: Host, D: Dialer> Restore<'_, H, D> {
     async fn shard<T: Target>(
         &mut self,
-        target: &T,
-        name: &str,
+        pieces: &PieceReader<'_, H, T>,
         shard: &Shard,
-        pace: &mut Pace<'_, H>,
+        pace: &Pace<'_, H>,
     ) -> Result<()> {
-        let damaged = |why: String| BackupError::Damaged(format!("backup {name}: {why}"));
-        let (mut reader, mut is_defined) = (SnapshotReader::default(), false);
-        let mut pieces = read_pieces(self.host, target, name, &shard.pieces);
-        while let Some((_, piece)) = pieces.next().await {
-            for bytes in piece?.chunks(BATCH_BYTES) {
+        let damaged = |why: String| BackupError::Damaged(format!("backup {}: {why}", pieces.backup));
+        let mut reader = SnapshotReader::default();
+        reader.keeps_expired = self.keeps_expired;
+        let mut is_defined = false;
+        let mut contents = pieces.read_all(&shard.pieces);
+        while let Some(content) = contents.next().await {
+            for bytes in content?.chunks(BATCH_BYTES) {
                 let mut keys = reader.take(bytes).map_err(damaged)?;
                 if (!keys.is_empty() || reader.is_done()) && !std::mem::replace(&mut is_defined, true) {
                     self.define(reader.definitions()).await?;
@@ -198,7 +262,32 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
                 pace.passed(bytes.len() as u64).await;
             }
         }
+        self.kept_keys += reader.kept_keys;
         if reader.is_done() { Ok(()) } else { Err(damaged("a snapshot is incomplete".to_owned())) }
+    }
+
+    /// Counts the keys of the nodes. A node that has accepted a key may have evicted it, or lost it in a failover.
+    async fn check_result(&mut self, evicted_before: u64) -> Result<u64> {
+        self.to = Destination::of(self.dialer).await?;
+        let census = self.to.census().await?;
+        let latest = self.expiry_step(UnixMs(self.host.now().unix_ms().0 + CLOCK_MARGIN_MS));
+        let expired: u64 = self.expiring.range(..=latest).map(|(_, count)| count).sum();
+        let evicted = census.evicted.saturating_sub(evicted_before);
+        if evicted == 0 && census.keys + expired >= self.keys {
+            return Ok(census.keys);
+        }
+        let cause = match evicted {
+            0 => "The others were lost in a failover, or deleted".to_owned(),
+            _ => format!("The nodes have evicted {evicted} keys, so they need a higher 'maxmemory'"),
+        };
+        Err(BackupError::Failed(format!(
+            "only {} of the backup's {} keys are there. {cause}",
+            census.keys, self.keys
+        )))
+    }
+
+    fn expiry_step(&self, at: UnixMs) -> u64 {
+        at.0.saturating_sub(self.began.0) / EXPIRY_STEP_MS
     }
 
     /// A shard may have had keys of slots that it was about to get, or had given away. If both nodes of an open slot had a
@@ -211,6 +300,9 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
         }
         let is_new = !self.open_slots.contains(&slot) || self.open_keys.insert((key.db, key.name.clone()));
         self.keys += u64::from(is_new);
+        if let Some(at) = key.first_expiry.filter(|at| is_new && at.0 < self.began.0 + EXPIRY_HORIZON_MS) {
+            *self.expiring.entry(self.expiry_step(at)).or_default() += 1;
+        }
         is_owner || is_new
     }
 

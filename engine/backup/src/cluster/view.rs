@@ -14,6 +14,8 @@ pub(super) struct View {
     pub myself: String,
     /// By id.
     pub primaries: BTreeMap<String, Primary>,
+    /// The addresses of all other nodes, replicas included.
+    pub others: Vec<Address>,
     /// Slots that the asked node imports key by key.
     pub importing: Vec<u16>,
     /// Such slots that it migrates, each with the id of its target.
@@ -36,6 +38,7 @@ impl View {
         let mut view = View {
             myself: String::new(),
             primaries: BTreeMap::new(),
+            others: Vec::new(),
             importing: Vec::new(),
             targets: Vec::new(),
         };
@@ -62,10 +65,14 @@ impl View {
             if is_me {
                 id.clone_into(&mut view.myself);
             }
-            if flags.contains("master") && !flags.contains("handshake") {
-                let (host, port) = address.split('@').next()?.rsplit_once(':')?;
-                let address = Address { host: host.to_owned(), port: port.parse().ok()? };
-                view.primaries.insert(id.to_owned(), Primary { address: (!is_me).then_some(address), slots });
+            if flags.contains("handshake") {
+                continue;
+            }
+            let (host, port) = address.split('@').next()?.rsplit_once(':')?;
+            let address = (!is_me).then_some(Address { host: host.to_owned(), port: port.parse().ok()? });
+            view.others.extend(address.clone());
+            if flags.contains("master") {
+                view.primaries.insert(id.to_owned(), Primary { address, slots });
             }
         }
         Some(view)

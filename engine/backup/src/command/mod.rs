@@ -1,11 +1,12 @@
 //! `squall-server --backup`, `--list-backups`, `--verify-backups` and `--restore`: runs them on this machine, and
 //! prints the results.
 
+mod notes;
 mod options;
 mod output;
 pub mod time;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fs::{File, TryLockError};
 use std::io::IsTerminal;
 
@@ -13,16 +14,21 @@ use rustix::fs::Mode;
 use squall_net::Host;
 use squall_net::real::RealHost;
 
-use crate::catalog::Catalog;
+use crate::catalog::list;
 use crate::cluster::{Dialer, back_up_cluster, restore_cluster};
-use crate::error::{BackupError, Result};
+use crate::error::{About, BackupError, Result};
+use crate::follow::{FollowEvent, follow};
+use crate::key::Key;
 use crate::make::back_up;
 use crate::pace::{Pace, Progress};
+use crate::repository::Repository;
 use crate::restore::restore;
-use crate::retention::remove_old;
+use crate::retention::{Keep, remove_old};
+use crate::source::Source;
 use crate::target::Target;
 use crate::target::folder::Folder;
 use crate::verify::verify;
+pub use notes::{followed_until, last_backup};
 pub use options::{Command, Task, is_about_backups, read};
 
 /// The exit statuses.
@@ -32,17 +38,14 @@ const NOT_THERE: u8 = 1;
 /// It could not be tried, or not be finished.
 const FAILED: u8 = 2;
 
-/// A file in the server's directory that names the last backup. Its age is that of the last backup, which the
-/// server shows in INFO.
-pub const NOTE: &str = "last-backup";
-
 /// Added to the niceness of a backup's process.
 const NICENESS: i32 = 19;
 
 /// Runs a command to its end, and returns the exit status. An error says what is wrong with the arguments.
-/// `dialer_for` reads the words that name a node of a cluster.
+/// `machine` is the name of this machine. `dialer_for` reads the words that name a node of a cluster.
 pub fn run<D: Dialer>(
     command: &std::result::Result<Command, String>,
+    machine: &str,
     dialer_for: impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
 ) -> u8 {
     let command = match command {
@@ -56,10 +59,10 @@ pub fn run<D: Dialer>(
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let ended = RealHost::run(".", async |host| match open(&command.target) {
         Ok(AnyTarget::Folder(path)) => {
-            perform(&host, &Folder::new(host.disk().clone(), &path), command, &dialer_for).await
+            perform(&host, &Folder::new(host.disk().clone(), &path), command, machine, &dialer_for).await
         }
         #[cfg(feature = "object-store")]
-        Ok(AnyTarget::Objects(objects)) => perform(&host, &objects, command, &dialer_for).await,
+        Ok(AnyTarget::Objects(objects)) => perform(&host, &objects, command, machine, &dialer_for).await,
         Err(error) => Err(error),
     });
     let ended = ended.unwrap_or_else(|error| Err(BackupError::Failed(error.to_string())));
@@ -67,7 +70,7 @@ pub fn run<D: Dialer>(
         eprintln!("{error}");
         match error {
             BackupError::Damaged(_) | BackupError::NotThere(_) => NOT_THERE,
-            BackupError::Failed(_) => FAILED,
+            BackupError::Failed(_) | BackupError::Refused(_) => FAILED,
         }
     })
 }
@@ -95,81 +98,137 @@ async fn perform<T: Target, D: Dialer>(
     host: &RealHost,
     target: &T,
     command: &Command,
+    machine: &str,
     dialer_for: &impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
 ) -> Result<u8> {
+    let key = command.key_file.as_deref().map(read_key).transpose()?;
+    let repository = &Repository::new(host, target, key);
     let shown = Cell::new(false);
-    let is_terminal = std::io::stderr().is_terminal();
-    // Backups and restores mostly run unattended, and the log of their job has to name the preview. A list or a
-    // verification changes nothing, so it adds no line for cron to mail.
-    let only_reads = matches!(command.task, Task::List | Task::Verify);
-    if is_terminal || !only_reads {
-        eprintln!("{}", squall_node::Preview::BACKUPS.notice());
-    }
+    // A continuous backup has no end to make progress to, once its first backup is made.
+    let shows_progress = Cell::new(std::io::stderr().is_terminal());
     let report = |progress: Progress| {
-        if is_terminal {
+        if shows_progress.get() {
             shown.set(output::show_progress(&progress) || shown.get());
         }
     };
-    let mut pace = Pace::new(host, command.bytes_per_second, &report);
-    let result = match &command.task {
-        Task::BackUp { source, keep } => {
-            let _lock = lock(&source.directory)?;
-            // The server goes first. It may already be as low as it can be.
-            let _ = rustix::process::nice(NICENESS);
-            let made = back_up(host, source, target, &mut pace).await?;
-            leave_note(&source.directory, &made.name);
-            output::clear_progress(shown.take());
-            output::made(&made, source);
-            if let Some(keep) = keep {
-                output::removed(&remove_old(target, *keep).await?);
-            }
-            Ok(DONE)
-        }
-        Task::BackUpCluster { node, keep, is_new_dataset } => {
-            let dialer = dialer_for(host, node).map_err(BackupError::Failed)?;
-            let made = back_up_cluster(&dialer, target, *is_new_dataset, &mut pace).await?;
-            output::clear_progress(shown.take());
-            output::made_of_cluster(&made);
-            if let Some(keep) = keep {
-                output::removed(&remove_old(target, *keep).await?);
-            }
-            Ok(DONE)
-        }
-        Task::RestoreCluster { node, second } => {
-            let dialer = dialer_for(host, node).map_err(BackupError::Failed)?;
-            let restored = restore_cluster(&dialer, target, *second, &mut pace).await?;
-            output::clear_progress(shown.take());
-            output::restored_cluster(&restored);
-            Ok(DONE)
-        }
-        Task::List => {
-            let listed = Catalog::read(target).await?.list(target).await?;
-            some(target, &listed)?;
-            output::list(&listed);
-            Ok(status(listed.iter().all(|listed| listed.content.is_ok())))
-        }
-        Task::Verify => {
-            let verified = verify(target, &mut pace).await?;
-            output::clear_progress(shown.take());
-            some(target, &verified)?;
-            output::verified(&verified);
-            Ok(status(verified.iter().all(|verified| verified.result.is_ok())))
-        }
-        Task::Restore { directory, second } => {
-            let restored = restore(host, target, directory, *second, &mut pace).await?;
-            output::clear_progress(shown.take());
-            output::restored(&restored, directory, *second);
-            Ok(DONE)
-        }
+    let end_progress = || {
+        shows_progress.set(false);
+        output::clear_progress(shown.take());
     };
-    output::clear_progress(shown.take());
+    let pace = &Pace::new(host, command.bytes_per_second, &report);
+    let dial = |node| dialer_for(host, node).map_err(BackupError::Failed);
+    let performed = async {
+        let (made, keep) = match &command.task {
+            Task::BackUp { source, keep } => {
+                let _lock = lock(&source.directory)?;
+                let made = back_up(repository, &begin_to_copy(source, machine)?, pace).await?;
+                notes::note_backup(&source.directory, &made.name);
+                end_progress();
+                output::made(&made, source);
+                (made, keep)
+            }
+            Task::BackUpCluster { node, keep, is_new_dataset } => {
+                let made = back_up_cluster(repository, &dial(node)?, *is_new_dataset, pace).await?;
+                end_progress();
+                output::made_of_cluster(&made);
+                (made, keep)
+            }
+            Task::Follow { source, keep } => {
+                return keep_following(
+                    repository,
+                    &begin_to_copy(source, machine)?,
+                    *keep,
+                    pace,
+                    &end_progress,
+                )
+                .await;
+            }
+            Task::RestoreCluster { node, request } => {
+                let restored = restore_cluster(repository, &dial(node)?, request, pace).await?;
+                end_progress();
+                output::restored_cluster(&restored);
+                return Ok(DONE);
+            }
+            Task::Restore { directory, request } => {
+                let restored = restore(repository, directory, request, pace).await?;
+                end_progress();
+                output::restored(&restored, directory, request);
+                return Ok(DONE);
+            }
+            Task::List => {
+                let listed = list(repository).await?;
+                some(target, &listed)?;
+                output::list(&listed);
+                return Ok(status(listed.iter().all(|listed| listed.content.is_ok())));
+            }
+            Task::Verify => {
+                let verified = verify(repository, pace).await?;
+                end_progress();
+                some(target, &verified)?;
+                output::verified(&verified);
+                return Ok(status(verified.iter().all(|verified| verified.result.is_ok())));
+            }
+        };
+        if let Some(keep) = keep {
+            output::removed(&remove_old(repository, *keep, &made).await?);
+        }
+        Ok(DONE)
+    };
+    let result = performed.await;
+    end_progress();
     result
 }
 
-/// Another user, or a directory that is mounted for reading, can't leave one.
-#[allow(clippy::disallowed_methods, reason = "the note is for the server's process, not for the backup")]
-fn leave_note(directory: &str, backup: &str) {
-    let _ = std::fs::write(format!("{directory}/{NOTE}"), format!("{backup}\n"));
+/// Lowers the priority of this process, and returns the source with the name of its server.
+fn begin_to_copy(source: &Source, machine: &str) -> Result<Source> {
+    let directory = std::fs::canonicalize(&source.directory).about(&source.directory)?;
+    // The server goes first. The priority may already be as low as it can be.
+    let _ = rustix::process::nice(NICENESS);
+    Ok(Source { server: format!("{machine}:{}", directory.display()), ..source.clone() })
+}
+
+/// `--follow`. It prints what changes: the first backup, each one that begins anew, and the beginning and the end of a failure.
+async fn keep_following<T: Target>(
+    repository: &Repository<'_, RealHost, T>,
+    source: &Source,
+    keep: Option<Keep>,
+    pace: &Pace<'_, RealHost>,
+    end_progress: &dyn Fn(),
+) -> Result<u8> {
+    let note = notes::FollowNote::begin(&source.directory, repository.host.now().unix_seconds());
+    let has_shipped = Cell::new(false);
+    let failure = RefCell::new(None);
+    let report = |event: FollowEvent<'_>| match event {
+        FollowEvent::Shipped { made, is_continuation, .. } => {
+            end_progress();
+            notes::note_backup(&source.directory, &made.name);
+            if failure.take().is_some() {
+                output::say("The log is shipped again.");
+            }
+            if !has_shipped.replace(true) || !is_continuation {
+                output::made(made, source);
+            }
+        }
+        FollowEvent::CaughtUp(second) => note.update(second),
+        FollowEvent::Failed(error) => {
+            if failure.replace(Some(error.clone())).as_ref() != Some(error) {
+                eprintln!("{error}. Trying again.");
+            }
+        }
+        FollowEvent::Removed(removed) => output::removed(&removed),
+    };
+    let Err(refusal) = follow(repository, source, keep, pace, &report).await;
+    note.withdraw();
+    Err(refusal)
+}
+
+fn read_key(path: &str) -> Result<Key> {
+    let text = std::fs::read_to_string(path).about(path)?;
+    Key::parse(&text).ok_or_else(|| {
+        BackupError::Failed(format!(
+            "{path} is no key: it needs 64 hexadecimal digits, as 'openssl rand -hex 32' prints them"
+        ))
+    })
 }
 
 /// Without this, a mistyped target would look like one in which all is well.
@@ -182,7 +241,7 @@ fn status(is_whole: bool) -> u8 {
     if is_whole { DONE } else { NOT_THERE }
 }
 
-/// Two backups of one server at a time would remove each other's pieces. The lock ends with the process.
+/// Backups that take longer than the interval of their timer must not pile up. The lock ends with the process.
 #[allow(clippy::disallowed_methods, reason = "a lock is the process's own")]
 fn lock(directory: &str) -> Result<Option<File>> {
     let Ok(directory_file) = File::open(directory) else {

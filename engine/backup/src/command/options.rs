@@ -4,6 +4,8 @@ use squall_node::Config;
 use squall_node::config::kinds::parse_memory;
 
 use super::time;
+use crate::choice::{RestorePoint, RestoreRequest};
+use crate::names::is_index;
 use crate::retention::Keep;
 use crate::source::Source;
 
@@ -14,6 +16,8 @@ pub struct Command {
     pub task: Task,
     /// `--limit`
     pub bytes_per_second: Option<u64>,
+    /// `--key-file`
+    pub key_file: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,11 +26,15 @@ pub enum Task {
         source: Source,
         keep: Option<Keep>,
     },
+    Follow {
+        source: Source,
+        keep: Option<Keep>,
+    },
     List,
     Verify,
     Restore {
         directory: String,
-        second: Option<u64>,
+        request: RestoreRequest,
     },
     /// `node` is the words that name a node, as for `status`.
     BackUpCluster {
@@ -36,7 +44,7 @@ pub enum Task {
     },
     RestoreCluster {
         node: Vec<String>,
-        second: Option<u64>,
+        request: RestoreRequest,
     },
 }
 
@@ -46,10 +54,12 @@ const VERIFY: &str = "--verify-backups";
 const RESTORE: &str = "--restore";
 
 const USAGE: &str = "\
-Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--keep COUNT|DAYSd] [--limit BYTES] [--new-dataset]
+Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--follow] [--keep COUNT|DAYSd] [--new-dataset]
        squall-server --list-backups TARGET
-       squall-server --verify-backups TARGET [--limit BYTES]
-       squall-server --restore TARGET --dir DIR [--restore-to TIME] [--limit BYTES]
+       squall-server --verify-backups TARGET
+       squall-server --restore TARGET --dir DIR [--restore-to NAME|TIME] [--timeline NUMBER] [--accept-replica]
+                     [--before-flush] [--keep-expired]
+All take --key-file FILE for encrypted backups, and --limit BYTES for the most bytes a second.
 For all shards of a running cluster, --cluster [HOST:PORT] [FILE] names any node, in place of --dir.";
 
 /// Whether the arguments are about backups.
@@ -72,43 +82,75 @@ pub fn read(
         Some(bytes) if bytes > 0 => Ok(bytes),
         _ => Err(format!("--limit {limit}: write the bytes per second like '50mb'")),
     });
-    let is_cluster =
-        [BACKUP, RESTORE].contains(&name) && arguments.extract_if(.., |word| word == "--cluster").count() > 0;
+    let key_file = take(&mut arguments, "--key-file")?;
     let task = match name {
-        BACKUP => {
-            let keep = take(&mut arguments, "--keep")?.map(|keep| read_keep(&keep)).transpose()?;
-            let is_new_dataset = arguments.extract_if(.., |word| word == "--new-dataset").count() > 0;
-            match is_cluster {
-                true => Task::BackUpCluster { node: std::mem::take(&mut arguments), keep, is_new_dataset },
-                false => {
-                    // Without a word about the append-only file, its files tell whether there is one.
-                    let is_told = arguments.first().is_some_and(|word| !word.starts_with("--"))
-                        || arguments.iter().any(|word| word == "--appendonly");
-                    let config = configure(&arguments)?;
-                    let source = Source::of(&config, is_told.then_some(config.appendonly));
-                    Task::BackUp { source: Source { is_new_dataset, ..source }, keep }
-                }
-            }
-        }
-        RESTORE => {
-            let time = take(&mut arguments, "--restore-to")?;
-            let second = time.map(|text| time::parse(&text, &jiff::tz::TimeZone::system())).transpose()?;
-            match (take(&mut arguments, "--dir")?, is_cluster) {
-                (Some(directory), false) => Task::Restore { directory, second },
-                (None, true) => Task::RestoreCluster { node: std::mem::take(&mut arguments), second },
-                (None, false) => {
-                    return Err(format!("--dir is missing: an empty directory for the data.\n{USAGE}"));
-                }
-                (Some(_), true) => return Err(format!("'--dir' does not go with --cluster.\n{USAGE}")),
-            }
-        }
+        BACKUP => read_backup(&mut arguments, configure)?,
+        RESTORE => read_restore(&mut arguments)?,
         VERIFY => Task::Verify,
         _ => Task::List,
     };
-    match arguments.first().filter(|_| name != BACKUP) {
+    match arguments.first() {
         Some(word) => Err(format!("'{word}' does not go with {name}.\n{USAGE}")),
-        None => Ok(Command { target, task, bytes_per_second: bytes_per_second.transpose()? }),
+        None => Ok(Command { target, task, bytes_per_second: bytes_per_second.transpose()?, key_file }),
     }
+}
+
+fn read_backup(
+    arguments: &mut Vec<String>,
+    configure: impl FnOnce(&[String]) -> Result<Config, String>,
+) -> Result<Task, String> {
+    let keep = take(arguments, "--keep")?.map(|keep| keep.parse()).transpose()?;
+    let is_new_dataset = take_flag(arguments, "--new-dataset");
+    let follows = take_flag(arguments, "--follow");
+    let is_cluster = take_flag(arguments, "--cluster");
+    let server = std::mem::take(arguments);
+    if is_cluster && follows {
+        return Err(
+            "--follow does not go with --cluster: follow each node, with a target for each shard".to_owned()
+        );
+    }
+    if is_cluster {
+        return Ok(Task::BackUpCluster { node: server, keep, is_new_dataset });
+    }
+    let names_appendonly = server.first().is_some_and(|word| !word.starts_with("--"))
+        || server.iter().any(|word| word == "--appendonly");
+    let config = configure(&server)?;
+    let source =
+        Source { is_new_dataset, ..Source::of(&config, names_appendonly.then_some(config.appendonly)) };
+    Ok(if follows { Task::Follow { source, keep } } else { Task::BackUp { source, keep } })
+}
+
+fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
+    let point = match take(arguments, "--restore-to")? {
+        None => RestorePoint::Newest,
+        Some(name) if is_index(&name) => RestorePoint::Backup(name),
+        Some(text) => RestorePoint::Second(time::parse(&text, &jiff::tz::TimeZone::system())?),
+    };
+    let timeline = take(arguments, "--timeline")?.map(|text| {
+        text.parse().map_err(|_| format!("--timeline {text}: write a number that --list-backups shows"))
+    });
+    let request = RestoreRequest {
+        point,
+        timeline: timeline.transpose()?,
+        accepts_replica: take_flag(arguments, "--accept-replica"),
+        before_flush: take_flag(arguments, "--before-flush"),
+        keeps_expired: take_flag(arguments, "--keep-expired"),
+    };
+    let is_cluster = take_flag(arguments, "--cluster");
+    if request.before_flush && (is_cluster || matches!(request.point, RestorePoint::Second(_))) {
+        return Err("--before-flush goes neither with a time nor with --cluster".to_owned());
+    }
+    match (take(arguments, "--dir")?, is_cluster) {
+        (Some(directory), false) => Ok(Task::Restore { directory, request }),
+        (None, true) => Ok(Task::RestoreCluster { node: std::mem::take(arguments), request }),
+        (None, false) => Err(format!("--dir is missing: an empty directory for the data.\n{USAGE}")),
+        (Some(_), true) => Err(format!("'--dir' does not go with --cluster.\n{USAGE}")),
+    }
+}
+
+/// Removes an option without a value from the arguments. True if it was there.
+fn take_flag(arguments: &mut Vec<String>, name: &str) -> bool {
+    arguments.extract_if(.., |word| word == name).count() > 0
 }
 
 /// Removes an option and its value from the arguments.
@@ -121,14 +163,5 @@ fn take(arguments: &mut Vec<String>, name: &str) -> Result<Option<String>, Strin
     match arguments.iter().any(|word| word == name) {
         true => Err(format!("{name} is there twice.\n{USAGE}")),
         false => Ok(value),
-    }
-}
-
-fn read_keep(text: &str) -> Result<Keep, String> {
-    let (digits, is_days) = text.strip_suffix('d').map_or((text, false), |digits| (digits, true));
-    match digits.parse::<u32>() {
-        Ok(number) if number > 0 && is_days => Ok(Keep::Seconds(u64::from(number) * 24 * 3600)),
-        Ok(number) if number > 0 => Ok(Keep::Count(number as usize)),
-        _ => Err(format!("--keep {text}: write a number of backups like '7', or of days like '30d'")),
     }
 }

@@ -5,7 +5,8 @@ use std::io::Write;
 use squall_clock::Nanos;
 
 use super::time::text;
-use crate::catalog::{Content, Listed};
+use crate::catalog::{Listed, Summary};
+use crate::choice::{RestorePoint, RestoreRequest};
 use crate::cluster::RestoredCluster;
 use crate::index::Span;
 use crate::make::Made;
@@ -14,6 +15,7 @@ use crate::pace::Progress;
 use crate::restore::Restored;
 use crate::retention::Removed;
 use crate::source::Source;
+use crate::standing::Timeline;
 use crate::verify::Verified;
 
 /// A short operation shows no progress.
@@ -39,13 +41,20 @@ pub fn clear_progress(shown: bool) {
 }
 
 pub fn made(made: &Made, source: &Source) {
-    let (all, written) = (size(made.bytes), size(made.written_bytes));
-    say(&format!("Backup {}: {all}, of which {written} are new.", made.name));
-    match made.spans.as_slice() {
+    let all = size(made.summary.bytes);
+    say(&format!(
+        "Backup {}: {all}, of which {} are new after compression.",
+        made.name,
+        size(made.written_bytes)
+    ));
+    match made.summary.spans.as_slice() {
         _ if !made.has_log => say(&format!(
             "It is {} as it was last saved. Only a server with 'appendonly yes' can be restored to a second.",
             source.snapshot
         )),
+        [] if made.summary.standing.is_primary == Some(false) => {
+            say("It can be restored to its end. It is of a replica, so its seconds need --accept-replica.")
+        }
         [] => match made.begins {
             Some(begins) => say(&format!(
                 "It can be restored to its end. Later backups will have the seconds from {} on.",
@@ -57,10 +66,23 @@ pub fn made(made: &Made, source: &Source) {
         },
         spans => say(&format!("It can be restored to its end, or to a second: {}.", spans_text(spans))),
     }
+    standing(made);
+}
+
+/// What an operator has to know about a backup among the others.
+pub fn standing(made: &Made) {
+    if made.begins_timeline {
+        say(&format!("It begins {}.", timeline_text(&made.summary.standing.timeline)));
+    }
+    if let Some(newest) = &made.behind {
+        say(&format!(
+            "Backup {newest} stays the newest state: this server lacks its writes, or is on an earlier timeline."
+        ));
+    }
     if let Some((from, until)) = made.gap {
         say(&format!(
-            "No backup has the seconds from {} to {}: the log was rewritten in between. Back up more often, or raise \
-             'aof-history-max-size'.",
+            "This server's backups lack the seconds from {} to {}. If it was a running primary then, the log was rewritten \
+             in between: raise 'aof-history-max-size'.",
             text(from),
             text(until)
         ));
@@ -68,12 +90,26 @@ pub fn made(made: &Made, source: &Source) {
 }
 
 pub fn made_of_cluster(made: &Made) {
-    say(&format!("Backup {}: {}, with all shards at one moment.", made.name, size(made.bytes)));
+    say(&format!("Backup {}: {}, with all shards at one moment.", made.name, size(made.summary.bytes)));
+    standing(made);
 }
 
-pub fn restored_cluster(RestoredCluster { backup, keys, shards }: &RestoredCluster) {
+pub fn restored_cluster(restored: &RestoredCluster) {
+    let RestoredCluster { backup, keys, expired_keys, kept_keys, shards } = restored;
     let into = if *shards == 1 { "1 shard".to_owned() } else { format!("{shards} shards") };
     say(&format!("Restored {keys} keys from backup {backup} into {into}."));
+    if *expired_keys > 0 {
+        say(&format!("Left out: {expired_keys} keys that have expired since. --keep-expired keeps them."));
+    }
+    kept(*kept_keys);
+}
+
+fn kept(keys: u64) {
+    if keys > 0 {
+        say(&format!(
+            "Kept {keys} keys that have expired since, in whole or in part. What had expired has no time to live now."
+        ));
+    }
 }
 
 pub fn removed(removed: &Removed) {
@@ -83,18 +119,54 @@ pub fn removed(removed: &Removed) {
 }
 
 pub fn list(listed: &[Listed]) {
-    say(&format!("{:34} {:>9}  {}", "backup", "size", "seconds that it can restore, besides its end"));
+    say(&format!("{:40} {:>9}  {}", "backup", "size", "seconds that it can restore, besides its end"));
     let mut shown_origin = &Origin::default();
-    for Listed { name, content } in listed {
-        match content {
-            Ok(Content { bytes, spans, origin }) => {
-                if std::mem::replace(&mut shown_origin, origin) != origin {
-                    say(&format!("of {origin}:"));
-                }
-                say(&format!("{name:34} {:>9}  {}", size(*bytes), spans_text(spans)));
+    let mut shown_timeline = Timeline::default().number;
+    for Listed { name, content, is_behind } in listed {
+        let summary = match content {
+            Ok(summary) => summary,
+            Err(error) => {
+                say(&format!("{name:40} {:>9}  {error}", "DAMAGED"));
+                continue;
             }
-            Err(error) => say(&format!("{name:34} {:>9}  {error}", "DAMAGED")),
+        };
+        if summary.origin != *shown_origin {
+            shown_origin = &summary.origin;
+            say(&format!("of {shown_origin}:"));
         }
+        if summary.standing.timeline.number != shown_timeline {
+            shown_timeline = summary.standing.timeline.number;
+            say(&format!("on {}:", timeline_text(&summary.standing.timeline)));
+        }
+        say(&format!(
+            "{name:40} {:>9}  {}{}",
+            size(summary.bytes),
+            spans_text(&summary.spans),
+            remarks(summary, *is_behind)
+        ));
+    }
+}
+
+fn remarks(summary: &Summary, is_behind: bool) -> String {
+    let mut remarks = String::new();
+    if !summary.replica_spans.is_empty() {
+        remarks += &format!("; with --accept-replica {}", spans_text(&summary.replica_spans));
+    }
+    if is_behind {
+        remarks += "; behind an earlier backup";
+    }
+    remarks
+}
+
+fn timeline_text(timeline: &Timeline) -> String {
+    match &timeline.branch {
+        Some(branch) => format!(
+            "timeline {}, which has left timeline {} after {}",
+            timeline.number,
+            branch.parent,
+            text(branch.shared_until)
+        ),
+        None => format!("timeline {}", timeline.number),
     }
 }
 
@@ -107,19 +179,30 @@ pub fn verified(verified: &[Verified]) {
     }
 }
 
-pub fn restored(restored: &Restored, directory: &str, second: Option<u64>) {
-    let what = match second {
+pub fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) {
+    let what = match restored.second {
+        Some(second) if restored.is_of_replica => {
+            format!("what a replica had at the end of {}", text(second))
+        }
         Some(second) => format!("the state at the end of {}", text(second)),
-        None => "the newest state".to_owned(),
+        None if request.before_flush => "the state before the last flush".to_owned(),
+        None if request.point == RestorePoint::Newest => "the newest state".to_owned(),
+        None => "the last state".to_owned(),
     };
-    say(&format!("Restored {what} from backup {}: {}.", restored.backup, size(restored.bytes)));
-    let left_out = restored.left_out;
-    if left_out.commands > 0 {
-        let newest = text(left_out.newest);
-        say(&format!("Left out: {} later writes of this backup, up to {newest}.", left_out.commands));
-    } else {
+    let Restored { backup, timeline, left_out, .. } = restored;
+    say(&format!("Restored {what} from backup {backup}, on timeline {timeline}: {}.", size(restored.bytes)));
+    if left_out.commands == 0 {
         say("Left out: nothing of this backup.");
+    } else if left_out.newest == 0 {
+        say(&format!("Left out: {} later writes of this backup.", left_out.commands));
+    } else {
+        say(&format!(
+            "Left out: {} later writes of this backup, up to {}.",
+            left_out.commands,
+            text(left_out.newest)
+        ));
     }
+    kept(restored.kept_keys);
     if restored.has_nodes_conf() {
         say(&format!("It is of {}. A new nodes.conf gives the node these slots.", restored.origin));
     } else if !restored.origin.slots.is_empty() {
@@ -159,7 +242,7 @@ fn spans_text(spans: &[Span]) -> String {
     if spans.is_empty() { "none".to_owned() } else { spans.join(", ") }
 }
 
-fn say(line: &str) {
+pub fn say(line: &str) {
     // The reader may close the pipe early.
     let _ = writeln!(std::io::stdout(), "{line}");
 }

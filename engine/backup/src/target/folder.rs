@@ -1,37 +1,31 @@
-//! Backups in a folder of a disk. An object is written under another name, synced and renamed. Many are synced together:
-//! each sync may delay what a server writes to the same disk.
+//! Backups in a folder of a disk. An object is written under another name, synced and renamed.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
 use squall_net::{Disk, DiskFile, OpenMode};
 
-use super::Target;
+use super::{Listing, Target};
+use crate::names::UNFINISHED;
 
 pub struct Folder<D: Disk> {
     disk: D,
     path: String,
-    unfinished: RefCell<Vec<Unfinished<D::File>>>,
+    /// The folders in which this process has changed names.
+    changed: RefCell<BTreeSet<String>>,
 }
 
-/// An object that has not got its name yet.
-struct Unfinished<F> {
-    file: F,
-    name: String,
-}
-
-/// What a file is called until it is complete.
-const UNFINISHED: &str = ".part";
 const WRITE_BYTES: usize = 256 << 10;
-/// So many files are synced together.
-const UNFINISHED_MAX: usize = 32;
 
 impl<D: Disk> Folder<D> {
     pub fn new(disk: D, path: &str) -> Folder<D> {
-        Folder { disk, path: path.trim_end_matches('/').to_owned(), unfinished: RefCell::default() }
+        Folder { disk, path: path.trim_end_matches('/').to_owned(), changed: RefCell::default() }
+    }
+
+    fn note_change(&self, name: &str) {
+        self.changed.borrow_mut().extend(name.split('/').next().map(str::to_owned));
     }
 
     fn path_of(&self, name: &str) -> String {
@@ -72,21 +66,15 @@ impl<D: Disk> Target for Folder<D> {
         while !data.is_empty() {
             file.append(data.split_to(data.len().min(WRITE_BYTES))).await?;
         }
-        self.unfinished.borrow_mut().push(Unfinished { file, name: name.to_owned() });
-        if self.unfinished.borrow().len() < UNFINISHED_MAX { Ok(()) } else { self.finish().await }
+        file.sync().await?;
+        self.note_change(name);
+        self.disk.rename(&path, &self.path_of(name)).await
     }
 
     async fn finish(&self) -> io::Result<()> {
-        let unfinished = self.unfinished.take();
-        try_join_all(unfinished.iter().map(|object| object.file.sync())).await?;
-        let mut folders = BTreeSet::new();
-        for Unfinished { name, .. } in &unfinished {
-            let path = self.path_of(name);
-            self.disk.rename(&format!("{path}{UNFINISHED}"), &path).await?;
-            folders.extend(name.split('/').next());
-        }
-        for folder in folders {
-            self.disk.sync_dir(&self.path_of(folder)).await?;
+        let changed = self.changed.borrow().clone();
+        for folder in changed {
+            self.disk.sync_dir(&self.path_of(&folder)).await?;
         }
         Ok(())
     }
@@ -97,22 +85,24 @@ impl<D: Disk> Target for Folder<D> {
         file.read(0, usize::try_from(len).map_err(io::Error::other)?).await
     }
 
-    async fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        let mut found = BTreeMap::new();
-        for name in self.names_in(folder).await?.into_iter().filter(|name| !name.ends_with(UNFINISHED)) {
-            let file = self.disk.open(&self.path_of(&format!("{folder}/{name}")), OpenMode::Read).await?;
-            found.insert(name, file.len().await?);
+    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+        let mut found = Listing::new();
+        for name in self.names_in(folder).await?.into_iter().filter(|name| is_wanted(&name[..])) {
+            let bytes = match self.disk.open(&self.path_of(&format!("{folder}/{name}")), OpenMode::Read).await
+            {
+                // Another process has just removed it. Its successor may be missing from this listing, so the name
+                // stays, and tells a reader to list again.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
+                opened => opened?.len().await?,
+            };
+            found.insert(name, bytes);
         }
         Ok(found)
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
-        self.disk.remove(&self.path_of(name)).await
-    }
-    async fn remove_unfinished(&self, folder: &str) -> io::Result<()> {
-        for name in self.names_in(folder).await?.into_iter().filter(|name| name.ends_with(UNFINISHED)) {
-            self.remove(&format!("{folder}/{name}")).await?;
-        }
+        self.disk.remove(&self.path_of(name)).await?;
+        self.note_change(name);
         Ok(())
     }
 }

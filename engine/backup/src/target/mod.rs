@@ -1,4 +1,4 @@
-//! Where backups are kept. An object is written as a whole or not at all, and never changed.
+//! Where backups are kept. An object is written as a whole or not at all. Once written it can be read and is listed.
 
 #[cfg(feature = "object-store")]
 mod access;
@@ -12,21 +12,18 @@ use std::io;
 
 use bytes::Bytes;
 
-/// The folders of a target.
-pub(crate) const INDEXES: &str = "backups";
-pub(crate) const PIECES: &str = "pieces";
-/// An empty object for each piece that was found damaged, so that no later backup relies on it.
-pub(crate) const DAMAGED: &str = "damaged";
+/// The names of objects, and their sizes.
+pub type Listing = BTreeMap<String, u64>;
 
-/// A place for backups. Names are `folder/object`.
+/// A place for backups. Names are `folder/object`. Several operations may be under way at a time.
 pub trait Target {
     /// What an operator calls it.
     fn name(&self) -> &str;
 
-    /// Writes an object. Until the next [`Target::finish`] it may not exist yet.
+    /// Writes an object, or replaces it.
     fn put(&self, name: &str, data: Bytes) -> impl Future<Output = io::Result<()>>;
 
-    /// Makes everything durable that was put.
+    /// Makes everything durable that was put or removed.
     fn finish(&self) -> impl Future<Output = io::Result<()>> {
         std::future::ready(Ok(()))
     }
@@ -34,14 +31,9 @@ pub trait Target {
     /// Reads an object, but no more than `bytes_max` of it.
     fn get(&self, name: &str, bytes_max: u64) -> impl Future<Output = io::Result<Bytes>>;
 
-    /// The objects of a folder and their sizes. A folder that does not exist has none.
-    fn list(&self, folder: &str) -> impl Future<Output = io::Result<BTreeMap<String, u64>>>;
+    /// The wanted objects of a folder. A folder that does not exist has none.
+    fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> impl Future<Output = io::Result<Listing>>;
 
     /// Removes an object.
     fn remove(&self, name: &str) -> impl Future<Output = io::Result<()>>;
-
-    /// Removes what interrupted writes have left in a folder. No write may be under way.
-    fn remove_unfinished(&self, _folder: &str) -> impl Future<Output = io::Result<()>> {
-        std::future::ready(Ok(()))
-    }
 }

@@ -1,21 +1,24 @@
 //! Backups in an object store: S3 and what speaks its protocol, Google Cloud Storage, Azure. Access comes from the
 //! environment, as the `object_store` crate documents it (`AWS_ACCESS_KEY_ID`, `AWS_ENDPOINT` and others).
 
-use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use futures_util::StreamExt;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
-use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, ObjectStoreScheme, RetryConfig};
+use object_store::{
+    BackoffConfig, ClientOptions, Error, ObjectStore, ObjectStoreExt, ObjectStoreScheme, RetryConfig,
+};
+use tokio::time::{Instant, timeout};
 use url::Url;
 
-use super::{Target, access};
+use super::{Listing, Target, access};
 use crate::error::{BackupError, Result};
 
 pub struct Objects {
@@ -23,14 +26,34 @@ pub struct Objects {
     store: Box<dyn ObjectStore>,
     /// Where in the store the backups are.
     prefix: Path,
+    patience: Patience,
+}
+
+/// How long a store is waited for. The library's own limit is one for a whole request, which no upload over a slow link
+/// can meet, so it is switched off.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// A request that has no answer after this time, and after the time that its content needs, is sent again.
+    pub answer: Duration,
+    /// The lowest rate of one upload. The library does not tell how far an upload is.
+    pub upload_bytes_per_second: u32,
+    /// No request is sent again after this time.
+    pub retries: Duration,
+}
+
+impl Default for Patience {
+    fn default() -> Patience {
+        Patience { answer: Duration::from_secs(60), upload_bytes_per_second: 4_000, retries: RETRY_TIMEOUT }
+    }
 }
 
 /// A store that is restarted or asks for fewer requests needs seconds. The library advises against more than five
 /// minutes, after which keys may have expired.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-const RETRY_TIMEOUT: Duration = Duration::from_secs(270);
-const RETRIES_MAX: usize = 20;
+const PAUSE_MAX: Duration = Duration::from_secs(15);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(240);
+/// A listing takes a request for each thousand objects, and is waited for like this many answers.
+const LISTING_ANSWERS: u32 = 10;
 
 /// Environment variables.
 pub type Settings = Vec<(String, String)>;
@@ -58,12 +81,38 @@ impl Objects {
             ObjectStoreScheme::MicrosoftAzure => azure(target, settings),
             _ => Err("a target is a folder, or begins with s3://, gs:// or az://".to_owned()),
         };
-        Ok(Objects { name: target.to_owned(), store: store.map_err(complain)?, prefix })
+        Ok(Objects {
+            name: target.to_owned(),
+            store: store.map_err(complain)?,
+            prefix,
+            patience: Patience::default(),
+        })
     }
 
     /// Any other store.
     pub fn in_store(name: &str, store: Box<dyn ObjectStore>) -> Objects {
-        Objects { name: name.to_owned(), store, prefix: Path::default() }
+        Objects { name: name.to_owned(), store, prefix: Path::default(), patience: Patience::default() }
+    }
+
+    pub fn with_patience(self, patience: Patience) -> Objects {
+        Objects { patience, ..self }
+    }
+
+    /// Sends a request until it is answered in time. The library repeats requests that fail.
+    async fn answered<R>(
+        &self,
+        limit: Duration,
+        request: impl AsyncFn() -> object_store::Result<R>,
+    ) -> io::Result<R> {
+        let began = Instant::now();
+        loop {
+            if let Ok(answer) = timeout(limit, request()).await {
+                return answer.map_err(failed);
+            }
+            if began.elapsed() >= self.patience.retries {
+                return Err(silence(began.elapsed()));
+            }
+        }
     }
 
     fn path_of(&self, name: &str) -> Path {
@@ -77,32 +126,52 @@ impl Target for Objects {
     }
 
     async fn put(&self, name: &str, data: Bytes) -> io::Result<()> {
-        self.store.put(&self.path_of(name), data.into()).await.map(drop).map_err(failed)
+        let path = self.path_of(name);
+        let transfer = Duration::from_secs(data.len() as u64) / self.patience.upload_bytes_per_second.max(1);
+        let request = async || self.store.put(&path, data.clone().into()).await;
+        self.answered(self.patience.answer + transfer, request).await.map(drop)
     }
 
     async fn get(&self, name: &str, bytes_max: u64) -> io::Result<Bytes> {
-        let found = self.store.get(&self.path_of(name)).await.map_err(failed)?;
+        let path = self.path_of(name);
+        let found = self.answered(self.patience.answer, async || self.store.get(&path).await).await?;
         if found.meta.size > bytes_max {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it is larger than it was"));
         }
-        found.bytes().await.map_err(failed)
+        let mut content = BytesMut::with_capacity(usize::try_from(found.meta.size).unwrap_or(0));
+        let mut chunks = found.into_stream();
+        // Each chunk is progress. Between two of them the library may be resuming a download that broke off.
+        let limit = self.patience.retries + self.patience.answer;
+        while let Some(chunk) = timeout(limit, chunks.next()).await.map_err(|_| silence(limit))? {
+            content.extend_from_slice(&chunk.map_err(failed)?);
+        }
+        Ok(content.freeze())
     }
 
-    async fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
-        let found = self.store.list_with_delimiter(Some(&self.path_of(folder))).await.map_err(failed)?;
-        let entries = found.objects.into_iter();
-        Ok(entries.filter_map(|entry| Some((entry.location.filename()?.to_owned(), entry.size))).collect())
+    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+        let path = self.path_of(folder);
+        let request = async || self.store.list_with_delimiter(Some(&path)).await;
+        let found = self.answered(self.patience.answer * LISTING_ANSWERS, request).await?;
+        let mut listing = Listing::new();
+        for object in found.objects {
+            if let Some(name) = object.location.filename().filter(|name| is_wanted(name)) {
+                listing.insert(name.to_owned(), object.size);
+            }
+        }
+        Ok(listing)
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
-        self.store.delete(&self.path_of(name)).await.map_err(failed)
+        let path = self.path_of(name);
+        self.answered(self.patience.answer, async || self.store.delete(&path).await).await
     }
 }
 
 type Built = std::result::Result<Box<dyn ObjectStore>, String>;
 
 fn aws(target: &str, settings: &Settings) -> Built {
-    let mut builder = AmazonS3Builder::new().with_url(target).with_retry(retries());
+    let mut builder =
+        AmazonS3Builder::new().with_url(target).with_retry(retries()).with_client_options(client());
     for (key, value) in named(settings, "AWS_") {
         builder = builder.with_config(key, value);
     }
@@ -115,7 +184,8 @@ fn aws(target: &str, settings: &Settings) -> Built {
 }
 
 fn google(target: &str, settings: &Settings) -> Built {
-    let mut builder = GoogleCloudStorageBuilder::new().with_url(target).with_retry(retries());
+    let mut builder =
+        GoogleCloudStorageBuilder::new().with_url(target).with_retry(retries()).with_client_options(client());
     for (key, value) in named(settings, "GOOGLE_") {
         builder = builder.with_config(key, value);
     }
@@ -130,7 +200,8 @@ fn google(target: &str, settings: &Settings) -> Built {
 }
 
 fn azure(target: &str, settings: &Settings) -> Built {
-    let mut builder = MicrosoftAzureBuilder::new().with_url(target).with_retry(retries());
+    let mut builder =
+        MicrosoftAzureBuilder::new().with_url(target).with_retry(retries()).with_client_options(client());
     for (key, value) in named(settings, "AZURE_") {
         builder = builder.with_config(key, value);
     }
@@ -153,9 +224,21 @@ fn named<'a, K: std::str::FromStr>(
 fn retries() -> RetryConfig {
     RetryConfig {
         backoff: BackoffConfig { init_backoff: PAUSE_MIN, max_backoff: PAUSE_MAX, base: 2.0 },
-        max_retries: RETRIES_MAX,
+        // The pauses are random, so only the time can be promised.
+        max_retries: usize::MAX,
         retry_timeout: RETRY_TIMEOUT,
     }
+}
+
+fn client() -> ClientOptions {
+    ClientOptions::new().with_timeout_disabled()
+}
+
+fn silence(duration: Duration) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::TimedOut,
+        format!("the store has not answered for {} s", duration.as_secs()),
+    )
 }
 
 fn failed(error: Error) -> io::Error {

@@ -17,6 +17,7 @@ fn parse(line: &str) -> Result<Command, String> {
 fn a_backup_takes_the_arguments_of_the_server() {
     let expected = |directory: &str, has_log, keep| Task::BackUp {
         source: Source {
+            server: directory.to_owned(),
             directory: directory.to_owned(),
             manifest: "appendonlydir/appendonly.aof.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),
@@ -51,6 +52,9 @@ fn mistakes_are_named() {
         ("--restore /b", "--dir is missing"),
         ("--restore /b --dir /d --port 1", "'--port' does not go with --restore"),
         ("--restore /b --dir /d --restore-to noon", "'noon' is no time"),
+        ("--restore /b --dir /d --timeline last", "--timeline last:"),
+        ("--restore /b --dir /d --restore-to 5 --before-flush", "neither with a time"),
+        ("--backup /b --follow --cluster a:1", "--follow does not go with --cluster"),
         ("--list-backups /b --keep 7", "'--keep' does not go with --list-backups"),
     ] {
         let error = parse(line).expect_err(line);

@@ -58,8 +58,8 @@ impl<'a> Log<'a> {
         let old = self.machine.files("data/log");
         self.base += 1;
         self.increment += 1;
-        let numbers: Vec<String> = self.writes.iter().map(|(number, _)| number.to_string()).collect();
-        self.machine.write(&format!("data/log/a.{}.base", self.base), numbers.join(" ").as_bytes());
+        let base: String = self.writes.iter().map(|(number, _)| command(&number.to_string())).collect();
+        self.machine.write(&format!("data/log/a.{}.base", self.base), base.as_bytes());
         let now = self.machine.unix_seconds.get();
         self.noted = Some(now);
         self.machine.write(&self.current(), format!("#TS:{now}\r\n").as_bytes());
@@ -102,10 +102,6 @@ pub fn load(machine: &Machine, directory: &str) -> Vec<u32> {
     for line in read("a.manifest").lines() {
         let words: Vec<&str> = line.split(' ').collect();
         let text = read(words[1]);
-        if words[5] == "b" {
-            numbers.extend(text.split_whitespace().map(|number| number.parse::<u32>().expect("a number")));
-            continue;
-        }
         let mut open = false;
         let mut lines = text.lines().filter(|line| !line.starts_with('#'));
         while let Some(count) = lines.next() {

@@ -7,7 +7,10 @@ use std::io::{self, ErrorKind};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use squall_backup::{Folder, Pace, Progress, Source};
+use squall_backup::{
+    Folder, Key, Listed, Made, Pace, Progress, Repository, RestorePoint, RestoreRequest, Restored, Result,
+    Source, Target, Verified,
+};
 use squall_clock::{Mono, Now};
 use squall_net::real::{RealHost, RealListener, RealStream};
 use squall_net::{Address, Disk, DiskFile, Endpoint, Host, OpenMode};
@@ -16,6 +19,9 @@ use squall_net::{Address, Disk, DiskFile, Endpoint, Host, OpenMode};
 pub struct Machine {
     pub disk: MemoryDisk,
     pub unix_seconds: Rc<Cell<u64>>,
+    /// `--key-file`
+    pub key: Option<Key>,
+    target: Rc<Folder<MemoryDisk>>,
     real: RealHost,
 }
 
@@ -32,7 +38,9 @@ pub struct MemoryFile(File);
 pub fn on_machine<R>(body: impl AsyncFnOnce(Machine) -> R) -> R {
     let run = RealHost::run(".", async |real| {
         let unix_seconds = Rc::new(Cell::new(1_000));
-        body(Machine { disk: MemoryDisk::default(), unix_seconds, real }).await
+        let disk = MemoryDisk::default();
+        let target = Rc::new(Folder::new(disk.clone(), "target"));
+        body(Machine { disk, unix_seconds, key: None, target, real }).await
     });
     run.expect("a runtime")
 }
@@ -40,8 +48,39 @@ pub fn on_machine<R>(body: impl AsyncFnOnce(Machine) -> R) -> R {
 pub fn no_report(_: Progress) {}
 
 impl Machine {
-    pub fn target(&self) -> Folder<MemoryDisk> {
-        Folder::new(self.disk.clone(), "target")
+    pub fn target(&self) -> &Folder<MemoryDisk> {
+        &self.target
+    }
+
+    pub fn repository<'a, T: Target>(&'a self, target: &'a T) -> Repository<'a, Machine, T> {
+        Repository::new(self, target, self.key.clone())
+    }
+
+    pub async fn back_up(&self) -> Result<Made> {
+        squall_backup::back_up(&self.repository(self.target()), &self.source(), &self.pace()).await
+    }
+
+    pub async fn restore(&self, directory: &str, second: Option<u64>) -> Result<Restored> {
+        let point = second.map_or(RestorePoint::Newest, RestorePoint::Second);
+        self.restore_as(directory, &RestoreRequest::to(point)).await
+    }
+
+    pub async fn restore_as(&self, directory: &str, request: &RestoreRequest) -> Result<Restored> {
+        squall_backup::restore(&self.repository(self.target()), directory, request, &self.pace()).await
+    }
+
+    pub async fn list(&self) -> Vec<Listed> {
+        squall_backup::list(&self.repository(self.target())).await.expect("the target can be read")
+    }
+
+    pub async fn verify(&self) -> Vec<Verified> {
+        squall_backup::verify(&self.repository(self.target()), &self.pace())
+            .await
+            .expect("the target can be read")
+    }
+
+    pub fn wait(&self, seconds: u64) {
+        self.unix_seconds.update(|now| now + seconds);
     }
 
     pub fn pace(&self) -> Pace<'_, Machine> {
@@ -50,6 +89,7 @@ impl Machine {
 
     pub fn source(&self) -> Source {
         Source {
+            server: "a".to_owned(),
             directory: "data".to_owned(),
             manifest: "log/a.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),

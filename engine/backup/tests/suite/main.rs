@@ -2,6 +2,7 @@
 
 mod command;
 mod damage;
+mod following;
 mod log;
 mod machine;
 #[cfg(feature = "object-store")]

@@ -6,7 +6,8 @@ use std::net::TcpListener;
 
 use squall_backup::object_store::memory::InMemory;
 use squall_backup::{
-    BackupError, Catalog, Keep, Objects, Settings, Target, back_up, remove_old, restore, verify,
+    BackupError, Keep, Objects, Patience, RestoreRequest, Settings, Target, back_up, list, remove_old,
+    restore, verify,
 };
 use squall_net::real::RealHost;
 
@@ -17,28 +18,31 @@ use crate::machine::on_machine;
 fn an_object_store_is_a_target_like_a_folder() {
     on_machine(async |machine| {
         let target = Objects::in_store("memory", Box::new(InMemory::new()));
+        let repository = &machine.repository(&target);
         let mut log = Log::begin(&machine);
+        let mut removed = 0;
         for _ in 0..3 {
             log.write(2);
             log.rewrite();
             log.write(1);
-            back_up(&machine, &machine.source(), &target, &mut machine.pace()).await.unwrap();
+            let made = back_up(repository, &machine.source(), &machine.pace()).await.unwrap();
+            removed += remove_old(repository, Keep::Count(2), &made).await.unwrap().backups;
         }
-        assert_eq!(remove_old(&target, Keep::Count(2)).await.unwrap().backups, 1);
-        let verified = verify(&target, &mut machine.pace()).await.unwrap();
+        assert_eq!(removed, 1);
+        let verified = verify(repository, &machine.pace()).await.unwrap();
         assert!(verified.len() == 2 && verified.iter().all(|verified| verified.result.is_ok()));
-        restore(&machine, &target, "r", None, &mut machine.pace()).await.unwrap();
+        restore(repository, "r", &RestoreRequest::default(), &machine.pace()).await.unwrap();
         assert_eq!(load(&machine, "r").len(), 9);
 
         // Another content, the same size, and then a longer object.
-        let (piece, bytes) = target.list("pieces").await.unwrap().into_iter().next_back().unwrap();
+        let (piece, bytes) = target.list("pieces", |_| true).await.unwrap().into_iter().next_back().unwrap();
         let name = format!("pieces/{piece}");
         target.put(&name, vec![0; bytes as usize].into()).await.unwrap();
-        let verified = verify(&target, &mut machine.pace()).await.unwrap();
+        let verified = verify(repository, &machine.pace()).await.unwrap();
         assert!(verified.iter().any(|verified| matches!(verified.result, Err(BackupError::Damaged(_)))));
         assert!(target.get(&name, bytes - 1).await.is_err(), "no more than that is read");
         target.remove(&name).await.unwrap();
-        let listed = Catalog::read(&target).await.unwrap().list(&target).await.unwrap();
+        let listed = list(repository).await.unwrap();
         assert!(listed.iter().any(|listed| listed.content.is_err()));
     });
 }
@@ -99,6 +103,34 @@ fn an_object_is_sent_with_its_checksum_and_again_after_a_pause() {
             "{request}"
         );
     }
+}
+
+/// The first request is never answered. The library alone would wait for ever, as its limit is switched off.
+#[test]
+fn a_request_without_an_answer_is_sent_again() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = format!("http://{}", listener.local_addr().expect("an address"));
+    let server = std::thread::spawn(move || {
+        let _ignored = listener.accept().expect("a request");
+        serve(&listener, &["200 OK"])
+    });
+    let settings = settings(&[
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_ENDPOINT", &endpoint),
+        ("AWS_ALLOW_HTTP", "true"),
+    ]);
+    RealHost::run(".", async |_| {
+        let patience = Patience { answer: std::time::Duration::from_secs(2), ..Patience::default() };
+        let target = Objects::with_settings("s3://bucket", &settings).expect("everything is known");
+        target
+            .with_patience(patience)
+            .put("pieces/1", "content".into())
+            .await
+            .expect("the second try succeeds");
+    })
+    .expect("an event loop");
+    assert_eq!(server.join().expect("an answered request").len(), 1);
 }
 
 /// The library would ask the service of the machine's provider for a role. Nothing is sent before an operator wants that.

@@ -147,6 +147,7 @@ fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
         made
     });
     assert!(made.iter().all(|(status, _)| *status == 0), "{made:?}");
+    assert!(source.iter().all(|node| node.info("squall_last_backup_time") != "0"));
     drop(source);
 
     await_cluster(&two);
@@ -164,6 +165,32 @@ fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
     assert!(squall(&format!("--restore {target} --dir"), two[0].port()).1.contains("is of a whole cluster"));
     let spread = cluster(1, &["--cluster-databases", "2"]);
     assert!(squall(&format!("--restore {target} --cluster"), spread[0].port()).1.contains("is a whole one"));
+}
+
+#[test]
+fn a_restore_counts_the_keys_that_have_arrived() {
+    let source = cluster(1, &[]);
+    await_cluster(&source);
+    for number in 0..100 {
+        source[0].client().done(&["SETRANGE", &format!("key:{number}"), "200000", "end"]);
+    }
+    source[0].client().done(&["SET", "session", "1", "PX", "3000"]);
+    let folder = tempfile::tempdir().expect("a directory");
+    let target = path_text(folder.path());
+    assert_eq!(squall(&format!("--backup {target} --cluster"), source[0].port()).0, 0);
+    let small = Server::squall(&["--maxmemory", "10mb", "--maxmemory-policy", "allkeys-lru"]);
+    let (status, said) = squall(&format!("--restore {target} --cluster"), small.port());
+    assert!(status == 2 && said.contains("have evicted"), "{said}");
+
+    eventually("the session expires", || source[0].client().integer(&["EXISTS", "session"]) == 0);
+    for (option, expected, ttl) in
+        [("", "1 keys that have expired", -2), (" --keep-expired", "Restored 101 keys", -1)]
+    {
+        let server = Server::squall(&[]);
+        let (status, said) = squall(&format!("--restore {target}{option} --cluster"), server.port());
+        assert!(status == 0 && said.contains(expected), "{said}");
+        assert_eq!(server.client().integer(&["TTL", "session"]), ttl);
+    }
 }
 
 #[test]

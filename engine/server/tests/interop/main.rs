@@ -21,6 +21,7 @@ mod harness;
 mod load;
 mod proxy;
 
+mod backups;
 mod cluster;
 mod cluster_backup;
 mod cluster_clients;

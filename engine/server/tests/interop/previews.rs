@@ -31,7 +31,6 @@ macro_rules! cases {
 }
 
 cases! {
-    backups: "backups",
     queries_over_shards: "queries over several shards",
     whole_databases: "whole databases",
     split_transactions: "split transactions",
@@ -106,28 +105,6 @@ fn await_preview(server: &Server, name: &str) {
     eventually(format!("the log names {name}"), || {
         previews_in(&server.log_text()).iter().any(|it| it == name)
     });
-}
-
-fn backups(name: &str) {
-    let server = start("");
-    call(&server, "SET key value");
-    call(&server, "SAVE");
-    let data = server.directory();
-    assert!(previews_at_exit(server).is_empty());
-
-    let scratch = tempfile::tempdir().expect("a directory");
-    let target = scratch.path().join("target");
-    let restored = scratch.path().join("restored");
-    for (task, directory) in [("--backup", data.path()), ("--restore", restored.as_path())] {
-        // Standard error is a pipe here, as in a job without a terminal.
-        let output = run(SQUALL, &[task, path_text(&target), "--dir", path_text(directory)], b"");
-        assert!(output.status.success(), "{output:?}");
-        assert_eq!(previews_in(&String::from_utf8_lossy(&output.stderr)), [name], "{task}");
-    }
-
-    // The server learns of the backup from the note in its directory.
-    let server = Server::start_in(&data, Program::Squall, &options(""));
-    assert_eq!(previews_at_exit(server), [name]);
 }
 
 fn queries_over_shards(name: &str) {

@@ -20,21 +20,16 @@ pub struct Observer {
     used_memory_peak_unix_seconds: u64,
     startup_memory_bytes: Option<u64>,
     last_backup_unix_seconds: u64,
+    /// The second up to which `--backup --follow` has shipped the log.
+    pub followed_until: Option<u64>,
     last_backup_read: Option<Instant>,
 }
 
 /// jemalloc's ten seconds would let resident memory grow by all that is freed in that time.
 const FREE_PAGES_KEPT_MS: isize = 2_000;
 
-/// The time of the last backup is a file's, and no figure that changes often.
-const READ_LAST_BACKUP_EVERY: Duration = Duration::from_secs(5);
-
-/// The time of the last backup in the server's directory, where `squall-server --backup` has noted it.
-fn last_backup_unix_seconds() -> u64 {
-    let note = std::fs::metadata(squall_backup::command::NOTE).and_then(|note| note.modified());
-    let since = note.ok().and_then(|modified| modified.duration_since(UNIX_EPOCH).ok());
-    since.map_or(0, |since| since.as_secs())
-}
+/// What backups have noted is read from files, and need not be exact.
+const READ_LAST_BACKUP_EVERY: Duration = Duration::from_secs(1);
 
 impl Observer {
     pub fn new(config: &Config) -> Observer {
@@ -71,6 +66,7 @@ impl Observer {
             used_memory_peak_unix_seconds: 0,
             startup_memory_bytes: None,
             last_backup_unix_seconds: 0,
+            followed_until: None,
             last_backup_read: None,
         }
     }
@@ -87,7 +83,8 @@ impl Observer {
             self.used_memory_peak_unix_seconds = since.as_secs();
         }
         if self.last_backup_read.is_none_or(|read| read.elapsed() >= READ_LAST_BACKUP_EVERY) {
-            self.last_backup_unix_seconds = last_backup_unix_seconds();
+            self.last_backup_unix_seconds = squall_backup::command::last_backup().unwrap_or(0);
+            self.followed_until = squall_backup::command::followed_until();
             self.last_backup_read = Some(Instant::now());
         }
         let (cpu_user_us, cpu_system_us) = platform::cpu_times_us();

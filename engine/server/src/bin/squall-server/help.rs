@@ -23,11 +23,16 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
 
   --backup TARGET      copies the data of a server, while it runs, to a folder or to s3://, gs:// or az://; FILE or
                        --dir DIR tells which server; --keep 7 or 30d removes older backups; --limit 50mb a second;
+                       --follow goes on, and ships the append-only file every second;
+                       --key-file FILE encrypts with the key that 'openssl rand -hex 32' has put there;
                        --new-dataset accepts a target that holds the backups of another dataset
   --list-backups TARGET, --verify-backups TARGET
                        what there is to restore, and whether it is whole
-  --restore TARGET --dir DIR [--restore-to '2026-12-20 14:03:05']
-                       puts the newest state, or that of a second, into an empty directory
+  --restore TARGET --dir DIR [--restore-to NAME|'2026-12-20 14:03:05']
+                       puts the newest state, or that of a backup or a second, into an empty directory;
+                       --before-flush ends before the last FLUSHALL or FLUSHDB; --keep-expired keeps the keys
+                       that have expired since; --timeline 1 takes a history that an earlier restore has left;
+                       --accept-replica takes a second from the log of a replica, which may have been behind
   --backup TARGET --cluster HOST:PORT, --restore TARGET --cluster HOST:PORT
                        all shards at one moment; into a running cluster without keys, with any number of shards
 

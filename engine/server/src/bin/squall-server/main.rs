@@ -57,7 +57,8 @@ fn main() -> ExitCode {
         Ok(Invocation::Sentinel(arguments)) => return exit_code_of(sentinel::run(&launch, &arguments)),
         Ok(Invocation::Check(task)) => return exit_code(check::run(&task)),
         Ok(Invocation::Backup(command)) => {
-            return ExitCode::from(squall_backup::command::run(&command, client::Nodes::named));
+            let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+            return ExitCode::from(squall_backup::command::run(&command, &machine, client::Nodes::named));
         }
         Ok(Invocation::CheckConfiguration { arguments, is_sentinel }) => {
             return exit_code(config_check::run(&arguments, is_sentinel));
@@ -166,6 +167,9 @@ struct Ended {
 
 async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, String> {
     let supervisor = daemon::Supervisor::new(&config);
+    if let Err(error) = squall_backup::note_whether_log_is_used(host.disk(), &config).await {
+        log::say(LogLevel::Warning, &format!("Backups may take the wrong files: {error}"));
+    }
     let mut observer = Observer::new(&config);
     let environment = observer.observe();
     let start = move |host: RealHost, config, launcher: Launcher| {
@@ -221,6 +225,7 @@ async fn observe(
     loop {
         running.inspect(|node| log::follow(node.config()));
         running.set_environment(observer.observe());
+        running.report_followed_until(observer.followed_until);
         supervisor.tell(running.inspect(|node| !node.is_ready()));
         host.sleep_until(host.now().mono + OBSERVATION_PERIOD).await;
     }

@@ -404,6 +404,9 @@ impl Page {
             0 => self.line("last backup", "none with --backup"),
             time => self.line("last backup", &at(time)),
         }
+        if let Ok(lag) = info.get("squall_backup_lag_time_sec").parse::<u64>() {
+            self.line("backup lag", &format!("{lag} s, with --follow"));
+        }
         for (field, what) in [
             ("rdb_last_bgsave_status", "the last snapshot failed, so writes may be refused"),
             ("aof_last_write_status", "the append-only file can't be written, so writes are refused"),

@@ -1,0 +1,256 @@
+//! Which backup a restore takes, or why there is none.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_net::Host;
+
+use crate::catalog::{Catalog, LISTINGS_MAX, Summary, leading, too_busy};
+use crate::command::time::text;
+use crate::error::{BackupError, Result};
+use crate::index::{Backup, Span, merged, span_around};
+use crate::inventory::Inventory;
+use crate::names::IndexName;
+use crate::repository::Repository;
+use crate::target::Target;
+
+/// What is to be restored.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RestoreRequest {
+    pub point: RestorePoint,
+    /// Only the history that leads to this timeline counts. Default: all timelines, the latest one first.
+    pub timeline: Option<u32>,
+    /// A second may come from the log of a replica, which may have lacked writes of its primary then.
+    pub accepts_replica: bool,
+    /// The log ends before its last FLUSHALL or FLUSHDB.
+    pub before_flush: bool,
+    /// What has expired since the restored moment loses its expiry time.
+    pub keeps_expired: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RestorePoint {
+    #[default]
+    Newest,
+    /// The end of the backup with this name.
+    Backup(String),
+    /// The end of this second, or of the backup that was made in it.
+    Second(u64),
+}
+
+/// A backup that lacks no piece.
+pub(crate) struct Chosen {
+    pub name: IndexName,
+    pub backup: Backup,
+    pub inventory: Inventory,
+    /// The second at which its log is cut, and whether its server was a replica then. None for its end.
+    pub second: Option<(u64, bool)>,
+}
+
+struct Candidate<'a> {
+    name: &'a IndexName,
+    second: Option<(u64, bool)>,
+}
+
+/// The timelines that a request covers. For each, the last second that counts.
+struct Ancestry(Option<BTreeMap<u32, u64>>);
+
+impl RestoreRequest {
+    pub fn to(point: RestorePoint) -> RestoreRequest {
+        RestoreRequest { point, ..RestoreRequest::default() }
+    }
+}
+
+pub(crate) async fn choose<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    request: &RestoreRequest,
+    is_for_cluster: bool,
+) -> Result<Chosen> {
+    let mut catalog = Catalog::default();
+    'listing: for _ in 0..LISTINGS_MAX {
+        catalog.refresh(repository).await?;
+        let mut damage = None;
+        for Candidate { name, second } in candidates(&catalog, request, is_for_cluster)? {
+            let Some(backup) = repository.load(name).await? else { continue 'listing };
+            check_kind(repository, name, &backup, is_for_cluster)?;
+            let inventory = Inventory::read(repository).await?;
+            match inventory.check(name, &backup) {
+                Ok(()) => return Ok(Chosen { name: name.clone(), backup, inventory, second }),
+                // It is no damage if `--keep` is removing the backup.
+                Err(_) if repository.get(&name.path()).await?.is_none() => continue 'listing,
+                Err(lack) => damage = damage.or(Some(lack)),
+            }
+        }
+        return Err(damage.map_or_else(no_backup, |damage| with_advice(&damage)));
+    }
+    Err(too_busy(repository))
+}
+
+fn check_kind<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    name: &IndexName,
+    backup: &Backup,
+    is_for_cluster: bool,
+) -> Result<()> {
+    let why = if repository.key.is_some() && !backup.is_encrypted {
+        // Anyone who can write to the target could have made it.
+        "is not encrypted. If you trust it, restore it without --key-file"
+    } else if is_for_cluster && backup.shards.is_empty() {
+        "is of one server: restore it with --dir"
+    } else if !is_for_cluster && !backup.shards.is_empty() {
+        "is of a whole cluster: restore it into a running one, with --cluster HOST:PORT"
+    } else {
+        return Ok(());
+    };
+    Err(BackupError::Failed(format!("backup {} {why}", name.text)))
+}
+
+/// The backups that have what is asked for, the best one first.
+fn candidates<'a>(
+    catalog: &'a Catalog,
+    request: &RestoreRequest,
+    is_for_cluster: bool,
+) -> Result<Vec<Candidate<'a>>> {
+    let ancestry = Ancestry::of(catalog, request.timeline)?;
+    let whole = |name| vec![Candidate { name, second: None }];
+    match &request.point {
+        RestorePoint::Newest => newest(catalog, request.timeline).map(whole),
+        RestorePoint::Backup(wanted) => {
+            let found = catalog.entries.keys().find(|name| name.text == *wanted);
+            let missing =
+                || BackupError::NotThere(format!("there is no backup {wanted}. --list-backups shows them"));
+            found.map(whole).ok_or_else(missing)
+        }
+        RestorePoint::Second(second) => {
+            let mut found = with_second(catalog, &ancestry, *second, false);
+            if found.is_empty() && request.accepts_replica {
+                found = with_second(catalog, &ancestry, *second, true);
+            }
+            if !found.is_empty() {
+                return Ok(found);
+            }
+            // The backup of a cluster has no log, so it stands for the time up to the next one.
+            let is_wanted = |it: &Summary| it.made == *second || is_for_cluster && it.made < *second;
+            let made = catalog.summaries().filter(|(_, it)| is_wanted(it) && ancestry.covers(it, *second));
+            let last = leading(made).pop().map(|(name, _)| whole(name));
+            last.ok_or_else(|| refusal(catalog, &ancestry, *second))
+        }
+    }
+}
+
+fn newest(catalog: &Catalog, timeline: Option<u32>) -> Result<&IndexName> {
+    let is_wanted = |it: &Summary| timeline.is_none_or(|number| it.standing.timeline.number == number);
+    let newest = leading(catalog.summaries().filter(|(_, it)| is_wanted(it))).pop().map(|(name, _)| name);
+    // A later backup whose index cannot be read may have the newest state.
+    let mut later = catalog.entries.iter().filter(|(name, _)| Some(*name) > newest);
+    match later.find_map(|(_, summary)| summary.as_ref().err()) {
+        Some(damage) => Err(with_advice(damage)),
+        None => newest.ok_or_else(no_backup),
+    }
+}
+
+/// The backups whose logs have a second, the best one first.
+fn with_second<'a>(
+    catalog: &'a Catalog,
+    ancestry: &Ancestry,
+    second: u64,
+    as_replica: bool,
+) -> Vec<Candidate<'a>> {
+    let mut ranked = Vec::new();
+    for (name, summary) in catalog.summaries().filter(|(_, summary)| ancestry.covers(summary, second)) {
+        let spans = if as_replica { &summary.replica_spans } else { &summary.spans };
+        let Some((_, until)) = span_around(spans, second) else { continue };
+        // Of two servers that were primaries at once, the one that has stayed primary has the writes that were kept.
+        // Earlier releases took a silent log for a complete one, so their backups come last.
+        let rank = (!summary.is_of_earlier_release).then_some((summary.standing.timeline.number, until));
+        ranked.push((rank, name));
+    }
+    ranked.sort_unstable();
+    ranked.into_iter().rev().map(|(_, name)| Candidate { name, second: Some((second, as_replica)) }).collect()
+}
+
+impl Ancestry {
+    fn of(catalog: &Catalog, timeline: Option<u32>) -> Result<Ancestry> {
+        let Some(number) = timeline else { return Ok(Ancestry(None)) };
+        let standings = catalog.standings();
+        let find =
+            |number| standings.iter().map(|it| &it.timeline).find(|timeline| timeline.number == number);
+        let missing =
+            || BackupError::NotThere(format!("no backup is on timeline {number}. --list-backups shows them"));
+        let mut branch = find(number).ok_or_else(missing)?.branch.as_ref();
+        let mut until = u64::MAX;
+        let mut limits = BTreeMap::from([(number, until)]);
+        while let Some(left) = branch.filter(|left| !limits.contains_key(&left.parent)) {
+            until = until.min(left.shared_until);
+            limits.insert(left.parent, until);
+            branch = find(left.parent).and_then(|parent| parent.branch.as_ref());
+        }
+        Ok(Ancestry(Some(limits)))
+    }
+
+    /// Whether what a backup has for this second belongs to the wanted history.
+    fn covers(&self, summary: &Summary, second: u64) -> bool {
+        let Some(limits) = &self.0 else { return true };
+        let timeline = &summary.standing.timeline;
+        // The log of a server that has joined the timeline still has the seconds that the restore has given up.
+        let is_given_up =
+            timeline.branch.as_ref().is_some_and(|it| it.shared_until < second && second < it.began);
+        limits.get(&timeline.number).is_some_and(|until| second <= *until) && !is_given_up
+    }
+}
+
+fn no_backup() -> BackupError {
+    BackupError::NotThere("there is no backup here".to_owned())
+}
+
+fn with_advice(damage: &BackupError) -> BackupError {
+    BackupError::Damaged(format!(
+        "{damage}. --restore-to takes the name of any other backup that --list-backups shows"
+    ))
+}
+
+/// Why no backup has this second.
+fn refusal(catalog: &Catalog, ancestry: &Ancestry, second: u64) -> BackupError {
+    if catalog.entries.is_empty() {
+        return no_backup();
+    }
+    let summaries = || catalog.summaries().map(|(_, summary)| summary);
+    let spans = merged(summaries().flat_map(|summary| summary.spans.iter().copied()).collect());
+    let reason = if span_around(&spans, second).is_some() {
+        "it is not in the history of that timeline".to_owned()
+    } else if summaries().any(|summary| span_around(&summary.replica_spans, second).is_some()) {
+        "only the log of a replica has it, which may have lacked writes of its primary. --accept-replica restores what \
+         the replica had then"
+            .to_owned()
+    } else {
+        nearest_seconds(&spans, second)
+    };
+    let mut why = format!("no backup has {}: {reason}", text(second));
+    let earlier = catalog.summaries().filter(|(_, it)| it.made < second && ancestry.covers(it, it.made));
+    if let Some((name, _)) = leading(earlier).pop() {
+        why += &format!(". The last backup before it is restored with --restore-to {}", name.text);
+    }
+    match catalog.entries.values().find_map(|summary| summary.as_ref().err()) {
+        Some(damage) => BackupError::Damaged(format!("{why}. {damage}")),
+        None => BackupError::NotThere(why),
+    }
+}
+
+fn nearest_seconds(spans: &[Span], second: u64) -> String {
+    let before = spans.iter().rev().find(|span| span.1 < second);
+    let after = spans.iter().find(|span| span.0 > second);
+    match (before, after) {
+        (None, None) => {
+            "none has a primary's log with times, which 'aof-timestamp-enabled yes' writes".to_owned()
+        }
+        (None, Some(after)) => format!("the first second that can be restored is {}", text(after.0)),
+        (Some(before), None) => format!("the last second that can be restored is {}", text(before.1)),
+        (Some(before), Some(after)) => format!(
+            "between {} and {} no primary was running, or its log was not backed up or has no times",
+            text(before.1),
+            text(after.0)
+        ),
+    }
+}

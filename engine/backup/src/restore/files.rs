@@ -1,0 +1,316 @@
+//! Writes the files of one shard, and reads them back to check them. Until they are published, the manifest names a file
+//! that does not exist, and a snapshot has another name. So no server starts with a part of the data.
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use squall_clock::UnixMs;
+use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_node::check::{
+    ExpiredBetween, FileCheck, FileKind, LogCut, LogFile, LogReader, LogStop, Manifest,
+};
+
+use super::expired::rewrite_without_expiry;
+use super::syncs::Syncs;
+use crate::error::{About, BackupError, Result};
+use crate::index::{Dataset, Log, Piece, StoredFile, log_through};
+use crate::key::piece_id;
+use crate::names::UNFINISHED;
+use crate::pace::Pace;
+use crate::read::{PIECES_AT_A_TIME, PieceReader};
+use crate::source::{FileOf, read_small_file};
+use crate::target::Target;
+
+/// The base that the manifest names meanwhile, and the name of a snapshot meanwhile.
+const NOT_FINISHED: &str = "restore-is-not-finished";
+const CHUNK_BYTES: usize = 1 << 20;
+
+pub(super) struct ShardRestore<'a, H, T> {
+    reader: &'a PieceReader<'a, H, T>,
+    directory: &'a str,
+    pace: &'a Pace<'a, H>,
+    syncs: Syncs,
+    /// The files that were written.
+    manifest: Manifest,
+    /// Whether the base is also loaded, to see that a server could.
+    pub checks_base: bool,
+    pub bytes: u64,
+}
+
+impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
+    pub fn new(
+        reader: &'a PieceReader<'a, H, T>,
+        directory: &'a str,
+        pace: &'a Pace<'a, H>,
+    ) -> ShardRestore<'a, H, T> {
+        let manifest = Manifest::default();
+        ShardRestore {
+            reader,
+            directory,
+            pace,
+            syncs: Syncs::default(),
+            manifest,
+            checks_base: false,
+            bytes: 0,
+        }
+    }
+
+    /// Writes the files up to the stop. Returns the cut, unless all of the log comes before the stop.
+    pub async fn write(&mut self, dataset: &Dataset, stop: Option<LogStop>) -> Result<Option<LogCut>> {
+        if let Some(manifest) = &dataset.manifest {
+            let folder = self.folder_of(dataset);
+            self.disk().create_dir(&folder).await.about(&folder)?;
+            let unfinished =
+                Manifest { base: Some(LogFile::new(NOT_FINISHED.to_owned(), 1)), ..Manifest::default() };
+            write_whole(self.disk(), &self.path_of(manifest), unfinished.render()).await?;
+            self.disk().sync_dir(self.directory).await.about(self.directory)?;
+        }
+        if let Some(base) = &dataset.base {
+            let path = self.base_path(dataset, &base.name);
+            let file = self.write_pieces(&path, &base.pieces).await?;
+            if self.checks_base {
+                let kind = if dataset.manifest.is_some() { FileKind::Log } else { FileKind::Rdb };
+                self.check_base(&path, &file, kind).await?;
+            }
+            self.manifest.base = Some(entry_of(base));
+        }
+        let mut cut = None;
+        for (place, increment) in dataset.increments.iter().enumerate() {
+            let path = format!("{}/{}", self.folder_of(dataset), increment.name);
+            self.manifest.increments.push(entry_of(increment));
+            if let Some(stop) = stop
+                && let Some(last) = increment.pieces.iter().position(|piece| piece.passes(stop))
+            {
+                let before = log_through(&dataset.increments[..place]);
+                cut = Some(self.write_until(&path, &increment.pieces[..=last], before, stop).await?);
+                break;
+            }
+            self.write_pieces(&path, &increment.pieces).await?;
+        }
+        self.syncs.end().await?;
+        Ok(cut)
+    }
+
+    /// Replaces the files by a base in which nothing has expired since `moment`. Returns the number of changed keys.
+    pub async fn keep_expired(&mut self, dataset: &Dataset, moment: UnixMs) -> Result<u64> {
+        let host = self.reader.repository.host;
+        let between = ExpiredBetween { after: moment, until: host.now().unix_ms() };
+        let base =
+            self.manifest.base.clone().unwrap_or_else(|| LogFile::new("restored.base.rdb".to_owned(), 1));
+        let base_path = self.base_path(dataset, &base.name);
+        if dataset.manifest.is_none() {
+            return rewrite_without_expiry(host, &format!("rdb:{base_path}"), &base_path, between).await;
+        }
+        let folder = self.folder_of(dataset);
+        let loaded = format!("{folder}/{NOT_FINISHED}.manifest");
+        write_whole(self.disk(), &loaded, self.manifest.render()).await?;
+        let kept_keys = rewrite_without_expiry(host, &format!("aof:{loaded}"), &base_path, between).await?;
+        self.disk().remove(&loaded).await.about(&loaded)?;
+        if kept_keys > 0 {
+            self.manifest.base = Some(base);
+            for increment in &self.manifest.increments {
+                write_whole(self.disk(), &format!("{folder}/{}", increment.name), Bytes::new()).await?;
+            }
+        }
+        Ok(kept_keys)
+    }
+
+    /// Gives the files the names by which a server finds them.
+    pub async fn publish(&self, dataset: &Dataset) -> Result<()> {
+        let folder = self.folder_of(dataset);
+        self.disk().sync_dir(&folder).await.about(&folder)?;
+        match (&dataset.manifest, &dataset.base) {
+            (Some(manifest), _) => {
+                write_whole(self.disk(), &self.path_of(manifest), self.manifest.render()).await?
+            }
+            (None, Some(base)) => {
+                let path = self.path_of(&base.name);
+                self.disk().rename(&self.path_of(NOT_FINISHED), &path).await.about(&path)?;
+            }
+            (None, None) => return Err(self.damage("it has no file")),
+        }
+        self.disk().sync_dir(&folder).await.about(&folder)
+    }
+
+    /// Writes a log file up to the stop, which the last of these pieces passes.
+    async fn write_until(
+        &mut self,
+        path: &str,
+        pieces: &[Piece],
+        before: Log,
+        stop: LogStop,
+    ) -> Result<LogCut> {
+        // A long command may cover several pieces. Reading begins where it does.
+        let earlier = &pieces[..pieces.len() - 1];
+        let begin = earlier.iter().rposition(|piece| piece.log.is_some()).map_or(0, |index| index + 1);
+        let (whole, rest) = pieces.split_at(begin);
+        let file = self.write_pieces(path, whole).await?;
+        let offset = whole.iter().map(|piece| piece.bytes).sum();
+        let before = whole.last().and_then(|piece| piece.log.clone()).unwrap_or(before);
+        let mut log = LogReader::new(offset, before.clone().into());
+        let mut contents = self.reader.read_all(rest);
+        while let Some(content) = contents.next().await {
+            let content = content?;
+            let cut =
+                log.take(&content, Some(stop)).map_err(|damage| self.damage(&format!("{path}: {damage}")))?;
+            self.append(path, &file, content).await?;
+            if let Some(cut) = cut {
+                file.truncate(cut.offset).await.about(path)?;
+                file.append(cut.ending.clone()).await.about(path)?;
+                self.syncs.begin(path, &file).await?;
+                check_end_of_log(path, &file, offset, before, &cut).await?;
+                return Ok(cut);
+            }
+        }
+        Err(self.damage(&format!("{path} does not have the times of its index")))
+    }
+
+    /// Writes what a file lacks, and reads that back. It is durable when the syncs have ended.
+    async fn write_pieces(&mut self, path: &str, pieces: &[Piece]) -> Result<FileOf<H>> {
+        let file = self.disk().open(path, OpenMode::Append).await.about(path)?;
+        let (there, missing) = pieces.split_at(self.count_pieces(path, &file, 0, pieces).await?);
+        let bytes = there.iter().map(|piece| piece.bytes).sum();
+        file.truncate(bytes).await.about(path)?;
+        self.bytes += bytes;
+        self.pace.expect_less(bytes);
+        let mut contents = self.reader.read_all(missing).enumerate();
+        while let Some((index, content)) = contents.next().await {
+            // The disk writes what there is while more is read.
+            if index > 0 && self.syncs.are_over().await? {
+                self.syncs.begin(path, &file).await?;
+            }
+            self.append(path, &file, content?).await?;
+        }
+        self.syncs.begin(path, &file).await?;
+        if self.count_pieces(path, &file, bytes, missing).await? < missing.len() {
+            return Err(not_as_written(path));
+        }
+        Ok(file)
+    }
+
+    /// How many of these pieces the file has, from `offset` on.
+    async fn count_pieces(
+        &self,
+        path: &str,
+        file: &FileOf<H>,
+        offset: u64,
+        pieces: &[Piece],
+    ) -> Result<usize> {
+        let host = self.reader.repository.host;
+        let has = async |(offset, piece): (u64, &Piece)| {
+            let len = usize::try_from(piece.bytes).unwrap_or(usize::MAX);
+            let content = file.read(offset, len).await.about(path)?;
+            let key = self.reader.key.clone();
+            let id = host.offload(move || piece_id(&content, key.as_ref())).await.about(path)?;
+            Ok(id == piece.id)
+        };
+        let placed = pieces
+            .iter()
+            .scan(offset, |next, piece| Some((std::mem::replace(next, *next + piece.bytes), piece)));
+        let mut verdicts = stream::iter(placed).map(&has).buffered(PIECES_AT_A_TIME);
+        let mut count = 0;
+        while verdicts.next().await.transpose()? == Some(true) {
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    async fn check_base(&self, path: &str, file: &FileOf<H>, kind: FileKind) -> Result<()> {
+        let mut check = FileCheck::begin(kind);
+        let mut offset = 0;
+        loop {
+            let chunk = file.read(offset, CHUNK_BYTES).await.about(path)?;
+            offset += chunk.len() as u64;
+            if chunk.is_empty() || !check.take(kind, &chunk) {
+                break;
+            }
+        }
+        match check.finish(offset).fault {
+            Some(fault) => {
+                Err(self.damage(&format!("its snapshot was damaged before it was copied: {fault}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn append(&mut self, path: &str, file: &FileOf<H>, data: Bytes) -> Result<()> {
+        let bytes = data.len() as u64;
+        file.append(data).await.about(path)?;
+        self.bytes += bytes;
+        self.pace.passed(bytes).await;
+        Ok(())
+    }
+
+    fn disk(&self) -> &'a H::Disk {
+        self.reader.repository.host.disk()
+    }
+
+    fn damage(&self, what: &str) -> BackupError {
+        BackupError::Damaged(format!("backup {}: {what}", self.reader.backup))
+    }
+
+    fn path_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.directory)
+    }
+
+    /// The folder of the manifest, or of the snapshot.
+    fn folder_of(&self, dataset: &Dataset) -> String {
+        let folder = dataset.manifest.as_ref().and_then(|manifest| manifest.rsplit_once('/'));
+        folder.map_or(self.directory.to_owned(), |(folder, _)| self.path_of(folder))
+    }
+
+    /// Where the base is until it is published.
+    fn base_path(&self, dataset: &Dataset, name: &str) -> String {
+        match dataset.manifest {
+            Some(_) => format!("{}/{name}", self.folder_of(dataset)),
+            None => self.path_of(NOT_FINISHED),
+        }
+    }
+}
+
+/// Reads a log that was cut, from `start` on: it has to end with a whole command, and have the writes up to the cut.
+async fn check_end_of_log<F: DiskFile>(
+    path: &str,
+    file: &F,
+    start: u64,
+    before: Log,
+    cut: &LogCut,
+) -> Result<()> {
+    let mut log = LogReader::new(start, before.into());
+    let mut offset = start;
+    loop {
+        let chunk = file.read(offset, CHUNK_BYTES).await.about(path)?;
+        if chunk.is_empty() {
+            break;
+        }
+        offset += chunk.len() as u64;
+        log.take(&chunk, None).map_err(|_| not_as_written(path))?;
+    }
+    let (whole, progress) = log.whole();
+    if whole == offset && progress.commands == cut.commands { Ok(()) } else { Err(not_as_written(path)) }
+}
+
+/// Replaces a file as a whole.
+pub(super) async fn write_whole<D: Disk>(disk: &D, path: &str, data: Bytes) -> Result<()> {
+    let written = unfinished(path);
+    let file = disk.open(&written, OpenMode::Truncate).await.about(&written)?;
+    file.append(data.clone()).await.about(&written)?;
+    file.sync().await.about(&written)?;
+    if read_small_file(disk, &written).await? != Some(data) {
+        return Err(not_as_written(path));
+    }
+    disk.rename(&written, path).await.about(path)
+}
+
+pub(super) fn unfinished(path: &str) -> String {
+    format!("{path}{UNFINISHED}")
+}
+
+fn not_as_written(path: &str) -> BackupError {
+    BackupError::Failed(format!(
+        "{path} does not hold what the restore has written to it. Its disk may be faulty"
+    ))
+}
+
+fn entry_of(file: &StoredFile) -> LogFile {
+    LogFile::new(file.name.clone(), file.sequence)
+}

@@ -1,0 +1,327 @@
+//! Restores a dataset into an empty directory. A server refuses to start there until everything is in place. A restore
+//! that was interrupted goes on where it stopped: what is already there is compared with the backup.
+//!
+//! `files` writes the files of one shard, and reads them back. `expired` keeps the keys that have expired since. `syncs` makes
+//! files durable meanwhile.
+
+mod expired;
+mod files;
+mod syncs;
+
+use std::io::ErrorKind;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use squall_clock::UnixMs;
+use squall_net::{Disk, Host};
+use squall_node::check::{LogStop, nodes_conf_with};
+use squall_node::resharding::Layout;
+
+use crate::choice::{Chosen, RestorePoint, RestoreRequest, choose};
+use crate::error::{About, BackupError, Result};
+use crate::index::{Dataset, FORMAT};
+use crate::lease::Lease;
+use crate::origin::Origin;
+use crate::pace::Pace;
+use crate::read::PieceReader;
+use crate::repository::Repository;
+use crate::source::read_small_file;
+use crate::standing::{BRANCH_FILE, Branch};
+use crate::target::Target;
+use files::{ShardRestore, write_whole};
+
+/// What was restored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The backup that it came from, and the timeline of that.
+    pub backup: String,
+    pub timeline: u32,
+    /// The second at whose end the log was cut.
+    pub second: Option<u64>,
+    /// That second is from the log of a replica.
+    pub is_of_replica: bool,
+    pub bytes: u64,
+    /// The manifest, relative to the directory. None for an RDB file alone, whose name is `snapshot`.
+    pub manifest: Option<String>,
+    pub snapshot: Option<String>,
+    /// Writes of the log that were restored.
+    pub commands: u64,
+    pub left_out: LeftOut,
+    /// Keys that had expired in whole or in part, and were kept.
+    pub kept_keys: u64,
+    pub origin: Origin,
+    pub layout: Layout,
+}
+
+impl Restored {
+    /// The slots are those at the end of the backup. A write that was left out may have brought one, and claiming it would
+    /// make its earlier owner delete its keys.
+    pub fn has_nodes_conf(&self) -> bool {
+        !self.origin.slots.is_empty() && self.left_out.commands == 0
+    }
+}
+
+/// Writes of the backup that are later than what was asked for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct LeftOut {
+    pub commands: u64,
+    /// The latest second in the log.
+    pub newest: u64,
+}
+
+/// Says what is being restored. The file is there until everything else is.
+const NOTE: &str = "restore-under-way";
+/// A new file system has this folder.
+const OF_FILE_SYSTEM: &str = "lost+found";
+
+/// The content of that file.
+#[derive(Serialize, Deserialize)]
+struct Note {
+    request: RestoreRequest,
+    backup: String,
+    /// The marks of the bases.
+    bases: Vec<Option<String>>,
+}
+
+/// What is restored of a backup.
+struct Plan {
+    chosen: Chosen,
+    /// One for each shard, with the place where its log ends.
+    datasets: Vec<(Dataset, Option<LogStop>)>,
+    layout: Layout,
+}
+
+pub async fn restore<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    directory: &str,
+    request: &RestoreRequest,
+    pace: &Pace<'_, H>,
+) -> Result<Restored> {
+    let earlier = interrupted(repository.host.disk(), directory, request).await?;
+    let lease = Lease::for_restore(repository.host);
+    let restored = async {
+        let plan = match &earlier {
+            Some(earlier) => plan_again(repository, earlier).await?,
+            None => Plan::of(choose(repository, request, false).await?, request)?,
+        };
+        let restored = carry_out(repository, directory, request, &plan, &lease, pace).await;
+        let name = &plan.chosen.name;
+        if matches!(restored, Err(BackupError::Damaged(_))) && repository.get(&name.path()).await?.is_none() {
+            return Err(BackupError::Failed(format!(
+                "backup {} was removed while it was restored. Try again",
+                name.text
+            )));
+        }
+        restored
+    };
+    let restored = restored.await;
+    lease.release(repository).await;
+    restored
+}
+
+/// The plan of a restore that was interrupted. A continuous backup has replaced its index since, and kept its bases.
+async fn plan_again<H: Host, T: Target>(repository: &Repository<'_, H, T>, earlier: &Note) -> Result<Plan> {
+    let request = &earlier.request;
+    let mut chosen = choose(repository, request, false).await.and_then(|chosen| Plan::of(chosen, request));
+    if !chosen.as_ref().is_ok_and(|plan| plan.bases() == earlier.bases) {
+        let by_name = RestoreRequest::to(RestorePoint::Backup(earlier.backup.clone()));
+        chosen = choose(repository, &by_name, false).await.and_then(|mut chosen| {
+            if let RestorePoint::Second(second) = request.point {
+                let roles =
+                    [false, true].into_iter().filter(|as_replica| !as_replica || request.accepts_replica);
+                let mut roles =
+                    roles.filter(|as_replica| chosen.backup.datasets_at(second, *as_replica).is_some());
+                chosen.second = roles.next().map(|as_replica| (second, as_replica));
+            }
+            Plan::of(chosen, request)
+        });
+    }
+    chosen.map_err(|error| match error {
+        BackupError::NotThere(_) => BackupError::NotThere(format!(
+            "backup {} is gone, which the restore has begun with. Empty the directory to restore another one",
+            earlier.backup
+        )),
+        other => other,
+    })
+}
+
+impl Plan {
+    fn of(chosen: Chosen, request: &RestoreRequest) -> Result<Plan> {
+        let Chosen { name, backup, second, .. } = &chosen;
+        let mut datasets = Vec::new();
+        if let Some((second, as_replica)) = *second {
+            let stop = LogStop::AfterSecond { second, as_replica };
+            let found = backup.datasets_at(second, as_replica).unwrap_or_default();
+            datasets.extend(found.into_iter().map(|dataset| (dataset, Some(stop))));
+        } else if request.before_flush {
+            for last in backup.last_datasets() {
+                let of_shard =
+                    |dataset: &&Dataset| dataset.folder == last.folder && dataset.log().flushes > 0;
+                let Some(dataset) = backup.datasets.iter().rfind(of_shard) else {
+                    return Err(BackupError::NotThere(format!(
+                        "the log of backup {} has no FLUSHALL and no FLUSHDB. If it was rewritten since, restore an \
+                         earlier backup",
+                        name.text
+                    )));
+                };
+                datasets.push((dataset.clone(), Some(LogStop::BeforeFlush(dataset.log().flushes))));
+            }
+        } else {
+            datasets.extend(backup.last_datasets().map(|dataset| (dataset.clone(), None)));
+        }
+        let layout =
+            backup.sharding.as_ref().map_or(Ok(Layout::SINGLE), |it| Layout::parse(it.layout.as_bytes()));
+        let folders = || datasets.iter().map(|(dataset, _)| &dataset.folder);
+        let Some(layout) = layout.ok().filter(|layout| layout.folders().iter().eq(folders())) else {
+            return Err(BackupError::Damaged(format!(
+                "backup {}: its shards do not fit its layout",
+                name.text
+            )));
+        };
+        Ok(Plan { chosen, datasets, layout })
+    }
+
+    fn bases(&self) -> Vec<Option<String>> {
+        self.datasets.iter().map(|(dataset, _)| dataset.base.as_ref().map(|base| base.mark.clone())).collect()
+    }
+
+    /// The result before any file is written.
+    fn describe(&self) -> Restored {
+        let Chosen { name, backup, second, .. } = &self.chosen;
+        let (first, _) = &self.datasets[0];
+        Restored {
+            backup: name.text.clone(),
+            timeline: backup.standing.timeline.number,
+            second: second.map(|(second, _)| second),
+            is_of_replica: second.is_some_and(|(_, as_replica)| as_replica),
+            bytes: 0,
+            manifest: first.manifest.clone(),
+            snapshot: first.base.as_ref().filter(|_| first.manifest.is_none()).map(|base| base.name.clone()),
+            commands: 0,
+            left_out: LeftOut::default(),
+            kept_keys: 0,
+            origin: backup.origin.clone(),
+            layout: self.layout.clone(),
+        }
+    }
+}
+
+async fn carry_out<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    directory: &str,
+    request: &RestoreRequest,
+    plan: &Plan,
+    lease: &Lease,
+    pace: &Pace<'_, H>,
+) -> Result<Restored> {
+    let host = repository.host;
+    let disk = host.disk();
+    let Chosen { name, backup, inventory, .. } = &plan.chosen;
+    let mut restored = plan.describe();
+    disk.create_dir(directory).await.about(directory)?;
+    let note = Note { request: request.clone(), backup: name.text.clone(), bases: plan.bases() };
+    write_whole(disk, &format!("{directory}/{NOTE}"), json(&note)).await?;
+    disk.sync_dir(directory).await.about(directory)?;
+    if let Some(sharding) = &backup.sharding {
+        prepare_shards(disk, directory, &restored, &sharding.snapshot).await?;
+    }
+    pace.expect(plan.datasets.iter().flat_map(|(dataset, _)| dataset.files()).map(|file| file.bytes()).sum());
+    let key = repository.key_of(backup);
+    let reader = PieceReader { repository, inventory, backup: &name.text, key, lease: Some(lease) };
+    let mut shared_until = restored.second.unwrap_or(backup.made);
+    for (dataset, stop) in &plan.datasets {
+        let folder = if backup.sharding.is_some() {
+            format!("{directory}/{}", dataset.folder)
+        } else {
+            directory.to_owned()
+        };
+        let mut shard = ShardRestore::new(&reader, &folder, pace);
+        // Earlier releases copied a base without a look at it.
+        shard.checks_base = backup.format < FORMAT;
+        let cut = shard.write(dataset, *stop).await?;
+        let log = dataset.log();
+        let commands = cut.as_ref().map_or(log.commands, |cut| cut.commands);
+        // The state is that of the beginning of this second, or a later one.
+        let moment = match (restored.second, &cut) {
+            (Some(second), _) => second + 1,
+            (None, Some(cut)) => cut.newest,
+            (None, None) => backup.standing.written,
+        };
+        if restored.second.is_none() && cut.is_some() && moment > 0 {
+            shared_until = shared_until.min(moment - 1);
+        }
+        if request.keeps_expired {
+            restored.kept_keys += shard.keep_expired(dataset, UnixMs(moment.saturating_mul(1_000))).await?;
+        }
+        shard.publish(dataset).await?;
+        restored.bytes += shard.bytes;
+        restored.commands += commands;
+        restored.left_out.commands += log.commands - commands;
+        restored.left_out.newest = restored.left_out.newest.max(log.newest);
+    }
+    let branch = Branch {
+        id: lease.session.clone(),
+        parent: restored.timeline,
+        shared_until,
+        began: host.now().unix_seconds(),
+        inherited_ids: backup.standing.ids().cloned().collect(),
+    };
+    write_whole(disk, &format!("{directory}/{BRANCH_FILE}"), json(&branch)).await?;
+    if let Some(sharding) = &backup.sharding {
+        write_whole(disk, &format!("{directory}/{}", Layout::FILE), sharding.layout.clone().into()).await?;
+    }
+    if restored.has_nodes_conf() {
+        let text = nodes_conf_with(&restored.origin.slots, repository.salt(), host.now());
+        write_whole(disk, &format!("{directory}/nodes.conf"), text.into()).await?;
+    }
+    disk.sync_dir(directory).await.about(directory)?;
+    disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
+    disk.sync_dir(directory).await.about(directory)?;
+    Ok(restored)
+}
+
+/// Creates the folders and the placeholders, under a layout with which no server starts.
+async fn prepare_shards<D: Disk>(
+    disk: &D,
+    directory: &str,
+    restored: &Restored,
+    snapshot: &str,
+) -> Result<()> {
+    write_whole(disk, &format!("{directory}/{}", Layout::FILE), Layout::RESTORING.into()).await?;
+    for name in restored.manifest.as_deref().into_iter().chain([snapshot]) {
+        let path = format!("{directory}/{name}");
+        let folder = path.rsplit_once('/').map_or(directory, |(folder, _)| folder);
+        disk.create_dir(folder).await.about(folder)?;
+        write_whole(disk, &path, Layout::PLACEHOLDER.into()).await?;
+        disk.sync_dir(folder).await.about(folder)?;
+    }
+    for folder in restored.layout.folders() {
+        disk.create_dir(&format!("{directory}/{folder}")).await.about(directory)?;
+    }
+    disk.sync_dir(directory).await.about(directory)
+}
+
+/// The restore that was interrupted in this directory. None if there is nothing in it.
+async fn interrupted<D: Disk>(disk: &D, directory: &str, request: &RestoreRequest) -> Result<Option<Note>> {
+    let names = match disk.list(directory).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        names => names.about(directory)?,
+    };
+    let is_content = |name: &&String| *name != OF_FILE_SYSTEM && **name != files::unfinished(NOTE);
+    let Some(first) = names.iter().find(is_content) else { return Ok(None) };
+    let failed = |why: &str| BackupError::Failed(format!("{directory} {why}"));
+    let Some(text) = read_small_file(disk, &format!("{directory}/{NOTE}")).await? else {
+        return Err(failed(&format!("is not empty: it has {first}. A restore never overwrites anything")));
+    };
+    match serde_json::from_slice::<Note>(&text) {
+        Ok(note) if note.request == *request => Ok(Some(note)),
+        _ => Err(failed(
+            "has a part of another restore. Empty it, or repeat that restore with the same options",
+        )),
+    }
+}
+
+fn json(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value).expect("these types have a form in JSON").into()
+}

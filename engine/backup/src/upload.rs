@@ -1,0 +1,209 @@
+//! Sends pieces to a target, several at a time, and publishes the index that names them.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::{LocalBoxFuture, try_join};
+use futures_util::stream::FuturesUnordered;
+use squall_net::Host;
+
+use crate::error::{About, Result};
+use crate::garbage::announced;
+use crate::index::{Backup, Piece};
+use crate::inventory::Inventory;
+use crate::key::piece_id;
+use crate::lease::Lease;
+use crate::names::{IndexName, PIECES, PieceName, REMOVALS, is_session};
+use crate::repository::{Repository, encode};
+use crate::target::{Listing, Target};
+
+/// Pieces that are hashed and compressed at a time, and pieces that are under way at all. These two bound the memory of a
+/// backup, however slow its target is.
+const ENCODINGS_MAX: usize = 2;
+const UPLOADS_MAX: usize = 8;
+
+/// What one process knows of the pieces in a target, and adds to them.
+pub(crate) struct Uploader<'a, H, T> {
+    pub repository: &'a Repository<'a, H, T>,
+    pub lease: Lease,
+    /// The pieces that a backup may rely on: they are there, and no collector has announced their removal.
+    inventory: RefCell<Inventory>,
+    /// The listing of `removals` before the inventory was read. None if it has to be read.
+    removals: RefCell<Option<Listing>>,
+    uploads: Cell<u64>,
+    /// What was written to the target.
+    pub written_bytes: Cell<u64>,
+}
+
+/// Pieces on their way.
+pub(crate) struct Uploads<'a, H, T> {
+    uploader: &'a Uploader<'a, H, T>,
+    /// Each ends with its place in `ids`, and its id.
+    running: FuturesUnordered<LocalBoxFuture<'a, Result<(usize, String)>>>,
+    encodings: Rc<Cell<usize>>,
+    ids: Vec<String>,
+}
+
+impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
+    pub fn new(repository: &'a Repository<'a, H, T>) -> Uploader<'a, H, T> {
+        Uploader {
+            repository,
+            lease: Lease::for_backup(repository.host),
+            inventory: RefCell::default(),
+            removals: RefCell::default(),
+            uploads: Cell::new(0),
+            written_bytes: Cell::new(0),
+        }
+    }
+
+    /// Takes the lease, and reads the inventory unless it is known.
+    pub async fn prepare(&self) -> Result<()> {
+        let is_known = self.removals.borrow().is_some();
+        let read = async { if is_known { Ok(()) } else { self.update_inventory().await } };
+        try_join(self.lease.hold(self.repository), read).await.map(drop)
+    }
+
+    /// The next backup lists the pieces again, and so notices those that were lost or found damaged.
+    pub fn forget_inventory(&self) {
+        self.removals.take();
+    }
+
+    /// Reads the inventory, unless no collector has been at work since it was read. No upload may be under way.
+    async fn update_inventory(&self) -> Result<()> {
+        let removals = self.repository.list(REMOVALS, is_session).await?;
+        if self.removals.borrow().as_ref() == Some(&removals) {
+            return Ok(());
+        }
+        // A collector empties its record after its removals. So a piece is either announced, or missing from the inventory
+        // that is read afterwards.
+        let announced = announced(self.repository, &removals).await?;
+        let mut inventory = Inventory::read(self.repository).await?;
+        inventory.forget(&announced);
+        self.inventory.replace(inventory);
+        self.removals.replace(Some(removals));
+        Ok(())
+    }
+
+    pub fn has_all<'p>(&self, pieces: impl IntoIterator<Item = &'p Piece>) -> bool {
+        let inventory = self.inventory.borrow();
+        pieces.into_iter().all(|piece| inventory.has(piece))
+    }
+
+    /// Writes the index. None if another process is removing some of the pieces: then there is no such backup, and the
+    /// next attempt sends them again.
+    pub async fn publish(&self, backup: &Backup, sequence: u64) -> Result<Option<IndexName>> {
+        let stored = self.repository.encode_index(backup)?;
+        let name = IndexName::of(backup.made, sequence, &stored);
+        // The pieces are durable before the index that names them.
+        self.repository.finish().await?;
+        // The check after the index would suffice. This one keeps a doomed backup out of the list.
+        if !self.confirm(backup).await? {
+            return Ok(None);
+        }
+        self.repository.put(&name.path(), stored).await?;
+        self.repository.finish().await?;
+        // From now on a collector sees the index. One that has read the indexes before has announced what it removes.
+        if !self.confirm(backup).await? {
+            self.repository.remove(&name.path()).await?;
+            return Ok(None);
+        }
+        Ok(Some(name))
+    }
+
+    async fn confirm(&self, backup: &Backup) -> Result<bool> {
+        self.update_inventory().await?;
+        Ok(self.has_all(backup.pieces()))
+    }
+
+    /// Returns the id of the piece, and what has to be stored for it unless the target has it.
+    async fn encode(&self, content: Bytes) -> Result<(String, Option<Bytes>)> {
+        let host = self.repository.host;
+        let key = self.repository.key.clone();
+        let hashed = content.clone();
+        let id = host.offload(move || piece_id(&hashed, key.as_ref())).await.about("a piece")?;
+        if self.has_all([&Piece { id: id.clone(), bytes: content.len() as u64, log: None }]) {
+            return Ok((id, None));
+        }
+        let key = self.repository.key.clone();
+        let salt = self.repository.salt();
+        let purpose = id.clone();
+        let encoded = host.offload(move || encode(&content, key.as_ref(), &purpose, salt)).await;
+        Ok((id, Some(encoded.flatten().about("a piece")?)))
+    }
+
+    async fn store(&self, id: &str, stored: Bytes) -> Result<()> {
+        self.lease.hold(self.repository).await?;
+        self.uploads.update(|uploads| uploads + 1);
+        let name = PieceName::text(id, &self.lease.session, self.uploads.get(), stored.len());
+        let bytes = stored.len() as u64;
+        self.repository.put(&format!("{PIECES}/{name}"), stored).await?;
+        self.inventory.borrow_mut().add(name, bytes, false);
+        self.written_bytes.update(|written| written + bytes);
+        Ok(())
+    }
+}
+
+impl<'a, H: Host, T: Target> Uploads<'a, H, T> {
+    pub fn new(uploader: &'a Uploader<'a, H, T>) -> Uploads<'a, H, T> {
+        Uploads { uploader, running: FuturesUnordered::new(), encodings: Rc::default(), ids: Vec::new() }
+    }
+
+    /// Begins to send a piece, as soon as there is room for one more.
+    pub async fn begin(&mut self, content: Bytes) -> Result<()> {
+        self.run_until(|uploads| {
+            uploads.encodings.get() < ENCODINGS_MAX && uploads.running.len() < UPLOADS_MAX
+        })
+        .await?;
+        let uploader = self.uploader;
+        let place = self.ids.len();
+        self.ids.push(String::new());
+        let encodings = Rc::clone(&self.encodings);
+        encodings.update(|count| count + 1);
+        self.running.push(Box::pin(async move {
+            let (id, stored) = uploader.encode(content).await?;
+            encodings.update(|count| count - 1);
+            if let Some(stored) = stored {
+                uploader.store(&id, stored).await?;
+            }
+            Ok((place, id))
+        }));
+        Ok(())
+    }
+
+    /// Waits for `work`, while the uploads go on.
+    pub async fn beside<R>(&mut self, work: impl Future<Output = R>) -> Result<R> {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            self.advance(context)?;
+            work.as_mut().poll(context).map(Ok)
+        })
+        .await
+    }
+
+    /// Waits for all uploads, and returns the ids of the pieces in the order in which they were begun.
+    pub async fn end(mut self) -> Result<Vec<String>> {
+        self.run_until(|uploads| uploads.running.is_empty()).await?;
+        Ok(self.ids)
+    }
+
+    async fn run_until(&mut self, condition: impl Fn(&Self) -> bool) -> Result<()> {
+        poll_fn(|context| {
+            self.advance(context)?;
+            if condition(self) { Poll::Ready(Ok(())) } else { Poll::Pending }
+        })
+        .await
+    }
+
+    fn advance(&mut self, context: &mut Context<'_>) -> Result<()> {
+        while let Poll::Ready(Some(ended)) = self.running.poll_next_unpin(context) {
+            let (place, id) = ended?;
+            self.ids[place] = id;
+        }
+        Ok(())
+    }
+}

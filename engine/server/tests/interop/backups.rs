@@ -1,0 +1,247 @@
+//! `--backup` and its relatives as an operator uses them: with a real server, a real S3 server, and the backups of earlier
+//! releases. `backup-swarm` has the faults.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+
+use tempfile::TempDir;
+
+use crate::harness::{Program, Server, eventually, free_port, installed, is_listening, path_text};
+
+const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
+const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-backups");
+const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
+
+/// A target, and the environment that leads to it.
+struct Target {
+    name: String,
+    environment: Vec<(&'static str, String)>,
+    scratch: TempDir,
+}
+
+/// A process that ends with the test.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+impl Target {
+    fn folder() -> Target {
+        let scratch = tempfile::tempdir().expect("a directory");
+        Target { name: format!("{}/target", path_text(scratch.path())), environment: Vec::new(), scratch }
+    }
+
+    fn command(&self, task: &str, options: &[&str]) -> Command {
+        let mut command = Command::new(SQUALL);
+        command.env_clear().envs(self.environment.iter().cloned()).args([task, &self.name]).args(options);
+        command
+    }
+
+    /// What the program said, as an error unless it succeeded.
+    fn run(&self, task: &str, options: &[&str]) -> Result<String, String> {
+        let output = self.command(task, options).output().expect("the program starts");
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() { Ok(said) } else { Err(said) }
+    }
+
+    fn back_up(&self, server: &Server, options: &[&str]) -> Result<String, String> {
+        self.run("--backup", &[&["--dir", path_text(server.directory().path())], options].concat())
+    }
+
+    fn follow(&self, server: &Server, options: &[&str]) -> Process {
+        let mut command = self.command("--backup", options);
+        command.args(["--follow", "--dir", path_text(server.directory().path())]).stdout(Stdio::null());
+        Process(command.spawn().expect("the program starts"))
+    }
+
+    /// A server with the restored data.
+    fn restore(&self, options: &[&str], server_options: &[&str]) -> Result<Server, String> {
+        let directory = Arc::new(tempfile::tempdir().expect("a directory"));
+        self.run("--restore", &[&["--dir", path_text(directory.path())], options].concat())?;
+        Ok(Server::start_in(&directory, Program::Squall, server_options))
+    }
+
+    fn restored_value(&self, options: &[&str], key: &str) -> Result<Option<String>, String> {
+        Ok(self.restore(options, &LOG)?.client().text(&["GET", key]))
+    }
+}
+
+fn value(text: &str) -> Result<Option<String>, String> {
+    Ok(Some(text.to_owned()))
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a folder");
+    for entry in fs::read_dir(from).expect("a folder").flatten() {
+        match entry.path().is_dir() {
+            true => copy_folder(&entry.path(), &to.join(entry.file_name())),
+            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).expect("a copy")),
+        }
+    }
+}
+
+#[test]
+fn encrypted_and_continuous_backups_work_with_a_real_s3_server() {
+    if !installed("minio") {
+        return;
+    }
+    let mut target = Target::folder();
+    let data = target.scratch.path().join("minio");
+    // A folder of the server's directory is a bucket.
+    fs::create_dir_all(data.join("bucket")).expect("a bucket");
+    let port = free_port();
+    let mut minio = Command::new("minio");
+    minio.args(["server", "--quiet", "--address", &format!("127.0.0.1:{port}")]).arg(&data);
+    minio.env("HOME", target.scratch.path()).envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
+    minio.envs([("MINIO_ROOT_USER", "made-up"), ("MINIO_ROOT_PASSWORD", "made-up-too")]);
+    let _minio = Process(minio.stdout(Stdio::null()).spawn().expect("MinIO starts"));
+    eventually("MinIO listens", || is_listening(port));
+    target.name = "s3://bucket/cache".to_owned();
+    target.environment = vec![
+        ("AWS_ENDPOINT", format!("http://127.0.0.1:{port}")),
+        ("AWS_ALLOW_HTTP", "true".to_owned()),
+        ("AWS_REGION", "us-east-1".to_owned()),
+        ("AWS_ACCESS_KEY_ID", "made-up".to_owned()),
+        ("AWS_SECRET_ACCESS_KEY", "made-up-too".to_owned()),
+    ];
+    let key_file = target.scratch.path().join("key");
+    fs::write(&key_file, "0123456789abcdef".repeat(4) + "\n").expect("a key");
+    let key = ["--key-file", path_text(&key_file)];
+
+    let server = Server::squall(&LOG);
+    let mut client = server.client();
+    client.done(&["SET", "large", &"0123456789".repeat(1_000_000)]);
+    for (orders, has_removed) in [("1", false), ("2", true)] {
+        client.done(&["SET", "orders", orders]);
+        let said = target.back_up(&server, &[&key[..], &["--keep", "1"]].concat()).unwrap();
+        assert_eq!(said.contains("Removed 1 old"), has_removed, "{said}");
+    }
+    assert_eq!(target.restored_value(&key, "orders"), value("2"));
+    assert!(target.restored_value(&[], "orders").unwrap_err().contains("--key-file"));
+
+    let _follower = target.follow(&server, &key);
+    client.done(&["BGREWRITEAOF"]);
+    client.done(&["SET", "orders", "3"]);
+    eventually("the write is shipped", || target.restored_value(&key, "orders") == value("3"));
+    assert!(target.run("--verify-backups", &key).unwrap().contains("whole"));
+}
+
+#[test]
+fn the_lag_of_a_continuous_backup_grows_when_it_stops() {
+    let target = Target::folder();
+    let server = Server::squall(&LOG);
+    let lag = || server.info("squall_backup_lag_time_sec").parse::<i64>().expect("a number");
+    assert_eq!(lag(), -1);
+    let follower = target.follow(&server, &[]);
+    server.client().done(&["SET", "orders", "1"]);
+    eventually("the write is shipped", || target.restored_value(&[], "orders") == value("1"));
+    drop(follower);
+    eventually("the lag grows", || lag() >= 4);
+    let _follower = target.follow(&server, &[]);
+    eventually("the lag is gone", || lag() < 4);
+}
+
+#[test]
+fn a_backup_takes_the_files_that_the_server_uses() {
+    let target = Target::folder();
+    let mut server = Server::squall(&LOG);
+    let mut client = server.client();
+    client.done(&["SET", "orders", "1"]);
+    client.done(&["CONFIG", "SET", "appendonly", "no"]);
+    client.done(&["SET", "orders", "2"]);
+    let as_configured = ["--appendonly", "yes"];
+    eventually("the abandoned log is refused", || {
+        target.back_up(&server, &as_configured).is_err_and(|said| said.contains("has no current data"))
+    });
+    client.done(&["SAVE"]);
+    target.back_up(&server, &as_configured).unwrap();
+    assert_eq!(target.restored_value(&[], "orders"), value("2"));
+
+    // The log is in use again, and then left behind by a server that starts without it.
+    for (appendonly, expected) in [("yes", "1"), ("no", "2")] {
+        server.signal("KILL");
+        server.await_exit();
+        server = Server::start_in(
+            &server.directory(),
+            Program::Squall,
+            &["--appendonly", appendonly, "--save", ""],
+        );
+        assert_eq!(server.client().text(&["GET", "orders"]).as_deref(), Some(expected));
+        eventually("the backup has the server's data", || {
+            target.back_up(&server, &[]).is_ok() && target.restored_value(&[], "orders") == value(expected)
+        });
+    }
+}
+
+#[test]
+fn a_flush_is_undone_without_times_in_the_log() {
+    let target = Target::folder();
+    let server = Server::squall(&LOG);
+    let mut client = server.client();
+    client.done(&["SET", "orders", "1"]);
+    target.back_up(&server, &[]).unwrap();
+    assert!(target.restored_value(&["--before-flush"], "orders").unwrap_err().contains("has no FLUSHALL"));
+    for request in [&["INCR", "orders"][..], &["FLUSHALL"], &["SET", "orders", "later"]] {
+        client.done(request);
+    }
+    target.back_up(&server, &[]).unwrap();
+    assert_eq!(target.restored_value(&["--before-flush"], "orders"), value("2"));
+}
+
+#[test]
+fn a_restore_can_keep_what_has_expired_since() {
+    for options in [&LOG[..], &["--save", ""]] {
+        let target = Target::folder();
+        let server = Server::squall(options);
+        let mut client = server.client();
+        client.done(&["SET", "lasting", "1", "EX", "1000"]);
+        client.done(&["HSET", "hash", "field", "1"]);
+        client.done(&["HPEXPIRE", "hash", "3000", "FIELDS", "1", "field"]);
+        client.done(&["SET", "session", "1", "PX", "3000"]);
+        client.done(&["SAVE"]);
+        // The files stay as they are, however long the backup takes.
+        server.signal("STOP");
+        target.back_up(&server, &[]).unwrap();
+        server.signal("CONT");
+        eventually("the session expires", || client.integer(&["EXISTS", "session", "hash"]) == 0);
+
+        assert_eq!(target.restore(&[], options).unwrap().client().integer(&["EXISTS", "session", "hash"]), 0);
+        let restored = target.restore(&["--keep-expired"], options).unwrap();
+        let mut client = restored.client();
+        assert_eq!(client.integer(&["TTL", "session"]), -1);
+        assert_eq!(client.text(&["HGET", "hash", "field"]).as_deref(), Some("1"));
+        assert!(client.integer(&["TTL", "lasting"]) > 0);
+    }
+}
+
+/// `earlier-backups/README.md` says how they were made.
+#[test]
+fn the_backups_of_earlier_releases_restore() {
+    let earlier = |name: &str| {
+        let target = Target::folder();
+        copy_folder(&Path::new(EARLIER).join(name), Path::new(&target.name));
+        assert!(target.run("--verify-backups", &[]).unwrap().contains("whole"), "{name}");
+        target
+    };
+    for name in ["log", "snapshot", "shards"] {
+        assert_eq!(earlier(name).restored_value(&[], "orders"), value("2"), "{name}");
+    }
+    let server = Server::squall(&[]);
+    earlier("cluster").run("--restore", &["--cluster", &format!("127.0.0.1:{}", server.port())]).unwrap();
+    assert_eq!(server.client().text(&["GET", "orders"]).as_deref(), Some("2"));
+
+    let target = earlier("log");
+    let second = fs::read_to_string(format!("{EARLIER}/second-of-log")).expect("a time");
+    assert_eq!(target.restored_value(&["--restore-to", second.trim()], "orders"), value("1"));
+    // The target goes on with the backups of this release.
+    let server = target.restore(&[], &LOG).unwrap();
+    server.client().done(&["SET", "orders", "3"]);
+    assert!(target.back_up(&server, &["--keep", "1"]).unwrap().contains("Removed 1 old"));
+    assert_eq!(target.restored_value(&[], "orders"), value("3"));
+}
