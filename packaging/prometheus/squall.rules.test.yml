@@ -17,6 +17,12 @@ tests:
       - { series: 'redis_memory_max_bytes{instance="c"}', values: "100x20" }
       - { series: 'redis_instance_info{instance="c", maxmemory_policy="allkeys-lru"}', values: "1x20" }
       - { series: 'squall_last_backup_timestamp_seconds{instance="a"}', values: "0x20" }
+      # A server that is not followed has the lag -1.
+      - { series: 'squall_backup_lag_seconds{instance="a"}', values: "-1x20" }
+      - { series: 'squall_backup_lag_seconds{instance="b"}', values: "0+60x20" }
+      # The first server has refused writes long ago, the second one has just begun to.
+      - { series: 'redis_errors_total{instance="a", err="OOM"}', values: "7x20" }
+      - { series: 'redis_errors_total{instance="c", err="OOM"}', values: "_x9 3x10" }
       # Only the primary of a group knows for sure who is missing.
       - { series: 'squall_group_members{instance="p"}', values: "3x20" }
       - { series: 'squall_group_members_online{instance="p"}', values: "2x20" }
@@ -59,6 +65,20 @@ tests:
       - eval_time: 10m
         alertname: SquallBackupMissing
         exp_alerts: []
+      - eval_time: 10m
+        alertname: SquallBackupBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: b }
+            exp_annotations:
+              summary: The continuous backup of b is 10m 0s behind
+              description: "See whether `--backup --follow` is running, and what it prints."
+      - eval_time: 10m
+        alertname: SquallWritesRefusedForMemory
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: c, err: OOM }
+            exp_annotations:
+              summary: c refuses writes for lack of memory
+              description: "It is at maxmemory, and maxmemory-policy finds no key to evict."
       - eval_time: 4m
         alertname: SquallSiteLostWrites
         exp_alerts: []

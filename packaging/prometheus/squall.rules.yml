@@ -54,6 +54,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of maxmemory"
           description: "At 100 % writes are refused, because maxmemory-policy is noeviction."
+      - alert: SquallWritesRefusedForMemory
+        # The counter does not exist before the first such error.
+        expr: >
+          increase(redis_errors_total{err="OOM"}[5m]) > 0
+          or (redis_errors_total{err="OOM"} unless redis_errors_total{err="OOM"} offset 5m)
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes for lack of memory"
+          description: "It is at maxmemory, and maxmemory-policy finds no key to evict."
       - alert: SquallClientsFull
         expr: redis_connected_clients / redis_max_clients > 0.9 or increase(redis_rejected_connections_total[5m]) > 0
         for: 1m
@@ -120,3 +129,10 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.instance }} is {{ humanizeDuration $value }} old"
           description: "Only servers that were backed up before are watched."
+      - alert: SquallBackupBehind
+        expr: squall_backup_lag_seconds > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup of {{ $labels.instance }} is {{ humanizeDuration $value }} behind"
+          description: "See whether `--backup --follow` is running, and what it prints."

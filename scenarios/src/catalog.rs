@@ -7,8 +7,8 @@ use crate::format::programs::{Additions, shell_word};
 use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm, sentinel_swarm, shard_swarm,
-    site_swarm, swarm,
+    backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, proxy_swarm,
+    sentinel_swarm, shard_swarm, site_swarm, swarm,
 };
 use crate::report::recording::Recording;
 
@@ -316,6 +316,12 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         title: "Each seed generates a server whose number of shards changes, or a cluster of such servers, clients and faults",
         is_clustered: false,
         draw: shard_swarm::draw,
+    },
+    GeneratedScenario {
+        name: "backup-swarm",
+        title: "Each seed generates servers, their backups and restores, faults, and an object store that fails",
+        is_clustered: false,
+        draw: backup_swarm::draw,
     },
     GeneratedScenario {
         name: SITE_SWARM,

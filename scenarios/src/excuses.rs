@@ -28,6 +28,9 @@ pub enum Excuse {
     LateCopy,
     UnevenData,
     StandbyConsumer,
+    RottenStore,
+    UnconfirmedBackup,
+    OvertakenBackup,
 }
 
 impl Excuse {
@@ -78,6 +81,16 @@ impl Excuse {
             Excuse::StandbyConsumer => {
                 ("standby-consumer", "silent consumers that wait for a lock while another program listens")
             }
+            Excuse::RottenStore => {
+                ("rotten-store", "restores that were refused as damaged after an object had rotted")
+            }
+            Excuse::UnconfirmedBackup => {
+                ("unconfirmed-backup", "damaged backups that had never reported success")
+            }
+            Excuse::OvertakenBackup => (
+                "overtaken-backup",
+                "backups that a later one's retention had removed when they reported success",
+            ),
         }
     }
 }

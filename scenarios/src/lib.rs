@@ -4,6 +4,7 @@
 //! - [`import`]: a scenario from a compose file or a Procfile;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
+//! - `backups`: backups and restores in a simulated world, and their check;
 //! - `tls`: TLS between those programs and simulated servers;
 //! - [`traffic`]: what those programs send and receive; `anomalies`: what the checkers find in it;
 //! - [`measures`], [`report`]: what a run means, and how it is reported; [`excuses`]: what the checkers let pass;
@@ -11,6 +12,7 @@
 #![forbid(unsafe_code)]
 
 mod anomalies;
+mod backups;
 pub mod catalog;
 pub mod excuses;
 pub mod format;

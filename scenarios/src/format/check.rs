@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use squall_backup::Keep;
 use squall_driver::sentinel::parse_sentinel_file;
 use squall_driver::{CONFIG_READER, Probe};
 use squall_net::Address;
@@ -11,6 +12,7 @@ use squall_sim::is_role;
 use squall_sim::{PROXY_PORT, WorkKind};
 use toml::Spanned;
 
+use crate::format::backups::{BackupJob, BackupStep};
 use crate::format::file::{Compatible, NodeSpec, Order, Scenario, Zone};
 use crate::format::names::Intervals;
 use crate::format::programs::{ENDPOINT_NAMES, PROGRAM};
@@ -138,6 +140,7 @@ impl Checker<'_> {
         self.check_times()?;
         self.check_faults()?;
         self.check_operator()?;
+        self.check_backups()?;
         self.check_expectations()
     }
 
@@ -400,6 +403,31 @@ impl Checker<'_> {
                     .expect("its name has been checked");
                 self.check_config(step.span(), &spec.with_config(config))?;
             }
+        }
+        Ok(())
+    }
+
+    fn check_backups(&self) -> Result<(), ScenarioError> {
+        let scenario = self.scenario;
+        let nodes: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+        for step in &scenario.backups {
+            let BackupStep { at, job } = step.get_ref();
+            if let Some(node) = job.node() {
+                self.check_name(step.span(), node, &nodes, "node")?;
+            }
+            let is_of_cluster = matches!(job, BackupJob::BackUpCluster { .. });
+            let message = if scenario.has_shards() || !scenario.real_servers().is_empty() {
+                "[[backup]] needs simulated nodes without `shards`".to_owned()
+            } else if job.node().is_some() && is_of_cluster != scenario.cluster.is_some() {
+                "a [cluster] is backed up with `back-up-cluster`, and nothing else is".to_owned()
+            } else if at.0 > scenario.fault_phase.duration.0 {
+                format!("a job at {at} is after the end of [faults]")
+            } else if let Some(Err(complaint)) = job.keep().map(str::parse::<Keep>) {
+                complaint
+            } else {
+                continue;
+            };
+            return Err(self.error_at(step.span(), message, None));
         }
         Ok(())
     }

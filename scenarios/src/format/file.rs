@@ -11,6 +11,7 @@ use squall_clock::Nanos;
 use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Size, Span, WorkSpec};
 use toml::Spanned;
 
+use crate::format::backups::BackupStep;
 use crate::format::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::format::sentinel_group::SentinelGroup;
 use crate::measures::amount::Unit;
@@ -105,6 +106,15 @@ pub struct Scenario {
     #[serde(default, deserialize_with = "read_orders")]
     #[schemars(with = "Vec<OrderEntry>")]
     pub operator: Vec<Spanned<OperatorStep>>,
+    /// A backup or a restore with one simulated object store, or a fault of that store. After the run, each backup that
+    /// reported success and each second that is listed is restored, and the run fails unless it has the data of its time.
+    /// Keys must have no time to live, and the nodes must be simulated ones without `shards`.
+    #[serde(default, rename = "backup", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<BackupStep>")]
+    pub backups: Vec<Spanned<BackupStep>>,
+    /// The jobs of `[[backup]]` have `--key-file`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted_backups: bool,
     /// The time in which faults and orders happen.
     #[serde(default, rename = "faults", alias = "chaos")]
     pub fault_phase: FaultPhase,
@@ -444,7 +454,8 @@ impl Scenario {
         let faults = self.faults.iter().map(Spanned::get_ref);
         let faults = faults.map(|step| step.at.0.0 + step.lasting.unwrap_or(Span::from_secs(10)).0.0);
         let orders = self.operator.iter().map(|step| step.get_ref().at.0.0);
-        let last = faults.chain(orders).max().unwrap_or(0);
+        let backups = self.backups.iter().map(|step| step.get_ref().at.0.0);
+        let last = faults.chain(orders).chain(backups).max().unwrap_or(0);
         self.fault_phase.duration = Span(Nanos(last) + Nanos::from_secs(5));
     }
 

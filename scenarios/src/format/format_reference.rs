@@ -9,12 +9,14 @@ use crate::format::fault_targets;
 use crate::format::file::Scenario;
 
 /// Sections that a file repeats with double brackets.
-const REPEATED: &[&str] =
-    &["site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "operator", "expect"];
+const REPEATED: &[&str] = &[
+    "site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "operator", "backup",
+    "expect",
+];
 /// The order of the page; what is not listed follows.
 const ORDER: &[&str] = &[
     "title", "about", "node", "cluster", "sentinel", "server", "clients", "program", "endpoint", "fault",
-    "operator", "faults", "recovery", "expect",
+    "operator", "backup", "faults", "recovery", "expect",
 ];
 /// Example values by field, where the type alone gives none.
 const EXAMPLES: &[(&str, &str)] = &[
@@ -39,6 +41,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("primaries", "3"),
     ("right", "[\"*\"]"),
     ("run", "\"python worker.py\""),
+    ("share", "0.2"),
     ("slots", "[0, 99]"),
     ("state", "{ latency = \"20ms\" }"),
     ("to", "[\"b\"]"),

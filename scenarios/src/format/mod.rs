@@ -1,6 +1,7 @@
 //! Scenario files: their format, how they are read, checked and written, and their variants.
 
 pub(crate) mod access;
+pub mod backups;
 pub(crate) mod check;
 pub(crate) mod compatible;
 pub(crate) mod date;

@@ -16,4 +16,5 @@ pub mod sampler;
 pub(crate) mod shard_log;
 pub(crate) mod site_state;
 pub(crate) mod sites;
+pub(crate) mod state_history;
 pub(crate) mod view_reader;

@@ -16,6 +16,7 @@ use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::roles::RoleDirectory;
 use crate::nodes::shard_log::ShardLog;
+use crate::nodes::state_history::StateHistory;
 
 /// One sample of one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,6 +45,8 @@ pub struct Samples {
     pub(crate) shards: ShardLog,
     pub(crate) datasets: DatasetLog,
     pub(crate) invariants: Rc<InvariantLog>,
+    /// Set if the scenario has backups.
+    pub(crate) held_states: Option<StateHistory>,
 }
 
 impl Samples {
@@ -59,6 +62,7 @@ impl Samples {
             shards: ShardLog::default(),
             datasets: DatasetLog::default(),
             invariants: Rc::default(),
+            held_states: None,
         }
     }
 

@@ -92,6 +92,9 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     if !unsupported_parts.is_empty() {
         return Err(RealError::Unsupported(unsupported_parts));
     }
+    if !scenario.backups.is_empty() {
+        return Err(RealError::Environment("[[backup]] needs the simulator: use `squall run`".to_owned()));
+    }
     // Other servers do not know the settings that make Squall behave like them.
     let compatible = scenario.compatible.filter(|_| options.server.is_squall);
     let mut scenario = Scenario { compatible, ..scenario.clone() };

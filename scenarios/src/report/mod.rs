@@ -134,6 +134,7 @@ impl Report {
         failures
             .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
         failures.extend(invariant_violations(&measures));
+        failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
             failures.extend(unreached_probes(scenario, record.probes));

@@ -7,11 +7,13 @@ use squall_driver::tls_settings;
 use squall_guest::{Halt, HaltKind};
 use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
 
+use crate::backups::Backups;
 use crate::format::file::Scenario;
 use crate::guests::{GuestSetup, Guests};
 use crate::measures::LAG_MEASURES;
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::sampler::Samples;
+use crate::nodes::state_history::StateHistory;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
 use crate::report::{Detail, Report};
@@ -95,7 +97,9 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
         };
         let mut samples = Samples::new(&script.observe);
         samples.offsets = times_lag.then(OffsetLog::default);
+        samples.held_states = (!script.backups.is_empty()).then(StateHistory::default);
         let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests.clone());
+        runner.backups = samples.held_states.as_ref().map(|history| Backups::new(&world, &script, history));
         runner.times_recovery = times_recovery;
         if let Some(breakpoint) = breakpoint {
             breakpoint.interrupt(runner.run(), &world, &script, guests.as_ref()).await;

@@ -204,6 +204,10 @@ pub(crate) fn server_program(
             nodes: RefCell::default(),
         });
         Box::pin(async move {
+            if process.samples.held_states.is_some() {
+                // As in `squall-server`, a failure does not prevent the start.
+                let _ = squall_backup::note_whether_log_is_used(host.disk(), &config).await;
+            }
             let running = if has_shards {
                 let shared = SendWrapper::new(process.clone());
                 let launch = move |host, config, launcher| shared.start_node(host, config, launcher);
@@ -249,6 +253,7 @@ impl ServerProcess {
         let (observer, world) =
             (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
         let check = invariants::observer(&samples.invariants, host);
+        let held_states = samples.held_states.as_ref().map(|history| RefCell::new(history.observer(host)));
         running.observe(move |server, now| {
             check(server);
             if let Some(observer) = observer.upgrade() {
@@ -256,6 +261,7 @@ impl ServerProcess {
             }
             offsets.iter().for_each(|observe| observe(server, now));
             parts.iter().for_each(|observe| observe(server, now));
+            held_states.iter().for_each(|observer| observer.borrow_mut().observe(server, now));
         });
         let inspector =
             DirectInspector::new(running.clone(), samples.roles.is_clustered() || self.has_cluster_sites);

@@ -84,8 +84,20 @@ pub struct RunRecord {
     /// The user's programs.
     pub(crate) programs: Vec<ProgramRun>,
     pub(crate) guests: GuestRecord,
+    pub backups: BackupVerdict,
     /// Why the run ended early.
     pub(crate) abort_reason: Option<String>,
+}
+
+/// What the check of `[[backup]]` has found.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct BackupVerdict {
+    pub violations: Vec<String>,
+    /// The backups that reported success, and the listed seconds that were restored.
+    pub successes: usize,
+    pub seconds: usize,
+    pub(crate) excuses: Excuses,
 }
 
 /// What real programs and servers have done in a simulated run.

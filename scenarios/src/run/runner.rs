@@ -15,6 +15,7 @@ use squall_sim::{
     FaultInjector, FaultPlan, History, MachineId, Process, Program, Testbed, TestbedHost, World,
 };
 
+use crate::backups::Backups;
 use crate::format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
 use crate::format::programs::PROGRAM;
 use crate::format::sentinel_group::SentinelGroup;
@@ -76,6 +77,8 @@ pub struct Runner<W: Testbed> {
     pub(crate) guests: Vec<Rc<dyn Guest>>,
     /// The real programs and servers of a simulated world.
     traced: Option<Guests>,
+    /// The jobs of `[[backup]]`, in a simulated world.
+    pub(crate) backups: Option<Rc<Backups>>,
     /// Why the nodes did not agree at the last check.
     disagreement: Rc<RefCell<Option<String>>>,
 }
@@ -163,6 +166,7 @@ impl<W: Testbed> Runner<W> {
             times_recovery: true,
             guests: Vec::new(),
             traced: None,
+            backups: None,
             disagreement: Rc::default(),
             world,
             nodes,
@@ -270,6 +274,7 @@ impl<W: Testbed> Runner<W> {
             views.into_iter().filter(|(node, _)| !self.scenario.is_managed() || wanted.contains(node));
         record.initial_members = views.map(|(_, view)| view.myself.clone()).collect();
         let agreed = self.times_recovery.then(|| self.watch_recovery());
+        self.backups.iter().for_each(|backups| backups.start(record.begin));
         record.phase_end = self.inject_faults().await;
         record.recovered = self.await_recovery(record.phase_end).await;
         record.stopped = self.world.now();
@@ -292,6 +297,10 @@ impl<W: Testbed> Runner<W> {
         record.agreed = agreed.map(|agreed| agreed.get().unwrap_or(self.world.now()));
         (record.final_datasets, record.final_data) = (datasets, Some(data));
         (record.final_views, record.stray_keys) = (views, stray_keys);
+        if let Some(backups) = &self.backups {
+            record.backups = backups.check().await;
+            record.excuses.join(&record.backups.excuses);
+        }
         Ok(())
     }
 

@@ -62,6 +62,7 @@ fn forget(scenario: &mut Scenario, is_gone: impl Fn(&str) -> bool) {
         *group = unspanned(own);
     }
     scenario.operator.retain(|step| !mentions(&step.get_ref().order, &is_gone));
+    scenario.backups.retain(|step| !step.get_ref().job.node().is_some_and(&is_gone));
     let mut faults = Vec::new();
     for step in &scenario.faults {
         let mut step = step.get_ref().clone();

@@ -162,6 +162,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.cut(|scenario| &mut scenario.faults);
         self.cut(|scenario| &mut scenario.clients);
         self.cut(|scenario| &mut scenario.operator);
+        self.cut(|scenario| &mut scenario.backups);
         self.cut_programs();
         self.cut_nodes();
         self.cut_cluster();

@@ -1,0 +1,453 @@
+//! The check of a run's backups. Each backup that reported success, and each second that is listed, has to restore exactly
+//! the data of its time. Whatever else is asked for has to be refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_backup::cluster::restore_cluster;
+use squall_backup::{BackupError, Keep, Listed, Pace, RestorePoint, RestoreRequest, list, restore, verify};
+use squall_clock::Nanos;
+use squall_sim::{MachineStatus, SimHost, Testbed};
+
+use super::Backups;
+use super::jobs::{Journal, Success};
+use super::network::SimDialer;
+use super::spare_server::{Files, SpareServer};
+use super::store::FrozenStore;
+use crate::excuses::Excuse;
+use crate::format::backups::BackupJob;
+use crate::nodes::state_history::Digest;
+use crate::run::run_record::BackupVerdict;
+
+/// Of a longer span, so many seconds at each end are restored. Only a clock that jumps makes a span much longer than a run.
+const SPAN_END_SECONDS: u64 = 60;
+/// An idle primary has noted the time since.
+const LISTED_AFTER_SECONDS: u64 = 7;
+/// A continuous backup of a healthy server reports at least this often that it has caught up.
+const CAUGHT_UP_WITHIN: Nanos = Nanos::from_secs(3);
+
+struct Checker<'a> {
+    backups: &'a Backups,
+    host: &'a SimHost,
+    verdict: BackupVerdict,
+    /// The data of the files that a server was started with.
+    loaded: BTreeMap<Files, Digest>,
+    /// The data of each backup that has been restored by its name.
+    by_name: BTreeMap<String, Digest>,
+    folders: usize,
+}
+
+/// What a restore has yielded.
+struct Outcome {
+    backup: String,
+    /// It has cut the log at a second.
+    is_cut: bool,
+    has_log: bool,
+    digest: Digest,
+}
+
+enum Failure {
+    Refused(BackupError),
+    /// The restore has reported success.
+    Unloadable(String),
+}
+
+pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
+    let mut checker = Checker {
+        backups,
+        host,
+        verdict: BackupVerdict::default(),
+        loaded: BTreeMap::new(),
+        by_name: BTreeMap::new(),
+        folders: 0,
+    };
+    // The last backup would repair the others, so they are checked before it.
+    let store = backups.store.freeze();
+    let listed = checker.list(&store).await;
+    let journal = backups.journal.take();
+    checker.check_followers(&journal);
+    for success in &journal.successes {
+        checker.check_success(success).await;
+    }
+    checker.check_kept(&journal, &store, &listed).await;
+    checker.check_seconds(&store, &listed).await;
+    checker.check_newest(&journal, &store, &listed).await;
+    checker.check_restores(&journal).await;
+    checker.check_retention(&journal, &store).await;
+    checker.check_last_backup(&journal).await;
+    checker.verdict.successes = journal.successes.len();
+    checker.verdict
+}
+
+impl Checker<'_> {
+    /// A backup restores its data, from the store as it was when the backup reported success.
+    async fn check_success(&mut self, success: &Success) {
+        let Success { made, moment, store, .. } = success;
+        // Another job may have made a backup and removed this one, before this one has heard its last answer.
+        if !store.has(&made.name)
+            && store.indexes().next().is_some()
+            && self.has_job(|job| job.keep().is_some())
+        {
+            return self.verdict.excuses.grant(Excuse::OvertakenBackup, 1);
+        }
+        let what = format!("backup {}", made.name);
+        let Some(outcome) = self.expect(store, RestorePoint::Backup(made.name.clone()), &what).await else {
+            return;
+        };
+        self.by_name.insert(made.name.clone(), outcome.digest);
+        let history = self.backups.history.0.borrow();
+        if !history.was_within(self.backups, moment, outcome.has_log, outcome.digest) {
+            let source = moment.node.as_deref().unwrap_or("the cluster");
+            self.verdict.violations.push(format!(
+                "a backup restores data that its server did not have then: {what} of {source}"
+            ));
+        }
+    }
+
+    /// The backups that are left at the end still restore the same, and a verification tells the truth about them.
+    async fn check_kept(&mut self, journal: &Journal, store: &FrozenStore, listed: &[Listed]) {
+        let repository = self.backups.repository(self.host, store);
+        let verified = verify(&repository, &Pace::new(self.host, None, &|_| ())).await.unwrap_or_default();
+        if !verified.iter().map(|it| &it.name).eq(listed.iter().map(|it| &it.name)) {
+            self.violation("a verification does not cover the backups that are listed".to_owned());
+        }
+        for backup in verified {
+            if let Err(damage) = &backup.result {
+                self.judge_damage(journal, &backup.name, damage, store.has_rotted);
+                continue;
+            }
+            let what = format!("backup {}, which is called whole,", backup.name);
+            let intact = FrozenStore { has_rotted: false, ..store.clone() };
+            let Some(outcome) = self.expect(&intact, RestorePoint::Backup(backup.name.clone()), &what).await
+            else {
+                continue;
+            };
+            let is_same = *self.by_name.entry(backup.name).or_insert(outcome.digest) == outcome.digest;
+            let is_of_cluster = self.backups.scenario.cluster.is_some();
+            if !is_same || !is_of_cluster && !self.backups.history.0.borrow().was_ever_held(outcome.digest) {
+                self.violation(format!("a kept backup restores other data than it was made of: {what}"));
+            }
+        }
+        for (name, damage, has_rotted) in &journal.damage_reports {
+            self.judge_damage(journal, name, damage, *has_rotted);
+        }
+    }
+
+    /// Each listed second restores what the primary had at its end, and the seconds around those are refused.
+    async fn check_seconds(&mut self, store: &FrozenStore, listed: &[Listed]) {
+        let summaries = || listed.iter().filter_map(|listed| listed.content.as_ref().ok());
+        let spans = || summaries().flat_map(|summary| &summary.spans);
+        let mut seconds = BTreeSet::new();
+        for (from, until) in spans().chain(summaries().flat_map(|summary| &summary.replica_spans)).copied() {
+            seconds.extend(from.saturating_sub(1)..=until.min(from + SPAN_END_SECONDS));
+            seconds.extend(from.max(until.saturating_sub(SPAN_END_SECONDS))..=until + 1);
+        }
+        seconds.extend(summaries().map(|summary| summary.made));
+        for second in seconds {
+            let point = RestorePoint::Second(second);
+            if spans().any(|(from, until)| (*from..=*until).contains(&second)) {
+                let Some(outcome) = self.expect(store, point, &format!("the listed second {second}")).await
+                else {
+                    continue;
+                };
+                self.verdict.seconds += 1;
+                if !self.backups.history.0.borrow().was_at_end_of(second, outcome.digest) {
+                    let backup = outcome.backup;
+                    self.violation(format!(
+                        "a listed second restores data that no primary had then: {second}, from {backup}"
+                    ));
+                }
+                continue;
+            }
+            // The time of a backup stands for its name.
+            let names: Vec<&String> = listed
+                .iter()
+                .filter(|it| it.content.as_ref().is_ok_and(|it| it.made == second))
+                .map(|it| &it.name)
+                .collect();
+            match self.restore(store, point).await {
+                Ok(outcome) if !outcome.is_cut && names.contains(&&outcome.backup) => {}
+                Err(Failure::Refused(BackupError::Damaged(_)))
+                    if listed.iter().any(|it| it.content.is_err()) || store.has_rotted => {}
+                Err(Failure::Refused(BackupError::NotThere(_))) if names.is_empty() => {}
+                Ok(_) | Err(Failure::Unloadable(_)) => {
+                    self.violation(format!("a second that is not listed is restored: {second}"))
+                }
+                Err(Failure::Refused(error)) => {
+                    self.violation(format!("a second is refused for a wrong reason: {error}"))
+                }
+            }
+        }
+    }
+
+    /// The newest state is on the latest timeline, and no other backup has a state that follows from it.
+    async fn check_newest(&mut self, journal: &Journal, store: &FrozenStore, listed: &[Listed]) {
+        // It is refused if the last backup is damaged, which `check_kept` has judged.
+        if listed.is_empty() || listed.iter().any(|listed| listed.content.is_err()) {
+            return;
+        }
+        let Some(newest) = self.expect(store, RestorePoint::Newest, "the newest state").await else { return };
+        let timeline_of = |name: &str| {
+            let summary = listed.iter().find(|listed| listed.name == name)?.content.as_ref().ok()?;
+            Some(summary.standing.timeline.number)
+        };
+        for Success { made, .. } in journal.successes.iter().filter(|success| store.has(&success.made.name)) {
+            let Some(digest) = self.by_name.get(&made.name) else { continue };
+            let is_outdated = match timeline_of(&made.name).cmp(&timeline_of(&newest.backup)) {
+                std::cmp::Ordering::Less => false,
+                std::cmp::Ordering::Equal => {
+                    self.backups.history.0.borrow().is_outdated(newest.digest, *digest)
+                }
+                std::cmp::Ordering::Greater => true,
+            };
+            if is_outdated {
+                return self.violation(format!(
+                    "the newest state is that of a stale backup: {} hides {}",
+                    newest.backup, made.name
+                ));
+            }
+        }
+    }
+
+    /// The restores during the run, and the server's own backups, hold the right data. A restore begins a timeline.
+    async fn check_restores(&mut self, journal: &Journal) {
+        for (moment, files) in &journal.sealed {
+            match self.load(files.clone()).await {
+                Ok(digest)
+                    if self.backups.history.0.borrow().was_within(self.backups, moment, true, digest) => {}
+                Ok(_) => self.violation(
+                    "the files of BACKUP hold data that the server did not have at the seal".to_owned(),
+                ),
+                Err(why) => self.violation(format!("BACKUP has sealed a backup, but {why}")),
+            }
+        }
+        for restore in &journal.restores {
+            let is_right = self.load(restore.files.clone()).await.map(|digest| {
+                let history = self.backups.history.0.borrow();
+                restore
+                    .second
+                    .map_or(history.was_ever_held(digest), |second| history.was_at_end_of(second, digest))
+            });
+            match is_right {
+                Ok(true) => {}
+                Ok(false) => self.violation(format!(
+                    "a restore has given a node data that no primary had then: {}",
+                    restore.node
+                )),
+                Err(why) => self.violation(format!("a restore has reported success, but {why}")),
+            }
+            let next_restore =
+                journal.restores.iter().find(|other| other.node == restore.node && other.at > restore.at);
+            for Success { made, moment, .. } in &journal.successes {
+                let is_of_restored = moment.node.as_ref() == Some(&restore.node)
+                    && moment.began > restore.at
+                    && next_restore.is_none_or(|next| moment.ended < next.at);
+                if is_of_restored && made.summary.standing.timeline.number <= restore.timeline {
+                    return self.violation(format!(
+                        "a restored server has stayed on the old timeline: backup {}",
+                        made.name
+                    ));
+                }
+            }
+        }
+    }
+
+    /// Retention has harmed no backup that it has kept, has kept enough of them, and has left other objects alone.
+    async fn check_retention(&mut self, journal: &Journal, last: &FrozenStore) {
+        if let Some(name) = self.backups.store.harmed_foreign_object() {
+            self.violation(format!("an object of another program was removed: {name}"));
+        }
+        for store in &journal.after_retention {
+            let listed = self.list(store).await;
+            for Listed { name, content, .. } in &listed {
+                if let Err(damage) = content {
+                    self.judge_damage(journal, name, damage, store.has_rotted);
+                }
+            }
+        }
+        let jobs = self.backups.scenario.backups.iter().map(|step| &step.get_ref().job);
+        let keeps = jobs.filter_map(|job| job.keep()?.parse().ok());
+        // No run lasts for days, so retention by age has to keep everything, whatever the clocks say.
+        let least_count =
+            keeps.filter_map(|keep| if let Keep::Count(count) = keep { Some(count) } else { None }).min();
+        let lasting: Vec<&Success> =
+            journal.successes.iter().filter(|success| !success.is_continuous).collect();
+        let is_enough = match least_count {
+            None => lasting.iter().all(|success| last.has(&success.made.name)),
+            // A backup that counted may have been replaced or withdrawn afterwards, but never the last one.
+            Some(_) if self.has_job(replaces_or_withdraws) => {
+                journal.successes.is_empty() || last.indexes().count() > 0
+            }
+            Some(count) => last.indexes().count() >= count.min(lasting.len()),
+        };
+        if !is_enough {
+            self.violation("retention has removed backups that it had to keep".to_owned());
+        }
+    }
+
+    /// A continuous backup of a running server has caught up in the end.
+    fn check_followers(&mut self, journal: &Journal) {
+        let now = self.backups.world.now();
+        for step in &self.backups.scenario.backups {
+            let BackupJob::Follow { node, .. } = &step.get_ref().job else { continue };
+            if !self.can_be_backed_up(node) {
+                continue;
+            }
+            let caught_up = journal.caught_up.iter().rfind(|(name, _)| name == node);
+            if caught_up.is_none_or(|(_, at)| now.since(*at) > CAUGHT_UP_WITHIN) {
+                self.violation(format!("a continuous backup has not caught up in the end: that of {node}"));
+            }
+        }
+    }
+
+    /// Refusing everything is not enough: in the end, a backup of the primary succeeds, and has its data and its last seconds.
+    async fn check_last_backup(&mut self, journal: &Journal) {
+        let backups = self.backups;
+        self.check_last_rounds(journal);
+        let is_primary = |name: &&String| {
+            backups.history.0.borrow().nodes[*name].states.last().is_some_and(|it| it.is_primary)
+        };
+        let names = backups.scenario.nodes.iter().map(|node| &node.get_ref().name);
+        let Some(primary) = names.filter(is_primary).find(|name| self.can_be_backed_up(name)) else { return };
+        let made = match backups.scenario.cluster {
+            Some(_) => backups.back_up_cluster(self.host, primary, None).await,
+            None => backups.back_up(primary, &backups.store.client(None, None), None, true).await,
+        };
+        let made = match made {
+            Ok(made) => made,
+            Err(error) => {
+                return self
+                    .violation(format!("the last backup has failed although all is healthy: {error}"));
+            }
+        };
+        for success in backups.journal.take().successes {
+            self.check_success(&success).await;
+        }
+        if backups.scenario.cluster.is_some() || !backups.history.0.borrow().nodes[primary].has_times {
+            return;
+        }
+        let recent = made.summary.made - LISTED_AFTER_SECONDS;
+        if !made.summary.spans.iter().any(|(from, until)| (*from..=*until).contains(&recent)) {
+            self.violation(format!("the backup of an idle primary lacks its recent seconds: {}", made.name));
+        }
+        if let Some(other) = made.behind.filter(|_| journal.restores.is_empty()) {
+            self.violation(format!(
+                "the newest state is that of a stale backup: {other} hides that of the primary"
+            ));
+        }
+    }
+
+    /// The last backup of each continuous one has the last data of its server.
+    fn check_last_rounds(&mut self, journal: &Journal) {
+        for step in &self.backups.scenario.backups {
+            let BackupJob::Follow { node, .. } = &step.get_ref().job else { continue };
+            let is_round =
+                |success: &&Success| success.is_continuous && success.moment.node.as_ref() == Some(node);
+            let shipped =
+                journal.successes.iter().rfind(is_round).and_then(|last| self.by_name.get(&last.made.name));
+            let held = self.backups.history.0.borrow().nodes[node].states.last().map(|state| state.digest);
+            if self.can_be_backed_up(node) && shipped.is_some_and(|shipped| Some(*shipped) != held) {
+                self.violation(format!("a continuous backup lacks the last writes: that of {node}"));
+            }
+        }
+    }
+
+    fn can_be_backed_up(&self, node: &str) -> bool {
+        let history = self.backups.history.0.borrow();
+        let is_running =
+            self.backups.world.status(history.nodes[node].host.machine()) == MachineStatus::Running;
+        is_running && (history.nodes[node].has_log || self.backups.scenario.cluster.is_some())
+    }
+
+    fn judge_damage(&mut self, journal: &Journal, name: &str, damage: &BackupError, has_rotted: bool) {
+        if journal.successes.iter().all(|success| success.made.name != name) {
+            self.verdict.excuses.grant(Excuse::UnconfirmedBackup, 1);
+        } else if has_rotted {
+            self.verdict.excuses.grant(Excuse::RottenStore, 1);
+        } else {
+            self.violation(format!(
+                "a backup that reported success is damaged, although the store is not: {damage}"
+            ));
+        }
+    }
+
+    async fn list(&mut self, store: &FrozenStore) -> Vec<Listed> {
+        let listed = list(&self.backups.repository(self.host, store)).await.unwrap_or_default();
+        let names: BTreeSet<&str> = listed.iter().map(|listed| listed.name.as_str()).collect();
+        if names != store.indexes().collect() {
+            self.violation("the list does not show exactly the backups of the store".to_owned());
+        }
+        listed
+    }
+
+    /// A restore that has to succeed, unless it meets damage in a store that has rotted.
+    async fn expect(&mut self, store: &FrozenStore, point: RestorePoint, what: &str) -> Option<Outcome> {
+        match self.restore(store, point).await {
+            Ok(outcome) => return Some(outcome),
+            Err(Failure::Refused(BackupError::Damaged(_))) if store.has_rotted => {
+                self.verdict.excuses.grant(Excuse::RottenStore, 1);
+            }
+            Err(Failure::Refused(error)) => {
+                self.violation(format!("a promised restore is refused: {what}: {error}"))
+            }
+            Err(Failure::Unloadable(why)) => {
+                self.violation(format!("a restore reports success, but {why}: {what}"))
+            }
+        }
+        None
+    }
+
+    async fn restore(&mut self, store: &FrozenStore, point: RestorePoint) -> Result<Outcome, Failure> {
+        let Backups { world, machine, spare, .. } = self.backups;
+        let repository = self.backups.repository(self.host, store);
+        let request = RestoreRequest::to(point);
+        let pace = Pace::new(self.host, None, &|_| ());
+        if self.backups.scenario.cluster.is_some() {
+            let server =
+                SpareServer::start(world, *spare, &Files::default()).await.map_err(Failure::Unloadable)?;
+            let dialer =
+                SimDialer { host: self.host.clone(), named: world.address_of(&world.machine_name(*spare)) };
+            let restored =
+                restore_cluster(&repository, &dialer, &request, &pace).await.map_err(Failure::Refused)?;
+            return Ok(Outcome {
+                backup: restored.backup,
+                is_cut: false,
+                has_log: false,
+                digest: server.digest(),
+            });
+        }
+        self.folders += 1;
+        let folder = format!("check-{}", self.folders);
+        let restored = restore(&repository, &folder, &request, &pace).await.map_err(Failure::Refused)?;
+        let files = Files::read(world, *machine, &folder);
+        let has_log = files.has_log();
+        let digest = self.load(files).await.map_err(Failure::Unloadable)?;
+        Ok(Outcome { backup: restored.backup, is_cut: restored.second.is_some(), has_log, digest })
+    }
+
+    async fn load(&mut self, mut files: Files) -> Result<Digest, String> {
+        // This file differs for each restore, and no server reads it.
+        files.0.remove("restored-from");
+        if let Some(digest) = self.loaded.get(&files) {
+            return Ok(*digest);
+        }
+        let digest = SpareServer::start(&self.backups.world, self.backups.spare, &files).await?.digest();
+        self.loaded.insert(files, digest);
+        Ok(digest)
+    }
+
+    fn has_job(&self, is_wanted: fn(&BackupJob) -> bool) -> bool {
+        self.backups.scenario.backups.iter().any(|step| is_wanted(&step.get_ref().job))
+    }
+
+    fn violation(&mut self, what: String) {
+        self.verdict.violations.push(what);
+    }
+}
+
+/// Whether the job may remove an index of its own, or lose its pieces while it is late.
+fn replaces_or_withdraws(job: &BackupJob) -> bool {
+    matches!(
+        job,
+        BackupJob::Follow { .. } | BackupJob::BackUp { stalls_at: Some(_), .. } | BackupJob::SlowStore { .. }
+    )
+}

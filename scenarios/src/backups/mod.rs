@@ -1,0 +1,99 @@
+//! Runs the production code of backups in a simulated world, and checks what it has promised.
+//!
+//! - `jobs`: the entries of `[[backup]]`, and a journal of what they report; `store`: their object store;
+//! - `network`: how a backup of a cluster reaches its nodes;
+//! - `check`: after the run, restores all that was reported or is listed; `truth`: what the restored data has to be;
+//!   `spare_server`: loads it.
+
+mod check;
+mod jobs;
+mod network;
+mod spare_server;
+mod store;
+mod truth;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use squall_backup::{Key, Repository, Target};
+use squall_clock::{Mono, Nanos};
+use squall_net::Host;
+use squall_sim::{MachineId, Process, SimHost, World};
+
+use crate::format::file::Scenario;
+use crate::nodes::state_history::StateHistory;
+use crate::run::operator::run_on_machine;
+use crate::run::run_record::BackupVerdict;
+use jobs::Journal;
+use store::ObjectStore;
+
+/// After the run, the jobs get this long to end, and a continuous backup to catch up. An idle server notes a time meanwhile.
+const SETTLING: Nanos = Nanos::from_secs(9);
+const KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+
+/// The backups of one run.
+pub(crate) struct Backups {
+    world: World,
+    scenario: Scenario,
+    history: StateHistory,
+    store: ObjectStore,
+    key: Option<Key>,
+    /// Runs the jobs, and later the check. A job of a node uses that node's disk and clock.
+    machine: MachineId,
+    /// Runs a server with restored data.
+    spare: MachineId,
+    journal: RefCell<Journal>,
+}
+
+impl Backups {
+    /// `history` is recorded by the nodes.
+    pub(crate) fn new(world: &World, scenario: &Scenario, history: &StateHistory) -> Rc<Backups> {
+        Rc::new(Backups {
+            world: world.clone(),
+            scenario: scenario.clone(),
+            history: history.clone(),
+            store: ObjectStore::new(world),
+            key: Key::parse(KEY).filter(|_| scenario.encrypted_backups),
+            machine: world.add_machine("backup-jobs"),
+            spare: world.add_machine("backup-spare"),
+            journal: RefCell::default(),
+        })
+    }
+
+    /// Starts each job at its time after `begin`.
+    pub(crate) fn start(self: &Rc<Self>, begin: Mono) {
+        let backups = Rc::clone(self);
+        let program = move |host: SimHost| {
+            for (number, step) in backups.scenario.backups.iter().enumerate() {
+                let backups = Rc::clone(&backups);
+                let step = step.get_ref().clone();
+                let own = host.clone();
+                host.spawn(async move {
+                    own.sleep_until(begin + step.at.0).await;
+                    backups.run(&own, number, &step.job).await;
+                });
+            }
+            Box::pin(std::future::pending()) as Process
+        };
+        self.world.start(self.machine, Rc::new(program));
+    }
+
+    /// The nodes agree, and the clients have stopped.
+    pub(crate) async fn check(self: &Rc<Self>) -> BackupVerdict {
+        self.store.heal();
+        self.world.sleep(SETTLING).await;
+        self.world.crash(self.machine);
+        // Requests that were sent before that still arrive.
+        self.world.sleep(Nanos::from_millis(100)).await;
+        let backups = Rc::clone(self);
+        let check = move |host| {
+            let backups = Rc::clone(&backups);
+            async move { check::check(&backups, &host).await }
+        };
+        run_on_machine(&self.world, self.machine, check).await
+    }
+
+    fn repository<'a, T: Target>(&self, host: &'a SimHost, target: &'a T) -> Repository<'a, SimHost, T> {
+        Repository::new(host, target, self.key.clone())
+    }
+}

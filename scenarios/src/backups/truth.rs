@@ -1,0 +1,122 @@
+//! What restored data has to be, judged by the states that the nodes have held.
+
+use squall_clock::{Mono, Nanos};
+use squall_sim::World;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::Backups;
+use super::jobs::Moment;
+use crate::nodes::state_history::{Digest, HeldState, NodeHistory, Recorded};
+
+/// A write reaches the log within this time. Longest is the wait for the sync of the previous increment.
+const APPEND_DELAY: Nanos = Nanos::from_millis(5);
+/// More nodes than this that all take themselves for primaries are not combined.
+const PRIMARIES_MAX: usize = 16;
+const EMPTY: Digest = [0; 20];
+
+impl Recorded {
+    /// Whether a primary held this data at the end of a second, by its own clock.
+    pub(super) fn was_at_end_of(&self, second: u64, digest: Digest) -> bool {
+        self.ends_of_seconds.iter().any(|(seconds, held)| seconds.contains(&second) && *held == digest)
+    }
+
+    /// Whether any node has held this data.
+    pub(super) fn was_ever_held(&self, digest: Digest) -> bool {
+        digest == EMPTY
+            || self.nodes.values().flat_map(|node| &node.states).any(|state| state.digest == digest)
+    }
+
+    /// Whether a backup that was made within `moment` may have this data. A snapshot has the data of its last save.
+    pub(super) fn was_within(
+        &self,
+        backups: &Backups,
+        moment: &Moment,
+        has_log: bool,
+        digest: Digest,
+    ) -> bool {
+        let Some(name) = &moment.node else {
+            return backups
+                .scenario
+                .cluster
+                .is_some_and(|spec| self.was_in_cluster(spec.primaries, moment, digest));
+        };
+        let node = &self.nodes[name];
+        let until = node.states.partition_point(|state| state.at <= moment.ended);
+        let from = if has_log { first_logged_state(&backups.world, node, moment) } else { 0 };
+        // Restored files are backed up as they are, before their server has loaded them.
+        let is_loaded_next = |next: &HeldState| until == 0 || next.start != node.states[until - 1].start;
+        let loaded = node.states.get(until).filter(|next| is_loaded_next(next));
+        node.states[from.min(until)..until].iter().chain(loaded).any(|state| state.digest == digest)
+    }
+
+    /// Whether the primaries of a cluster together held this data at one time within `moment`.
+    fn was_in_cluster(&self, shards: u16, moment: &Moment, digest: Digest) -> bool {
+        let changes = self.nodes.values().flat_map(|node| &node.states).map(|state| state.at);
+        let mut times = changes.filter(|at| (moment.began..=moment.ended).contains(at)).chain([moment.began]);
+        times.any(|at| {
+            let current =
+                self.nodes.values().filter_map(|node| node.states.iter().rfind(|state| state.at <= at));
+            let primaries: Vec<Digest> =
+                current.filter(|state| state.is_primary).map(|state| state.digest).collect();
+            // A primary that has crashed or is cut off does not know of its successor, so any of them may be left out.
+            choices_of(shards, &primaries).any(|chosen| union(&chosen) == digest)
+        })
+    }
+
+    /// Whether one primary has gone on from the data `older` to `newer`, and no primary has held `older` since.
+    pub(super) fn is_outdated(&self, older: Digest, newer: Digest) -> bool {
+        let mut succeeded_at = None;
+        let mut last_held = Mono(0);
+        for node in self.nodes.values() {
+            for run in node
+                .states
+                .chunk_by(|one, other| one.start == other.start && one.is_primary == other.is_primary)
+            {
+                let Some(place) = run.iter().rposition(|state| state.is_primary && state.digest == older)
+                else {
+                    continue;
+                };
+                last_held = last_held.max(run.get(place + 1).map_or(Mono(u64::MAX), |next| next.at));
+                succeeded_at =
+                    succeeded_at.or(run[place..].iter().find(|state| state.digest == newer).map(|it| it.at));
+            }
+        }
+        older != newer && succeeded_at.is_some_and(|at| last_held <= at)
+    }
+}
+
+/// The place of the oldest state with which the node's log may end at the beginning of `moment`.
+fn first_logged_state(world: &World, node: &NodeHistory, moment: &Moment) -> usize {
+    let Some(last) = node.states.iter().rfind(|state| state.at <= moment.began) else { return 0 };
+    // A loss of power takes any part of the log that was not synced.
+    if world.power_losses(node.host.machine()).iter().any(|lost| (last.at..=moment.ended).contains(lost)) {
+        return 0;
+    }
+    // A process that is killed or paused after a turn has not appended its writes, and has not acknowledged them.
+    let logged_by = Mono(last.at.0.saturating_sub(APPEND_DELAY.0));
+    node.states.partition_point(|state| state.at <= logged_by).saturating_sub(1)
+}
+
+/// All ways to choose so many of these datasets.
+fn choices_of(count: u16, digests: &[Digest]) -> impl Iterator<Item = Vec<Digest>> {
+    let subsets = (0_u32..1 << digests.len().min(PRIMARIES_MAX))
+        .filter(move |bits| bits.count_ones() == u32::from(count));
+    subsets.map(|bits| {
+        let chosen = digests.iter().zip(0..PRIMARIES_MAX).filter(|(_, place)| bits >> place & 1 == 1);
+        chosen.map(|(digest, _)| *digest).collect()
+    })
+}
+
+/// The digest of the keys of several shards in one server. A digest is the XOR of a term for database 0, if it has keys, and
+/// a term for each key.
+fn union(shards: &[Digest]) -> Digest {
+    let hash = |data: &[u8]| {
+        let mut digest = EMPTY;
+        digest[..16].copy_from_slice(&xxh3_128(data).to_be_bytes());
+        digest
+    };
+    let xor = |one: Digest, other: Digest| std::array::from_fn(|place| one[place] ^ other[place]);
+    let of_database = hash(&hash(&0_u32.to_be_bytes()));
+    let of_keys = shards.iter().filter(|digest| **digest != EMPTY).map(|digest| xor(*digest, of_database));
+    of_keys.reduce(xor).map_or(EMPTY, |of_keys| xor(of_keys, of_database))
+}

@@ -1,0 +1,411 @@
+//! Backups of a single server, of a primary with replicas, of a group or of a cluster, all to one object store. Seeds have
+//! the same structure as in [`super::swarm`]: a family has the servers and clients, and its variants have the backups,
+//! restores and faults. The datasets are small, because each second of each backup is restored and loaded.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance, seeded_rng};
+use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+
+use super::group_swarm::node;
+use super::swarm::{draw_each, family_of, pick, promote_and_repoint, scenario_of_course, unspanned};
+use crate::format::backups::{BackupJob, BackupStep, StoreRequest};
+use crate::format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, NodeSpec, OperatorStep, Order, Scenario, Setting,
+};
+
+const HOUR_MS: i64 = 3_600_000;
+const REQUESTS: [StoreRequest; 5] = [
+    StoreRequest::Piece,
+    StoreRequest::Index,
+    StoreRequest::IndexRemoval,
+    StoreRequest::Announcement,
+    StoreRequest::PieceRemoval,
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Setup {
+    Alone,
+    Replicas,
+    Group,
+    Cluster,
+}
+
+/// What happens in a run, while it is drawn.
+struct Course {
+    rng: ChaCha8Rng,
+    setup: Setup,
+    names: Vec<String>,
+    has_log: bool,
+    lasting_ms: u64,
+    /// The values of `--keep` that its jobs choose from.
+    keeps: &'static [Option<&'static str>],
+    backups: Vec<BackupStep>,
+    faults: Vec<FaultStep>,
+    orders: Vec<OperatorStep>,
+}
+
+/// Generates the scenario of a seed.
+pub fn draw(seed: u64) -> Scenario {
+    use Setup::{Alone, Cluster, Group, Replicas};
+    let family = &mut seeded_rng(family_of(seed), "backup swarm shape", 0);
+    let setup = *pick(
+        family,
+        &[Alone, Alone, Replicas, Replicas, Replicas, Replicas, Replicas, Replicas, Group, Cluster],
+    );
+    let cluster = ClusterSpec {
+        primaries: 3,
+        replicas: 1,
+        spares: 0,
+        formed: ClusterFormation::FromFiles,
+        groups: false,
+    };
+    let names: Vec<String> = match setup {
+        Alone => vec!["a".to_owned()],
+        Replicas if chance(family, 0.7) => ["a", "b"].map(str::to_owned).into(),
+        Replicas | Group => ["a", "b", "c"].map(str::to_owned).into(),
+        Cluster => cluster.member_names(),
+    };
+    let has_log = setup == Group || chance(family, 0.9);
+    let server = configuration(family, setup, has_log);
+    let clients = clients(family, &names);
+    let encrypted_backups = chance(family, 0.3);
+
+    let mut rng = seeded_rng(seed, "backup swarm course", 0);
+    let lasting_ms = 6_000 + below(&mut rng, 8_000);
+    let keeps = *pick(
+        &mut rng,
+        &[&[None][..], &[None, Some("1")], &[Some("1"), Some("2")], &[Some("3")], &[Some("30d")]],
+    );
+    let mut course = Course {
+        rng,
+        setup,
+        names,
+        has_log,
+        lasting_ms,
+        keeps,
+        backups: Vec::new(),
+        faults: Vec::new(),
+        orders: Vec::new(),
+    };
+    course.draw();
+    let Course { names, mut backups, mut faults, mut orders, .. } = course;
+    backups.sort_by_key(|step| step.at);
+    faults.sort_by_key(|step| step.at);
+    orders.sort_by_key(|step| step.at);
+
+    let spec = |name: &String| NodeSpec {
+        replica_of: (setup == Replicas && name != "a").then(|| "a".to_owned()),
+        ..node(name)
+    };
+    // Jobs that stall end within three seconds, and the operator gives the last orders after them.
+    let lasting = Span::from_millis(lasting_ms + 3_500);
+    let mut scenario = Scenario {
+        server,
+        cluster: (setup == Cluster).then_some(cluster),
+        nodes: names.iter().filter(|_| setup != Cluster).map(spec).map(unspanned).collect(),
+        backups: backups.into_iter().map(unspanned).collect(),
+        encrypted_backups,
+        ..scenario_of_course(seed, clients, faults, orders, lasting, Span::from_secs(90))
+    };
+    scenario.add_cluster_nodes();
+    scenario
+}
+
+fn configuration(rng: &mut ChaCha8Rng, setup: Setup, has_log: bool) -> BTreeMap<String, Setting> {
+    let text = |text: &str| Setting::Text(text.to_owned());
+    let mut drawn = BTreeMap::from([("repl-diskless-sync-delay".to_owned(), Setting::Number(0))]);
+    let usual =
+        [("aof-timestamp-enabled", vec![Setting::Flag(true)]), ("aof-history-max-size", vec![text("1mb")])];
+    draw_each(rng, &usual, 0.8, &mut drawn);
+    let others = [
+        ("appendfsync", vec![text("always"), text("no")]),
+        ("auto-aof-rewrite-min-size", vec![text("2kb"), text("8kb")]),
+        ("aof-use-rdb-preamble", vec![Setting::Flag(false)]),
+        ("save", vec![text("2 1")]),
+        ("hz", vec![Setting::Number(1)]),
+    ];
+    draw_each(rng, &others, 0.3, &mut drawn);
+    let own = match setup {
+        Setup::Group => vec![("group-members", "a:6379 b:6379 c:6379"), ("appendfsync", "always")],
+        Setup::Cluster => vec![("cluster-node-timeout", "1500")],
+        Setup::Alone | Setup::Replicas => Vec::new(),
+    };
+    let persistence = if has_log { ("appendonly", "yes") } else { ("save", "1 1") };
+    drawn.extend(own.into_iter().chain([persistence]).map(|(name, value)| (name.to_owned(), text(value))));
+    drawn
+}
+
+/// Each append leads to data that no server has had before. With the low rate, some seconds have no write.
+fn clients(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
+    let rate = *pick(rng, &[0.7, 4.0, 12.0]);
+    let group = |name: &str, kind| {
+        let work = Workload {
+            rate,
+            reads: 0.0,
+            keys: 6,
+            value: Size(0),
+            ..Workload::on_nodes(kind, names.to_vec(), 500)
+        };
+        ClientGroup { name: name.to_owned(), count: 1, work: work.into() }
+    };
+    let mut groups = vec![group("w", WorkloadKind::Appends)];
+    if chance(rng, 0.4) {
+        groups.push(group("t", WorkloadKind::Transactions));
+    }
+    groups
+}
+
+impl Course {
+    fn draw(&mut self) {
+        for _ in 0..2 + below(&mut self.rng, 5) {
+            self.backup();
+        }
+        let is_replicated = self.setup == Setup::Replicas;
+        let is_cluster = self.setup == Setup::Cluster;
+        let parts: [(f64, fn(&mut Course)); 14] = [
+            (if is_cluster || !self.has_log { 0.0 } else { 0.35 }, Course::followers),
+            (if is_cluster { 0.0 } else { 0.25 }, Course::race_with_retention),
+            (if is_replicated { 0.35 } else { 0.0 }, Course::stale_replica),
+            (if is_replicated { 0.4 } else { 0.0 }, Course::failover),
+            (if is_replicated || self.setup == Setup::Alone { 0.3 } else { 0.0 }, Course::restore),
+            (if is_cluster { 0.0 } else { 0.15 }, Course::backup_command),
+            (
+                if is_cluster || self.setup == Setup::Group { 0.0 } else { 0.15 },
+                Course::change_of_persistence,
+            ),
+            (0.6, Course::rewrites),
+            (0.5, Course::failing_machines),
+            (0.3, Course::wrong_clock),
+            (0.4, Course::bad_store),
+            (0.15, Course::rot),
+            (0.3, |course| course.job_sometime(BackupJob::ForeignObjects)),
+            (0.3, |course| course.job_sometime(BackupJob::Verify)),
+        ];
+        for (probability, part) in parts {
+            if chance(&mut self.rng, probability) {
+                part(self);
+            }
+        }
+        if is_replicated {
+            self.settle_roles();
+        }
+    }
+
+    /// One backup, or two at once.
+    fn backup(&mut self) {
+        let at = self.time();
+        for _ in 0..if chance(&mut self.rng, 0.25) { 2 } else { 1 } {
+            let node = self.node();
+            let keep = self.keep();
+            let killed_at = chance(&mut self.rng, 0.15).then(|| *pick(&mut self.rng, &REQUESTS));
+            let stalls_at = chance(&mut self.rng, 0.15).then(|| *pick(&mut self.rng, &REQUESTS));
+            let job = match self.setup {
+                Setup::Cluster => BackupJob::BackUpCluster { node, keep },
+                _ => BackupJob::BackUp { node, keep, killed_at, stalls_at },
+            };
+            let offset = below(&mut self.rng, 40);
+            self.job(at + offset, job);
+        }
+    }
+
+    fn followers(&mut self) {
+        let count = 1 + below(&mut self.rng, self.names.len().min(2) as u64) as usize;
+        for node in self.names.clone().into_iter().take(count) {
+            let keep = self.keep();
+            let at = below(&mut self.rng, 2_000);
+            self.job(at, BackupJob::Follow { node, keep });
+        }
+    }
+
+    /// A backup builds on pieces that another job's `--keep 1` makes garbage. One of the two is late at a decisive request.
+    fn race_with_retention(&mut self) {
+        let at = self.time().min(self.lasting_ms - 1_500);
+        let builder = self.node();
+        let remover = self.node();
+        let late = *pick(&mut self.rng, &REQUESTS[1..]);
+        let is_builder_late = late == StoreRequest::Index;
+        let backup = |node: &String, keep: Option<&str>, is_late: bool| BackupJob::BackUp {
+            node: node.clone(),
+            keep: keep.map(str::to_owned),
+            killed_at: None,
+            stalls_at: is_late.then_some(late),
+        };
+        let builder_at = if is_builder_late { at + 300 } else { at + 1_200 };
+        self.job(at, backup(&builder, None, false));
+        self.job(builder_at, backup(&builder, None, is_builder_late));
+        self.job(at + 600, backup(&remover, Some("1"), !is_builder_late));
+        self.job(at + 630, BackupJob::Verify);
+    }
+
+    /// A replica is cut off, and is backed up after its primary.
+    fn stale_replica(&mut self) {
+        let at = self.time() / 2;
+        let lasting = self.lasting_ms + 3_000 - at;
+        let replica = self.names.last().expect("there are nodes").clone();
+        self.fault(at, lasting, Fault::Isolate { nodes: vec![replica.clone()] });
+        for (node, at) in [("a".to_owned(), self.lasting_ms), (replica, self.lasting_ms + 500)] {
+            let keep = self.keep();
+            self.job(at, BackupJob::BackUp { node, keep, killed_at: None, stalls_at: None });
+        }
+    }
+
+    /// A replica is promoted. The old primary has crashed, is cut off or stands still, or is told at once.
+    fn failover(&mut self) {
+        let at = self.time();
+        let node = "a".to_owned();
+        let fault = match below(&mut self.rng, 5) {
+            0 => Some(Fault::Crash { node }),
+            1 => Some(Fault::Isolate { nodes: vec![node] }),
+            2 => Some(Fault::Pause { node }),
+            _ => None,
+        };
+        let told: Vec<&String> = self.names.iter().filter(|name| fault.is_none() || *name != "a").collect();
+        promote_and_repoint(&mut self.orders, Span::from_millis(at + 200), "b", told);
+        if let Some(fault) = fault {
+            let lasting = 1_000 + below(&mut self.rng, self.lasting_ms + 2_000 - at);
+            self.fault(at, lasting, fault);
+        }
+    }
+
+    /// The first primary goes back to an earlier state, and is backed up again.
+    fn restore(&mut self) {
+        let plain =
+            || BackupJob::BackUp { node: "a".to_owned(), keep: None, killed_at: None, stalls_at: None };
+        for _ in 0..1 + below(&mut self.rng, 2) {
+            let at = self.lasting_ms / 3 + self.time() * 2 / 3;
+            let back = chance(&mut self.rng, 0.8).then(|| Span::from_secs(2 + below(&mut self.rng, 3)));
+            let rots = *pick(&mut self.rng, &["", "", "", "", "base", "incr", "manifest"]);
+            self.job(at - 300, plain());
+            self.job(at, BackupJob::Restore { node: "a".to_owned(), back, rots: rots.to_owned() });
+            let later = at + 500 + below(&mut self.rng, 2_000);
+            self.job(later, plain());
+        }
+    }
+
+    fn backup_command(&mut self) {
+        let node = self.node();
+        self.job_sometime(BackupJob::BackupCommand { node });
+    }
+
+    /// A log or its times are switched off or on, while the configuration of the backups stays as it is.
+    fn change_of_persistence(&mut self) {
+        let node = self.node();
+        let parameter = *pick(&mut self.rng, &["appendonly", "appendonly", "aof-timestamp-enabled"]);
+        let mut at = self.time() / 2;
+        let values = if self.has_log { ["no", "yes"] } else { ["yes", "no"] };
+        for value in &values[..1 + below(&mut self.rng, 2) as usize] {
+            self.order(at, &node, &["CONFIG", "SET", parameter, value]);
+            self.job(
+                at + 1_500,
+                BackupJob::BackUp { node: node.clone(), keep: None, killed_at: None, stalls_at: None },
+            );
+            at += 2_000;
+        }
+    }
+
+    fn rewrites(&mut self) {
+        for _ in 0..1 + below(&mut self.rng, 4) {
+            let at = self.time();
+            let node = self.node();
+            let command = *pick(&mut self.rng, &["BGREWRITEAOF", "BGREWRITEAOF", "BGREWRITEAOF", "BGSAVE"]);
+            // Without a log, a rewrite would leave files that look like one.
+            self.order(at, &node, &[if self.has_log { command } else { "BGSAVE" }]);
+        }
+    }
+
+    fn failing_machines(&mut self) {
+        for _ in 0..1 + below(&mut self.rng, 2) {
+            let at = self.time();
+            let node = self.node();
+            let fault = match below(&mut self.rng, 5) {
+                0 => Fault::Crash { node },
+                1 => Fault::Pause { node },
+                2 => Fault::Isolate { nodes: vec![node] },
+                _ => Fault::PowerLoss { node, empty_disk: false },
+            };
+            let lasting = 200 + below(&mut self.rng, 2_800);
+            self.fault(at, lasting, fault);
+        }
+    }
+
+    /// A clock is off by seconds, by hours or by 40 days. It may be corrected later.
+    fn wrong_clock(&mut self) {
+        let at = self.time();
+        let node = self.node();
+        let by_ms = *pick(
+            &mut self.rng,
+            &[-700, 3_000, -4_000, 2 * HOUR_MS, -2 * HOUR_MS, 960 * HOUR_MS, 960 * HOUR_MS],
+        );
+        self.fault(at, 1, Fault::ClockJump { node: node.clone(), by_ms });
+        if chance(&mut self.rng, 0.6) {
+            let later = at + 500 + below(&mut self.rng, 2_500);
+            self.fault(later, 1, Fault::ClockJump { node, by_ms: -by_ms });
+        }
+    }
+
+    fn bad_store(&mut self) {
+        let lasting = Span::from_millis(500 + below(&mut self.rng, 3_000));
+        let job = match chance(&mut self.rng, 0.5) {
+            true => {
+                BackupJob::SlowStore { latency: Span::from_millis(*pick(&mut self.rng, &[50, 600])), lasting }
+            }
+            false => BackupJob::FailingStore { share: *pick(&mut self.rng, &[0.05, 0.2, 1.0]), lasting },
+        };
+        self.job_sometime(job);
+    }
+
+    fn rot(&mut self) {
+        let at = self.time();
+        self.job(at, BackupJob::Rot);
+        if chance(&mut self.rng, 0.5) {
+            self.job(at + 100, BackupJob::Verify);
+        }
+    }
+
+    /// A restarted process takes the role of its configuration, so the operator sets all roles again in the end.
+    fn settle_roles(&mut self) {
+        let at = Span::from_millis(self.lasting_ms + 3_400);
+        let is_promotion = |step: &OperatorStep| matches!(step.order, Order::Promote { .. });
+        let primary = if self.orders.iter().any(is_promotion) { "b" } else { "a" };
+        promote_and_repoint(&mut self.orders, at, primary, self.names.iter().collect());
+    }
+
+    fn time(&mut self) -> u64 {
+        below(&mut self.rng, self.lasting_ms)
+    }
+
+    fn node(&mut self) -> String {
+        pick(&mut self.rng, &self.names).clone()
+    }
+
+    fn keep(&mut self) -> Option<String> {
+        pick(&mut self.rng, self.keeps).map(str::to_owned)
+    }
+
+    fn job(&mut self, at_ms: u64, job: BackupJob) {
+        self.backups.push(BackupStep { at: Span::from_millis(at_ms), job });
+    }
+
+    fn job_sometime(&mut self, job: BackupJob) {
+        let at = self.time();
+        self.job(at, job);
+    }
+
+    fn fault(&mut self, at_ms: u64, lasting_ms: u64, fault: Fault) {
+        self.faults.push(FaultStep {
+            at: Span::from_millis(at_ms),
+            lasting: Some(Span::from_millis(lasting_ms)),
+            fault,
+        });
+    }
+
+    fn order(&mut self, at_ms: u64, node: &str, words: &[&str]) {
+        let order = Order::SendOnce {
+            node: node.to_owned(),
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
+        };
+        self.orders.push(OperatorStep { at: Span::from_millis(at_ms), order });
+    }
+}
