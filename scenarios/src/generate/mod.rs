@@ -1,10 +1,12 @@
 //! Scenarios generated from a seed: [`swarm`] without a cluster, [`cluster_swarm`] with one, [`group_swarm`] with a
 //! group, [`cluster_group_swarm`] with a cluster of groups, [`managed_swarm`] with one that runs itself,
 //! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`,
-//! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards.
+//! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
+//! [`backup_swarm`] with backups.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose.
 
+pub mod backup_swarm;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;

@@ -15,7 +15,7 @@
 //! and its files are removed. They have the format of the append-only file, and are loaded by the same code.
 
 use rand_core::Rng;
-use squall_clock::{Mono, Nanos, Now};
+use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 use squall_commands::config::AppendFsync;
 use squall_replication::Position;
@@ -140,10 +140,10 @@ impl ImportLog {
         self.open.is_some()
     }
 
-    pub fn record(&mut self, recorded: &Recorded<'_>, effects: &mut Effects, now: Now) {
+    pub fn record(&mut self, recorded: &Recorded<'_>, effects: &mut Effects, now: Mono) {
         if let Some(log) = &mut self.open {
-            log.writer.record(recorded, false, now);
-            self.flush(effects, now.mono);
+            log.writer.record(recorded, None);
+            self.flush(effects, now);
         }
     }
 
