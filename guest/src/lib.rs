@@ -26,6 +26,9 @@ pub use linux::{Tracer, Watchdog, cpu_time, modelled_calls, refused_calls};
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 pub use unsupported::{Tracer, Watchdog, cpu_time};
 
+/// The folder of a machine's own, in which a program finds [`Command::files`].
+pub const OWN_FOLDER: &str = "/dev/shm/.squall/data";
+
 /// What all guests of a run have in common.
 #[derive(Clone, Debug, Default)]
 pub struct TracerOptions {

@@ -34,6 +34,8 @@ impl Tracer {
         unreachable!("no tracer exists")
     }
 
+    pub fn reseed(&self, _: MachineId, _: u64) {}
+
     pub fn files(&self, _: &World, _: MachineId) -> Option<MachineFiles> {
         None
     }

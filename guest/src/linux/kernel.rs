@@ -9,6 +9,8 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::Rng;
 use rustix::event::{PollFd, PollFlags, Timespec};
 use squall_sim::net::Host;
 use squall_sim::{ClockChanges, Mono, Nanos, SimHost};
@@ -63,6 +65,8 @@ pub(super) struct Kernel {
     busy_calls: u64,
     stuck_after: Nanos,
     pub(super) shares_entropy: bool,
+    /// After a reseeding, this chooses among threads in place of the machine's entropy.
+    pub(super) scheduling: Option<ChaCha8Rng>,
     output: Output,
     alarm: Option<Alarm>,
     /// A hash of all trapped calls, which goes into the trace, and the last of them.
@@ -87,6 +91,7 @@ impl Kernel {
         host: SimHost,
         sandbox: Rc<Sandbox>,
         command: &Command,
+        stream: Option<u64>,
         surroundings: Rc<dyn Surroundings>,
     ) -> Result<Kernel, Halt> {
         let first = sandbox.spawn(command)?;
@@ -107,12 +112,16 @@ impl Kernel {
             busy_calls: 0,
             stuck_after: command.stuck_after,
             shares_entropy: command.shares_entropy,
+            scheduling: None,
             output: Output::default(),
             alarm: None,
             digest: 0,
             last_call: None,
         };
-        kernel.add_first_process(first)?;
+        kernel.add_first_process(first, stream)?;
+        if let Some(stream) = stream {
+            kernel.reseed(stream);
+        }
         Ok(kernel)
     }
 
@@ -170,7 +179,8 @@ impl Kernel {
             let ready: Vec<Number> = ready.map(|(number, _)| *number).collect();
             if !ready.is_empty() && self.clock <= self.limit {
                 let first = ready.iter().find(|number| self.threads[number].goes_first);
-                self.run(*first.unwrap_or_else(|| &ready[self.draw(ready.len() as u64) as usize]))?;
+                let chosen = *first.unwrap_or_else(|| &ready[self.draw(ready.len() as u64) as usize]);
+                self.run(chosen)?;
                 continue;
             }
             let mut next = Some(self.clock);
@@ -196,9 +206,12 @@ impl Kernel {
     }
 
     /// A number below `bound`, from the seed.
-    fn draw(&self, bound: u64) -> u64 {
+    fn draw(&mut self, bound: u64) -> u64 {
         if bound == 1 {
             return 0;
+        }
+        if let Some(scheduling) = &mut self.scheduling {
+            return scheduling.next_u64() % bound;
         }
         let mut bytes = [0; 8];
         self.host.entropy(&mut bytes);

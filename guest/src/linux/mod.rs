@@ -49,6 +49,8 @@ const LOSSES_NAMED: usize = 10;
 pub struct Tracer {
     tracing: Rc<Tracing>,
     machines: Rc<RefCell<BTreeMap<MachineId, Machine>>>,
+    /// What [`Tracer::reseed`] was last given for each machine.
+    streams: Rc<RefCell<BTreeMap<MachineId, u64>>>,
 }
 
 /// What all traced threads share.
@@ -120,7 +122,7 @@ impl Tracer {
             shows_processor: Cell::new(false),
             _core: Core::take(),
         };
-        Ok(Tracer { tracing: Rc::new(tracing), machines: Rc::default() })
+        Ok(Tracer { tracing: Rc::new(tracing), machines: Rc::default(), streams: Rc::default() })
     }
 
     /// Runs `command` on the host's machine, until its first process ends. Dropping the future kills all its processes.
@@ -137,7 +139,8 @@ impl Tracer {
             Some(machine) => machine.restart(host),
             None => Rc::new(Sandbox::create(&self.tracing, &host.name(), world.address(id))?),
         };
-        let kernel = Kernel::start(host.clone(), Rc::clone(&sandbox), command, surroundings)?;
+        let stream = self.streams.borrow().get(&id).copied();
+        let kernel = Kernel::start(host.clone(), Rc::clone(&sandbox), command, stream, surroundings)?;
         let (running, power_losses) = (Some((start, kernel)), world.power_losses(id).len());
         self.machines
             .borrow_mut()
@@ -149,6 +152,16 @@ impl Tracer {
             running.expect("a crashed task is not polled").1.poll(context)
         })
         .await
+    }
+
+    /// From now on, the machine's entropy and the order of its threads follow from the seed and from `stream`, and no
+    /// longer from what has happened before. The same holds at each later start of the machine.
+    pub fn reseed(&self, id: MachineId, stream: u64) {
+        self.streams.borrow_mut().insert(id, stream);
+        let mut machines = self.machines.borrow_mut();
+        if let Some((_, kernel)) = machines.get_mut(&id).and_then(|machine| machine.running.as_mut()) {
+            kernel.reseed(stream);
+        }
     }
 
     /// The files of a machine as they are now, also after a crash. Reading them changes nothing in the run. `None` if no

@@ -117,16 +117,25 @@ impl Process {
 }
 
 impl Kernel {
-    pub(super) fn add_first_process(&mut self, mut tracee: Tracee) -> Result<(), Halt> {
+    pub(super) fn add_first_process(&mut self, mut tracee: Tracee, stream: Option<u64>) -> Result<(), Halt> {
         let (world, machine) = (self.host.world(), self.host.machine());
-        let mut entropy = Entropy::new(
-            world.seed(),
-            (machine.index() as u64) << 32 | u64::from(world.start_count(machine)),
-        );
+        let of_start = (machine.index() as u64) << 32 | u64::from(world.start_count(machine));
+        let mut entropy = Entropy::new(world.seed(), stream.unwrap_or(of_start));
         let prepared = self.prepare_program(&mut tracee, &mut entropy);
         self.add_thread(tracee, entropy, None, None);
         self.processes[&FIRST].borrow(0).map_err(|error| forbidden("pidfd_getfd", &error.into()))?;
         prepared
+    }
+
+    /// Gives the scheduler and each thread a stream of entropy that depends only on the seed, on `stream`, and on the
+    /// thread's place among the living ones.
+    pub(super) fn reseed(&mut self, stream: u64) {
+        let seed = self.host.world().seed();
+        self.scheduling = Some(seeded_rng(seed, "scheduling of a stream", stream));
+        let mut seeds = seeded_rng(seed, "threads of a stream", stream);
+        for thread in self.threads.values_mut() {
+            thread.entropy = Entropy::new(seeds.next_u64(), 0);
+        }
     }
 
     /// `parent` has created a thread or a process.

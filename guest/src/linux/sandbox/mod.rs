@@ -28,7 +28,7 @@ use super::file_table::FileTable;
 use super::paths::Root;
 use super::tracee::Tracee;
 use super::{Tracing, filter, sys};
-use crate::{Command, Halt, HaltKind, MachineFiles};
+use crate::{Command, Halt, HaltKind, MachineFiles, OWN_FOLDER};
 
 /// The machine's own files: the layers, the folder of a server, and the stand-ins for files of `/proc` and `/etc`.
 pub(super) const PRIVATE: &str = "/dev/shm/.squall";
@@ -140,7 +140,7 @@ impl Sandbox {
         init.bind(Path::new("/proc/sys"), Path::new("/proc/sys"))?;
         init.make_read_only("/proc/sys")?;
         init.mount("tmpfs", Path::new("/dev/shm"), "tmpfs", 0, MEMORY_FOR_FILES)?;
-        fs::create_dir_all(self.path(format!("{PRIVATE}/data")))?;
+        fs::create_dir_all(self.path(OWN_FOLDER))?;
         rustix::fs::chmod(self.path(PRIVATE), Mode::from_raw_mode(0o755))?;
         layers::mount(self, init)
     }
@@ -150,7 +150,7 @@ impl Sandbox {
         let cannot =
             |what: &str, error: io::Error| Halt::new(HaltKind::CannotRun, format!("{what}: {error}"));
         let mut init = self.init.borrow_mut();
-        let own = PathBuf::from(format!("{PRIVATE}/data"));
+        let own = PathBuf::from(OWN_FOLDER);
         for (name, content) in &command.files {
             fs::write(self.path(own.join(name)), content).map_err(|error| cannot(name, error))?;
         }
