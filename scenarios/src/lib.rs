@@ -4,6 +4,7 @@
 //! - [`import`]: a scenario from a compose file or a Procfile;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
+//! - [`suite_world`]: the world in which `squall test` runs a test suite;
 //! - `tls`: TLS between those programs and simulated servers;
 //! - [`traffic`]: what those programs send and receive; `anomalies`: what the checkers find in it;
 //! - [`measures`], [`report`]: what a run means, and how it is reported; [`excuses`]: what the checkers let pass;
@@ -27,6 +28,7 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 pub mod study;
+pub mod suite_world;
 mod tls;
 pub mod traffic;
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_sim::checkers::{LockHold, lock_overlaps};
+use squall_suite::patterns::has_lock_name;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
@@ -15,7 +16,6 @@ use crate::traffic::{Access, shown};
 
 const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and \
     a lease can end while its holder stands still. A fencing token protects the resource.";
-const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
 /// A command that follows its connection's opening this soon has been waiting for it.
 const HANDSHAKE_MAX: Nanos = Nanos::from_millis(100);
 
@@ -50,13 +50,6 @@ fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
 /// Scripts take the milliseconds after the token.
 fn lease(call: &Call<'_>) -> Option<Nanos> {
     if call.access == Access::Script { call.duration(5, 1e6) } else { call.time_to_live() }
-}
-
-fn has_lock_name(key: &[u8]) -> bool {
-    let mut words = key.split(|byte| !byte.is_ascii_alphabetic());
-    words.any(|word| {
-        word.ends_with(b"Lock") || LOCK_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
-    })
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {

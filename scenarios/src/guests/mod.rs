@@ -4,6 +4,7 @@
 mod program;
 pub(crate) mod project;
 mod server;
+pub(crate) mod suite_machine;
 mod supervision;
 mod wiretap;
 
@@ -143,6 +144,12 @@ impl Guests {
         self.0.waker.take().into_iter().for_each(Waker::wake);
     }
 
+    /// `who` names the guest that has caused it.
+    fn halt_of(&self, who: &str, Halt { kind, text }: Halt) {
+        let text = if kind == HaltKind::CannotRun { text } else { format!("{who} {text}") };
+        self.halt(Halt { kind, text });
+    }
+
     /// Runs a command on the host's machine. It never completes after a halt. `who` names the guest in its message.
     async fn run(
         &self,
@@ -157,8 +164,7 @@ impl Guests {
         if self.0.record.borrow().halt.is_none() {
             match self.0.tracer.run(host, command, around).await {
                 Ok(status) => return status,
-                Err(halt) if halt.kind == HaltKind::CannotRun => self.halt(halt),
-                Err(Halt { kind, text }) => self.halt(Halt { kind, text: format!("{who} {text}") }),
+                Err(halt) => self.halt_of(who, halt),
             }
         }
         std::future::pending().await

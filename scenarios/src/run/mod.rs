@@ -15,6 +15,6 @@ pub mod runner;
 pub mod seeds;
 pub(crate) mod sentinel_process;
 mod site_review;
-mod start_order;
+pub(crate) mod start_order;
 pub(crate) mod trace_clock;
 pub mod worker_pool;

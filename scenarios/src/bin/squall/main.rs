@@ -11,6 +11,7 @@ mod real;
 mod run;
 mod shrink;
 mod study;
+mod suite;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
@@ -30,6 +31,7 @@ use real::{RealArguments, ServeArguments};
 use run::RunArguments;
 use shrink::ShrinkArguments;
 use study::StudyArguments;
+use suite::TestArguments;
 
 /// Tests servers and your own programs in a deterministic simulator: partitions, crashes, slow links, failing disks.
 ///
@@ -43,6 +45,7 @@ struct Arguments {
 }
 
 const EXAMPLES: &str = "Examples:
+  squall test -- pytest                         # crashes, retries and races in the tests that you have
   squall new stack.toml --from compose.yaml     # your own stack, and then:
   squall hunt stack.toml --out findings
   squall new mine.toml                          # asks, and writes a file with variants
@@ -67,10 +70,17 @@ const EXAMPLES: &str = "Examples:
   squall run ./mine.toml --json
 
 Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked;
-a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network.";
+a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network;
+7 a test suite is inconclusive.";
 
 #[derive(Subcommand)]
 enum Command {
+    /// Find bugs with the tests that you have: crashes, retries and races around each call to Redis.
+    ///
+    /// Runs each of your tests in the simulator, records what your code sends to Redis, and runs it again with one fault
+    /// at a time. Then it checks the data, not the assertions: a test that fails under a fault is no finding. It needs no
+    /// running Redis and no change to your project, and leaves your files as they are.
+    Test(TestArguments),
     /// Write a scenario file for your compose file or Procfile, or from a few questions.
     #[command(name = "new")]
     Starter(StarterArguments),
@@ -197,6 +207,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Command::Format { word, .. } => explain_format(word.as_deref()),
+        Command::Test(arguments) => suite::run(&arguments),
         Command::Starter(arguments) => questions::run(arguments),
         Command::Hunt(arguments) => hunt::run(arguments),
         Command::Shrink(arguments) => shrink::run(arguments),

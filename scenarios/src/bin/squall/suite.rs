@@ -1,0 +1,277 @@
+//! `squall test`: its options, its progress bar, and the files that it reads and writes.
+
+#![allow(clippy::disallowed_methods, reason = "people wait in real time, and results go to real files")]
+
+use std::io::{ErrorKind, IsTerminal};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use squall_scenarios::report::artefacts::prepare_output;
+use squall_scenarios::report::recording::VERSION;
+use squall_scenarios::suite_world::{SuiteRequest, SuiteWorlds};
+use squall_scenarios::{HaltKind, Scenario};
+use squall_sim::Span;
+use squall_suite::accepted::{Accepted, DEFAULT_FILE};
+use squall_suite::campaign::{self, Options, Phase, Progress};
+use squall_suite::finding::Selector;
+use squall_suite::outcome::{Outcome, Status};
+use squall_suite::report::{Report, shell_line};
+
+use crate::additions::exit_status;
+use crate::progress::StatusLine;
+use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};
+
+const EXIT_INCONCLUSIVE: u8 = 7;
+const DEFAULT_SEED: u64 = 1;
+const BAR_WIDTH: usize = 24;
+/// Without a terminal, as in CI, a line is printed this often in place of the bar.
+const LOG_EVERY: Duration = Duration::from_secs(30);
+
+const RULES_AND_EXAMPLES: &str = "Rules:
+  doubled-write      a retry after a lost reply writes twice
+  silent-failure     an error is swallowed, and the caller cannot tell
+  partial-operation  a crash leaves the work half done, and a restart does not mend it
+  missing-ttl        a crash leaves a key that never expires
+  race               two clients at once do what one after the other would not
+  foreign-unlock     a slow holder removes the lock of the next one
+  stall              a call hangs, or a consumer stops, after a connection is lost
+pytest (redis-py) and jest (ioredis, node-redis) get all seven. Any other command gets
+missing-ttl, foreign-unlock and stall.
+
+Examples:
+  squall test -- pytest
+  squall test -- npx jest
+  squall test --jobs 4 --for 10m --junit squall.xml --report squall.html -- pytest tests/
+  squall test --only race:add_points -- pytest     # replays one finding, or checks its fix
+  squall test --accept -- pytest                   # tolerates today's findings
+  squall test --scenario services.toml -- pytest   # with PostgreSQL beside Redis
+
+Exit status: 0 no new findings, 1 new findings, 2 invalid options or files, 7 inconclusive (the suite
+fails without faults, or sends no command); 4 to 6 as for `squall run`.";
+
+#[derive(Args)]
+#[command(after_help = RULES_AND_EXAMPLES)]
+pub struct TestArguments {
+    /// The command that runs your tests. It finds Redis at REDIS_URL and at localhost:6379.
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<String>,
+    /// Apply only this rule, or this rule in one function, such as race:add_points; may be repeated.
+    #[arg(long, value_name = "RULE[:FUNCTION]")]
+    only: Vec<Selector>,
+    /// Use only the tests whose name contains this text; may be repeated.
+    #[arg(long = "test", value_name = "TEXT")]
+    tests: Vec<String>,
+    /// Stop after this time, such as 10m. Each source line gets one fault before any gets a second.
+    #[arg(long = "for", value_name = "TIME")]
+    budget: Option<Span>,
+    /// Number of tests at the same time. The findings do not depend on it.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
+    jobs: u16,
+    /// The same suite and seed give the same findings.
+    #[arg(long, default_value_t = DEFAULT_SEED)]
+    seed: u64,
+
+    /// Add the new findings to the file of accepted ones. They then no longer fail a run.
+    #[arg(long, help_heading = "Tolerating findings")]
+    accept: bool,
+    /// The file of accepted findings. Commit it.
+    #[arg(long, value_name = "FILE", default_value = DEFAULT_FILE, help_heading = "Tolerating findings")]
+    accepted: PathBuf,
+    /// Your application's periodic clean-up. It runs after each crash, and what it mends is no finding.
+    #[arg(long, value_name = "COMMAND", help_heading = "Tolerating findings")]
+    repair: Option<String>,
+
+    /// Use this binary as the server, such as redis-server.
+    #[arg(long, value_name = "BINARY", help_heading = "Surroundings")]
+    server: Option<String>,
+    /// A scenario file with other services, such as PostgreSQL, or with settings of the server.
+    #[arg(long, value_name = "FILE", help_heading = "Surroundings")]
+    scenario: Option<String>,
+    /// Count this folder as your code, although it is in site-packages or node_modules; may be repeated.
+    #[arg(long = "source", value_name = "DIR", help_heading = "Surroundings")]
+    sources: Vec<String>,
+
+    /// Print the result as JSON.
+    #[arg(long, help_heading = "Output")]
+    json: bool,
+    /// Write a JUnit file, with a test case for each finding.
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    junit: Option<PathBuf>,
+    /// Write a page with the findings and their source lines.
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    report: Option<PathBuf>,
+}
+
+pub fn run(arguments: &TestArguments) -> ExitCode {
+    test(arguments).unwrap_or_else(|error| exit_with_error(EXIT_INVALID, &error))
+}
+
+fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
+    let worlds = arguments.worlds()?;
+    let accepted = read_accepted(&arguments.accepted)?;
+    let to_accept = Some(&arguments.accepted).filter(|_| arguments.accept);
+    for path in arguments.junit.iter().chain(&arguments.report).chain(to_accept) {
+        prepare_output(path)?;
+    }
+    let options = arguments.options()?;
+    let begun = Instant::now();
+    let mut bar = Bar { line: StatusLine::default(), logged: begun };
+    let mut outcome = campaign::run(&options, &worlds, &mut |progress| bar.show(progress));
+    bar.line.clear();
+    if outcome.halt == Some(HaltKind::CannotRun) {
+        return Err(outcome.inconclusive.unwrap_or_default());
+    }
+    arguments.apply_accepted(&accepted, &mut outcome)?;
+    let report = Report {
+        outcome: &outcome,
+        command: &arguments.command,
+        options: &arguments.options_for_replay(),
+        seed: arguments.seed,
+        seconds: begun.elapsed().as_secs_f64(),
+        version: VERSION,
+        project: PathBuf::from("."),
+    };
+    if arguments.json {
+        print_text(&format!("{:#}\n", report.to_json()));
+    } else {
+        print_text(
+            &report.to_text(std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()),
+        );
+    }
+    if let Some(path) = &arguments.junit {
+        write(path, &report.to_junit())?;
+    }
+    if let Some(path) = &arguments.report {
+        write(path, &report.to_page())?;
+    }
+    Ok(ExitCode::from(match outcome.status() {
+        Status::Passed => 0,
+        Status::Failed => EXIT_FAILED,
+        Status::Inconclusive => outcome.halt.map_or(EXIT_INCONCLUSIVE, exit_status),
+    }))
+}
+
+impl TestArguments {
+    fn worlds(&self) -> Result<SuiteWorlds, String> {
+        // One word with spaces is a line for the shell, as --exec takes it.
+        let command = match &self.command[..] {
+            [line] if !Path::new(line).is_file() => line.clone(),
+            words => shell_line(words),
+        };
+        let scenario = self.scenario.as_deref().map(read_scenario).transpose()?;
+        let server = self.server.clone();
+        let request =
+            SuiteRequest { command, repair: self.repair.clone(), scenario, server, seed: self.seed };
+        SuiteWorlds::new(request)
+            .map_err(|error| format!("{}: {error}", self.scenario.as_deref().unwrap_or_default()))
+    }
+
+    fn options(&self) -> Result<Options, String> {
+        if let Some(missing) = self.sources.iter().find(|source| !Path::new(source).exists()) {
+            return Err(format!("--source {missing}: no such folder"));
+        }
+        let options = Options {
+            jobs: self.jobs.into(),
+            budget: self.budget.map(|span| Duration::from_nanos(span.0.0)),
+            only: self.only.clone(),
+            tests: self.tests.clone(),
+            sources: self.sources.clone(),
+            ..Options::default()
+        };
+        // The first ^C reports what has been found so far, and the second ends the program at once.
+        for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+            let exit =
+                signal_hook::flag::register_conditional_shutdown(signal, 130, options.interrupted.clone());
+            let stop = exit.and_then(|_| signal_hook::flag::register(signal, options.interrupted.clone()));
+            stop.map_err(|error| error.to_string())?;
+        }
+        Ok(options)
+    }
+
+    fn options_for_replay(&self) -> Vec<String> {
+        let seed = Some(self.seed.to_string()).filter(|_| self.seed != DEFAULT_SEED);
+        let mut options = vec![
+            ("--seed", &seed),
+            ("--server", &self.server),
+            ("--scenario", &self.scenario),
+            ("--repair", &self.repair),
+        ];
+        let sources: Vec<Option<String>> = self.sources.iter().cloned().map(Some).collect();
+        options.extend(sources.iter().map(|source| ("--source", source)));
+        options
+            .into_iter()
+            .filter_map(|(name, value)| Some([name.to_owned(), value.clone()?]))
+            .flatten()
+            .collect()
+    }
+
+    /// Marks the findings that the file lists, after adding the new ones to it if that was asked for.
+    fn apply_accepted(&self, accepted: &Accepted, outcome: &mut Outcome) -> Result<(), String> {
+        let file = self.accepted.display();
+        let unused = accepted.mark(&mut outcome.findings);
+        let is_whole = self.only.is_empty() && self.tests.is_empty() && self.budget.is_none();
+        if is_whole && outcome.inconclusive.is_none() {
+            outcome
+                .notes
+                .extend(unused.iter().map(|cause| format!("{file} lists {cause}, which was not found")));
+        }
+        let added = outcome.new_findings().count();
+        if self.accept && added > 0 {
+            write(&self.accepted, &accepted.with(outcome.new_findings()))?;
+            outcome.findings.iter_mut().for_each(|finding| finding.is_accepted = true);
+            outcome
+                .notes
+                .insert(format!("{added} added to {file}. Write down your reasons there, and commit it."));
+        }
+        Ok(())
+    }
+}
+
+fn read_scenario(name: &str) -> Result<Scenario, String> {
+    let source = crate::find_one(name).map_err(|error| error.to_string())?;
+    let scenario = source.file().ok_or_else(|| format!("{name}: --scenario needs a file"))?.scenario.clone();
+    crate::print_warnings(&source);
+    if !scenario.faults.is_empty() || !scenario.operator.is_empty() || !scenario.clients.is_empty() {
+        eprintln!(
+            "{name}: warning: `squall test` uses its node and its programs, but no faults, orders or clients"
+        );
+    }
+    Ok(scenario)
+}
+
+fn read_accepted(path: &Path) -> Result<Accepted, String> {
+    let accepted = match std::fs::read_to_string(path) {
+        Ok(text) => Accepted::parse(&text),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Accepted::default()),
+        Err(error) => Err(error.to_string()),
+    };
+    accepted.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    std::fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+struct Bar {
+    line: StatusLine,
+    logged: Instant,
+}
+
+impl Bar {
+    fn show(&mut self, Progress { phase, done, total, alarms }: Progress) {
+        let filled = BAR_WIDTH * done / total.max(1);
+        let bar = format!("[{}{}] {done}/{total}", "#".repeat(filled), " ".repeat(BAR_WIDTH - filled));
+        let text = match phase {
+            Phase::Starting => "starting the test command".to_owned(),
+            Phase::Recording => format!("recording tests   {bar}"),
+            Phase::Injecting => format!("injecting faults  {bar}, alarms: {alarms}"),
+        };
+        self.line.show(&text);
+        if !std::io::stderr().is_terminal() && self.logged.elapsed() >= LOG_EVERY {
+            self.logged = Instant::now();
+            eprintln!("{text}");
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The worlds in which `squall test` runs a suite: a node, the services of a scenario, and a machine for the tests.
+//! `squall-suite` does the rest.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddrV4;
+use std::pin::pin;
+use std::rc::Rc;
+
+use futures_util::future::{Either, select};
+use squall_clock::Nanos;
+use squall_commands::Flag;
+use squall_commands::table::{CommandLookup, CommandTable};
+use squall_guest::{Halt, HaltKind};
+use squall_resp::{Args, Value};
+use squall_sim::{Client, Latency, LinkChange, SimHost, Span, Testbed, World, WorldOptions};
+use squall_suite::campaign::{Worker, Worlds};
+use squall_suite::command::Definition;
+use squall_suite::session::Stage;
+
+use crate::format::access::DEFAULT_PORT;
+use crate::format::file::Scenario;
+use crate::format::programs::{PROGRAM, ProgramSpec};
+use crate::guests::suite_machine::RedisRoute;
+use crate::guests::{GuestSetup, Guests};
+use crate::nodes::sampler::Samples;
+use crate::programs::{Services, environment};
+use crate::run::operator::run_on_machine;
+use crate::run::program::{Guest, ProgramEnd};
+use crate::run::runner::Runner;
+use crate::run::start_order::start_in_order;
+
+const ONE_NODE: &str = "[[node]]\nname = \"redis\"\n";
+/// These differ from shell to shell, and would shift the memory of the suite's processes.
+const SHELL_VARIABLES: [&str; 4] = ["_", "OLDPWD", "SHLVL", "PWD"];
+const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
+/// Collecting a large suite computes for long without a system call.
+const STUCK_AFTER: Span = Span(Nanos::from_secs(30));
+
+/// All that a world for a suite is made from.
+#[derive(Clone)]
+pub struct SuiteWorlds {
+    /// It has neither faults nor the suite among its programs.
+    scenario: Scenario,
+    suite: ProgramSpec,
+    repair: Option<String>,
+    /// The user's environment. Unlike other programs, a test command gets all of it.
+    variables: BTreeMap<String, String>,
+    seed: u64,
+}
+
+/// What `squall test` was asked for.
+pub struct SuiteRequest {
+    /// A line for the shell.
+    pub command: String,
+    pub repair: Option<String>,
+    pub scenario: Option<Scenario>,
+    /// The binary of a real server.
+    pub server: Option<String>,
+    pub seed: u64,
+}
+
+impl SuiteWorlds {
+    /// The error says what the scenario has that `squall test` cannot work with.
+    pub fn new(request: SuiteRequest) -> Result<SuiteWorlds, String> {
+        let plain = Scenario::read("the default scenario", ONE_NODE).map_err(|error| error.to_string())?;
+        let mut scenario = request.scenario.unwrap_or_else(|| plain.clone());
+        if scenario.nodes.is_empty() {
+            scenario.nodes = plain.nodes;
+        }
+        let primary = scenario.first_primary().name.clone();
+        if scenario.elects_primaries() || !scenario.sites.is_empty() || scenario.has_shards() {
+            return Err(
+                "a suite runs against one server, without a cluster, a group, sentinels, sites or shards"
+                    .to_owned(),
+            );
+        }
+        if scenario.prefers_tls(&primary) {
+            return Err(
+                "a suite needs a port without TLS, since the faults have to read its commands".to_owned()
+            );
+        }
+        if let Some(server) = request.server {
+            scenario.binaries = vec![server];
+            scenario.nodes.iter_mut().for_each(|node| node.get_mut().binary = None);
+        }
+        // As with --exec, the command takes the place of the program that has no name.
+        let named = scenario.programs.iter().position(|spec| spec.get_ref().name == PROGRAM);
+        let mut suite = ProgramSpec {
+            stuck_after: STUCK_AFTER,
+            ..ProgramSpec::new("suite.squall", &request.command, None)
+        };
+        suite.env =
+            named.map(|position| scenario.programs.remove(position).into_inner().env).unwrap_or_default();
+        scenario.faults.clear();
+        scenario.random_faults = None;
+        scenario.endpoint = None;
+        // Nobody looks at the samples of the nodes.
+        scenario.observe.every = Span::from_secs(3_600);
+        scenario.observe.digest_every = scenario.observe.every;
+        let variables = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let variables = variables.filter(|(name, _)| !SHELL_VARIABLES.contains(&name.as_str())).collect();
+        Ok(SuiteWorlds { scenario, suite, repair: request.repair, variables, seed: request.seed })
+    }
+
+    async fn play(self, world: World, setup: GuestSetup, worker: Worker) -> Result<(), Halt> {
+        let guests = Guests::new(&world, &self.scenario, setup)?;
+        let samples = Samples::new(&self.scenario.observe);
+        let runner = Runner::with_guests(world.clone(), &self.scenario, &samples, Some(guests.clone()));
+        let work = pin!(self.serve(&world, &guests, &runner.guests, worker));
+        match select(work, pin!(guests.halted())).await {
+            Either::Left((result, _)) => result.map_err(|text| Halt { kind: HaltKind::CannotRun, text }),
+            Either::Right(_) => guests.record().halt.map_or(Ok(()), Err),
+        }
+    }
+
+    async fn serve(
+        &self,
+        world: &World,
+        guests: &Guests,
+        services: &[Rc<dyn Guest>],
+        worker: Worker,
+    ) -> Result<(), String> {
+        let primary = &self.scenario.first_primary().name;
+        let node = world.machine_by_name(primary).ok_or("the node has no machine")?;
+        let address = world.address_of(primary);
+        let proxy = world.add_machine("proxy.squall");
+        // The data is read after each request, and that must not slow the tests down.
+        let adjacent =
+            LinkChange { latency: Some(Latency::Fixed(Span::from_micros(1))), ..LinkChange::default() };
+        world.change_link(proxy, node, &adjacent);
+        world.change_link(node, proxy, &adjacent);
+        let name = primary.clone();
+        if !run_on_machine(world, proxy, move |host| answers(host, name.clone())).await {
+            return Err(format!("the node `{primary}` does not answer"));
+        }
+        self.start_services(world, services).await?;
+
+        let mut ports = vec![DEFAULT_PORT, address.port];
+        ports.dedup();
+        let direct = RedisRoute {
+            node,
+            ports: ports.clone(),
+            destination: SocketAddrV4::new(world.address(node), address.port),
+        };
+        let machine =
+            |spec: &ProgramSpec, route| guests.suite_machine(spec, self.environment(world, spec), route);
+        let suite = machine(&self.suite, direct.through(world.address(proxy)));
+        let repair = self.repair.as_ref().map(|command| {
+            machine(
+                &ProgramSpec { name: "repair.squall".to_owned(), run: command.clone(), ..self.suite.clone() },
+                direct,
+            )
+        });
+        let has_services = services.iter().any(|service| service.is_background());
+        run_on_machine(world, proxy, move |host| {
+            worker.clone().serve(Stage {
+                host,
+                node: address.clone(),
+                redis_ports: ports.clone(),
+                has_services,
+                define,
+                suite: Rc::clone(&suite),
+                repair: repair.clone(),
+            })
+        })
+        .await;
+        Ok(())
+    }
+
+    /// Completes when the services are ready, and all other programs, such as migrations, have ended well.
+    async fn start_services(&self, world: &World, programs: &[Rc<dyn Guest>]) -> Result<(), String> {
+        let order = start_in_order(world, &self.scenario, programs).await;
+        let deadline = world.now() + self.scenario.recovery.within.0;
+        let is_unfinished = |program: &Rc<dyn Guest>| !program.is_background() && !program.has_ended();
+        while order.is_ok() && programs.iter().any(is_unfinished) && world.now() < deadline {
+            world.sleep(POLL_INTERVAL).await;
+        }
+        for program in programs.iter().filter(|program| program.has_started() && !program.is_ready()) {
+            program.stop();
+            let run = program.result();
+            if run.end != ProgramEnd::Passed {
+                return Err(run.failure().unwrap_or_default());
+            }
+        }
+        order
+    }
+
+    fn environment(&self, world: &World, spec: &ProgramSpec) -> BTreeMap<String, String> {
+        let mut variables = self.variables.clone();
+        // A password in the user's shell is that of another server.
+        variables.remove("REDIS_PASSWORD");
+        variables.extend(environment(world, &self.scenario, &Services::default(), (&spec.name, spec)));
+        variables.insert("npm_config_update_notifier".to_owned(), "false".to_owned());
+        variables
+    }
+}
+
+impl Worlds for SuiteWorlds {
+    fn open(&self, worker: Worker) -> Result<(), Halt> {
+        let setup = GuestSetup::find(&self.scenario, self.seed, false)?;
+        let options = WorldOptions { untraced: true, ..WorldOptions::default() };
+        let own = self.clone();
+        match squall_sim::run(self.seed, options, move |world| own.play(world, setup, worker)) {
+            Ok(run) => run.outcome,
+            Err(failure) => {
+                Err(Halt { kind: HaltKind::CannotRun, text: format!("the simulation has failed: {failure}") })
+            }
+        }
+    }
+}
+
+/// Waits until the node has started.
+async fn answers(host: SimHost, node: String) -> bool {
+    let mut client = Client::logged_in(&host, vec![host.world().address_of(&node)], Nanos::from_secs(1));
+    for _ in 0..1_000 {
+        if matches!(client.call(&[b"PING"]).await, Ok(Value::Simple(_))) {
+            return true;
+        }
+        host.world().sleep(POLL_INTERVAL).await;
+    }
+    false
+}
+
+/// What the server's command table says about a command.
+fn define(args: Args<'_>) -> Definition {
+    let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return Definition::default() };
+    let keys = if row.command.accepts(args.len()) { row.command.find_keys(args) } else { None };
+    Definition {
+        name: &row.full_name,
+        writes: row.command.flags.has(Flag::Write),
+        reads: row.command.flags.has(Flag::ReadOnly),
+        may_block: row.command.flags.has(Flag::Blocking),
+        keys: keys.unwrap_or_default().iter().map(|key| key.index).collect(),
+    }
+}

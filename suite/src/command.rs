@@ -1,0 +1,203 @@
+//! One command of a client, with its reply.
+
+use std::fmt;
+
+use bytes::Bytes;
+use squall_resp::{Args, Value};
+
+use crate::data::Key;
+use crate::mask::{masked, one_line, shown};
+
+const WORDS_SHOWN_MAX: usize = 7;
+const ELEMENTS_SHOWN_MAX: usize = 4;
+
+/// What the server's command table says about a command.
+#[derive(Clone, Debug, Default)]
+pub struct Definition {
+    /// In lower case, with its subcommand: `get`, `script|load`. Empty if the command is unknown.
+    pub name: &'static str,
+    pub writes: bool,
+    pub reads: bool,
+    pub may_block: bool,
+    /// The positions of its keys among its words.
+    pub keys: Vec<usize>,
+}
+
+/// Looks a command up in the command table.
+pub type Define = fn(Args<'_>) -> Definition;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Access {
+    Read,
+    Write,
+    /// It may read and write, also keys that it does not name.
+    Script,
+    Publish,
+    Subscribe,
+    /// It touches no data itself, but a replay needs it: MULTI, WATCH, SCRIPT LOAD and the like.
+    Support,
+    /// A greeting, PING, INFO and the like. These are neither recorded nor shown, so passwords stay out of reports.
+    None,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Command {
+    pub(crate) name: &'static str,
+    pub(crate) words: Vec<Bytes>,
+    pub(crate) access: Access,
+    pub(crate) keys: Vec<Key>,
+    pub(crate) blocks: bool,
+    /// In a transaction, its part of the reply to EXEC.
+    pub(crate) reply: Option<Value>,
+}
+
+impl Command {
+    pub(crate) fn parse(args: Args<'_>, database: u32, define: Define) -> Command {
+        let definition = define(args);
+        let words: Vec<Bytes> = args.iter().map(Bytes::copy_from_slice).collect();
+        let access = match definition.name {
+            "eval" | "evalsha" | "fcall" => Access::Script,
+            "publish" | "spublish" => Access::Publish,
+            "subscribe" | "psubscribe" | "ssubscribe" => Access::Subscribe,
+            "multi" | "exec" | "discard" | "watch" | "unwatch" | "script|load" => Access::Support,
+            _ if definition.writes => Access::Write,
+            _ if definition.reads => Access::Read,
+            _ => Access::None,
+        };
+        let names = definition.keys.iter().filter_map(|position| words.get(*position));
+        let keys = names.map(|name| Key { database, name: name.clone() }).collect();
+        let mut command = Command { name: definition.name, words, access, keys, blocks: false, reply: None };
+        command.blocks = match command.name {
+            "xread" | "xreadgroup" => command.has_option("BLOCK"),
+            "wait" | "waitaof" => true,
+            _ => definition.may_block,
+        };
+        command
+    }
+
+    pub(crate) fn has_option(&self, option: &str) -> bool {
+        self.words.iter().skip(1).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
+    }
+
+    pub(crate) fn may_write(&self) -> bool {
+        matches!(self.access, Access::Write | Access::Script)
+    }
+
+    /// Whether it may change keys other than those that it names.
+    pub(crate) fn has_hidden_keys(&self) -> bool {
+        self.access == Access::Script
+            || self.access == Access::Write && (self.keys.is_empty() || matches!(self.name, "move" | "copy"))
+    }
+
+    /// The confirmations of subscriptions are not replies: there is one for each channel.
+    pub(crate) fn expects_reply(&self) -> bool {
+        self.access != Access::Subscribe && !self.name.ends_with("unsubscribe")
+    }
+
+    /// A client loads a missing script and sends its command again. Whether that happens depends on who came first.
+    pub(crate) fn lacked_script(&self) -> bool {
+        matches!(&self.reply, Some(Value::Error(error)) if error.starts_with("NOSCRIPT"))
+    }
+
+    /// Its name, where EVAL and EVALSHA count as one for the same reason.
+    pub(crate) fn stable_name(&self) -> &'static str {
+        if self.name == "evalsha" { "eval" } else { self.name }
+    }
+
+    /// Whether its reply has any content: it is not nil, zero, an empty list or an error.
+    pub(crate) fn found_something(&self) -> bool {
+        self.reply.as_ref().is_some_and(has_content)
+    }
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (position, word) in self.words.iter().enumerate().take(WORDS_SHOWN_MAX) {
+            match position {
+                0 => f.write_str(&shown(word).to_uppercase())?,
+                1 if self.name.starts_with("eval") => f.write_str(" <script>")?,
+                _ => write!(f, " {}", shown(word))?,
+            }
+        }
+        if self.words.len() > WORDS_SHOWN_MAX {
+            f.write_str(" …")?;
+        }
+        Ok(())
+    }
+}
+
+/// Gives each command its reply. The commands of a transaction get their parts of the reply to EXEC.
+pub(crate) fn assign_replies(commands: &mut [Command], replies: Vec<Value>) {
+    for (command, reply) in commands.iter_mut().filter(|command| command.expects_reply()).zip(replies) {
+        command.reply = Some(reply);
+    }
+    let mut first_queued = None;
+    for position in 0..commands.len() {
+        if commands[position].name == "multi" {
+            first_queued = Some(position + 1);
+        } else if commands[position].name == "exec"
+            && let Some(first) = first_queued.take()
+            && let Some(Value::Array(parts)) = commands[position].reply.clone()
+        {
+            for (command, part) in commands[first..position].iter_mut().zip(parts) {
+                command.reply = Some(part);
+            }
+            commands[position].reply = Some(Value::Simple("OK".to_owned()));
+        }
+    }
+}
+
+/// The elements of a reply. A map gives its keys and values in turn, as in RESP2.
+pub(crate) fn elements(value: &Value) -> Vec<&Value> {
+    match value {
+        Value::Array(elements) | Value::Set(elements) | Value::Push(elements) => elements.iter().collect(),
+        Value::Map(pairs) => pairs.iter().flat_map(|(key, value)| [key, value]).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The strings and numbers in a reply, however deep they lie.
+pub(crate) fn leaves(value: &Value) -> Vec<Bytes> {
+    match value {
+        Value::Bulk(bytes) => vec![bytes.clone()],
+        Value::Simple(text) | Value::Error(text) | Value::BigNumber(text) | Value::Verbatim { text, .. } => {
+            vec![text.clone().into()]
+        }
+        Value::Integer(number) => vec![number.to_string().into()],
+        Value::Double(number) => vec![number.to_string().into()],
+        Value::Boolean(truth) => vec![truth.to_string().into()],
+        Value::Null => Vec::new(),
+        _ => elements(value).into_iter().flat_map(leaves).collect(),
+    }
+}
+
+/// The same, masked and sorted, for comparing the replies of two runs.
+pub(crate) fn masked_leaves(value: &Value) -> Vec<Vec<u8>> {
+    let mut leaves: Vec<Vec<u8>> = leaves(value).iter().map(|leaf| masked(leaf)).collect();
+    leaves.sort();
+    leaves
+}
+
+fn has_content(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Integer(0) | Value::Error(_) => false,
+        Value::Array(_) | Value::Set(_) | Value::Map(_) => elements(value).into_iter().any(has_content),
+        _ => true,
+    }
+}
+
+pub(crate) fn reply_text(value: &Value) -> String {
+    match value {
+        Value::Null => "nil".to_owned(),
+        Value::Array(_) | Value::Set(_) | Value::Push(_) | Value::Map(_) => {
+            let all = elements(value);
+            let mut texts: Vec<String> =
+                all.iter().take(ELEMENTS_SHOWN_MAX).map(|it| reply_text(it)).collect();
+            if all.len() > ELEMENTS_SHOWN_MAX {
+                texts.push("…".to_owned());
+            }
+            one_line(&format!("[{}]", texts.join(", ")), 80)
+        }
+        _ => shown(&leaves(value).concat()),
+    }
+}

@@ -1,0 +1,84 @@
+//! The faults that a run of a test can get. A run gets at most one.
+
+use bytes::Bytes;
+
+use crate::data::Key;
+use crate::recording::{Label, Request};
+
+#[derive(Clone, Debug)]
+pub(crate) enum Fault {
+    /// The connection is reset before the server sees this request.
+    Reset(Label),
+    /// The connection is reset after the server has executed this request.
+    LostReply(Label),
+    /// A process runs the replay and dies. Time passes, and then the real operation runs as the restart.
+    Crash {
+        operation: String,
+        replay: Replay,
+        /// These expire whatever their TTL is.
+        leases: Vec<Key>,
+        /// The application's clean-up runs before the restart.
+        repairs: bool,
+    },
+    /// A second client runs `head` before the real operation begins, and `tail` after it has ended. Without a tail, this
+    /// is the serial run with which races are compared.
+    Around { operation: String, head: Replay, tail: Replay },
+    /// The real operation is held before this request, while a second client runs the replay.
+    Race {
+        hold: Label,
+        replay: Replay,
+        /// The lease that expires during the hold.
+        lease: Option<Key>,
+        /// The real operation begins with the data that this earlier operation began with.
+        rewind_to: Option<String>,
+    },
+    /// Before this request releases the lock, its lease ends and another client takes it.
+    NextHolder { release: Label, lock: Key },
+    /// A consumer loses its connection just before this request writes what it waits for.
+    Disconnect { write: Label, consumer: Consumer },
+}
+
+/// Recorded requests, to be sent again.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replay {
+    pub(crate) requests: Vec<Request>,
+    /// An invalidation goes on in the same way whether or not the entry was there.
+    pub(crate) ignores_deletions: bool,
+}
+
+/// A background thread or task that waits for data.
+#[derive(Clone, Debug)]
+pub(crate) struct Consumer {
+    /// Its request in the recording: a subscription, or the read that brought the data.
+    pub(crate) request: Request,
+    /// The masked strings of the reply to that read.
+    pub(crate) payload: Vec<Bytes>,
+}
+
+impl Fault {
+    /// The request at which it comes, unless it comes at the beginning of an operation.
+    pub(crate) fn trigger(&self) -> Option<&Label> {
+        match self {
+            Fault::Reset(label)
+            | Fault::LostReply(label)
+            | Fault::Race { hold: label, .. }
+            | Fault::NextHolder { release: label, .. }
+            | Fault::Disconnect { write: label, .. } => Some(label),
+            Fault::Crash { .. } | Fault::Around { .. } => None,
+        }
+    }
+
+    /// The operation that it hits.
+    pub(crate) fn operation(&self) -> Option<&str> {
+        match self {
+            Fault::Crash { operation, .. } | Fault::Around { operation, .. } => Some(operation),
+            _ => self.trigger()?.operation.as_deref(),
+        }
+    }
+
+    /// With a replay, the real operation has to announce its beginning. It then gets fresh entropy, so that its tokens
+    /// differ from the replay's as those of two processes would.
+    pub(crate) fn has_replay(&self) -> bool {
+        matches!(self, Fault::Crash { .. } | Fault::Around { .. } | Fault::Race { .. })
+    }
+}

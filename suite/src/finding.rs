@@ -1,0 +1,170 @@
+//! The seven rules, and what is reported when one is broken.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::compare::Mismatch;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Rule {
+    DoubledWrite,
+    SilentFailure,
+    PartialOperation,
+    MissingTtl,
+    Race,
+    ForeignUnlock,
+    Stall,
+}
+
+impl Rule {
+    pub const ALL: [Rule; 7] = [
+        Rule::DoubledWrite,
+        Rule::SilentFailure,
+        Rule::PartialOperation,
+        Rule::MissingTtl,
+        Rule::Race,
+        Rule::ForeignUnlock,
+        Rule::Stall,
+    ];
+
+    /// Its name in a sentence.
+    pub fn name(self) -> &'static str {
+        match self {
+            Rule::DoubledWrite => "doubled write",
+            Rule::SilentFailure => "silent failure",
+            Rule::PartialOperation => "partial operation",
+            Rule::MissingTtl => "missing TTL",
+            Rule::Race => "race",
+            Rule::ForeignUnlock => "foreign unlock",
+            Rule::Stall => "stall",
+        }
+    }
+
+    /// Its name in options and files: `missing-ttl`.
+    pub fn id(self) -> String {
+        self.name().to_lowercase().replace(' ', "-")
+    }
+
+    /// Whether it has to know the bounds of operations.
+    pub fn needs_plugin(self) -> bool {
+        !matches!(self, Rule::MissingTtl | Rule::ForeignUnlock | Rule::Stall)
+    }
+}
+
+impl FromStr for Rule {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Rule, String> {
+        Rule::ALL.into_iter().find(|rule| rule.id() == text).ok_or_else(|| {
+            format!(
+                "`{}` is no rule; the rules are {}",
+                text.escape_debug(),
+                Rule::ALL.map(Rule::id).join(", ")
+            )
+        })
+    }
+}
+
+/// A rule, or a rule in one function: `race` or `race:add_points`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Selector {
+    pub rule: Rule,
+    pub function: Option<String>,
+}
+
+impl Selector {
+    pub fn matches(&self, cause: &Cause) -> bool {
+        self.rule == cause.rule && self.function.as_ref().is_none_or(|function| *function == cause.function)
+    }
+}
+
+impl FromStr for Selector {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Selector, String> {
+        match text.split_once(':') {
+            Some((rule, function)) => {
+                Ok(Selector { rule: rule.parse()?, function: Some(function.to_owned()) })
+            }
+            None => Ok(Selector { rule: text.parse()?, function: None }),
+        }
+    }
+}
+
+/// The identity of a finding. It has no line number, so that it outlasts edits.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Cause {
+    /// Empty where no function of the project is to blame.
+    pub file: String,
+    /// A function; or a client library, if its retries are the cause; or, without a plugin, a family of keys.
+    pub function: String,
+    pub rule: Rule,
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.rule.id(), self.function)
+    }
+}
+
+/// A line of the project's code.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SourceLine {
+    pub file: String,
+    pub line: u32,
+}
+
+impl fmt::Display for SourceLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
+/// One step on the way to the harm.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// A request with its reply.
+    Request { source: Option<SourceLine>, text: String },
+    /// The fault, or what follows from it.
+    Event(String),
+}
+
+/// Data that is wrong, beside what it should be.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WrongData {
+    pub mismatch: Mismatch,
+    /// The run that has the expected data, such as "Without the fault".
+    pub reference: &'static str,
+}
+
+impl fmt::Display for WrongData {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Mismatch { place, found, expected } = &self.mismatch;
+        write!(f, "{place} is {found}. {}, it is {expected}.", self.reference)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Finding {
+    pub cause: Cause,
+    /// The harm in a few words.
+    pub title: &'static str,
+    pub steps: Vec<Step>,
+    pub wrong: Vec<WrongData>,
+    pub remedy: &'static str,
+    /// The test in which it was seen. Without a plugin, this is empty.
+    pub test: String,
+    /// The functions in which it was seen, if the cause is a client library.
+    pub functions: BTreeSet<String>,
+    /// The number of points at which a fault has shown it.
+    pub alarms: usize,
+    /// The file of accepted findings lists it.
+    pub is_accepted: bool,
+}
+
+impl Finding {
+    pub fn headline(&self) -> String {
+        format!("{} in {}: {}", self.cause.rule.name(), self.cause.function, self.title)
+    }
+}

@@ -1,0 +1,125 @@
+//! Hides what differs between two correct runs: random identifiers and times. It also turns bytes into text for people.
+
+const ID: &[u8] = b"<id>";
+const TIME: &[u8] = b"<time>";
+/// Shorter runs of hexadecimal digits are too often words or numbers.
+const HEX_DIGITS_MIN: usize = 16;
+/// The seconds since 1970 that count as a time: from 2017 to 2039.
+const EPOCH_SECONDS: std::ops::Range<u64> = 1_500_000_000..2_200_000_000;
+const CHARACTERS_SHOWN_MAX: usize = 60;
+
+/// The text with `<id>` for each UUID or long hexadecimal number, and `<time>` for each ISO time, epoch time or stream ID.
+pub fn masked(text: &[u8]) -> Vec<u8> {
+    let mut result = Vec::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(&first) = rest.first() {
+        let (replacement, len) = if !first.is_ascii_hexdigit() {
+            (&rest[..1], 1)
+        } else if let Some(len) = shape_len(rest, b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx") {
+            (ID, len)
+        } else if let Some(len) = iso_time_len(rest).or_else(|| epoch_time_len(rest)) {
+            (TIME, len)
+        } else if run_len(rest, u8::is_ascii_hexdigit) >= HEX_DIGITS_MIN {
+            (ID, run_len(rest, u8::is_ascii_hexdigit))
+        } else {
+            // A number is taken whole, so that no time is found in its middle.
+            let len = run_len(rest, u8::is_ascii_digit).max(1);
+            (&rest[..len], len)
+        };
+        result.extend(replacement);
+        rest = &rest[len..];
+    }
+    result
+}
+
+/// Whether the text contains a random identifier or a time.
+pub fn is_generated(text: &[u8]) -> bool {
+    masked(text) != text
+}
+
+/// The runs of letters and digits in a text.
+pub(crate) fn tokens(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| !byte.is_ascii_alphanumeric()).filter(|token| !token.is_empty())
+}
+
+/// What keys of one kind have in common: `user:7:cart` and `user:12:cart` both give `user:#:cart`.
+pub(crate) fn family(key: &[u8]) -> Vec<u8> {
+    let mut family = masked(key);
+    family.iter_mut().filter(|byte| byte.is_ascii_digit()).for_each(|byte| *byte = b'#');
+    family.dedup_by(|one, other| *one == b'#' && *other == b'#');
+    family
+}
+
+/// A key or value as a short line of text. It is masked, so that a finding reads the same in each run.
+pub fn shown(bytes: &[u8]) -> String {
+    let masked = masked(bytes);
+    match std::str::from_utf8(&masked) {
+        Ok("") => "\"\"".to_owned(),
+        Ok(text) => one_line(text, CHARACTERS_SHOWN_MAX),
+        Err(_) => format!("<{} bytes>", bytes.len()),
+    }
+}
+
+/// The beginning of a text, without characters that a terminal would obey.
+pub fn one_line(text: &str, characters_max: usize) -> String {
+    let mut line = String::new();
+    for (count, character) in text.chars().enumerate() {
+        if count == characters_max {
+            line.push('…');
+            break;
+        }
+        if character.is_control() {
+            line.extend(character.escape_default());
+        } else {
+            line.push(character);
+        }
+    }
+    line
+}
+
+fn run_len(text: &[u8], belongs: fn(&u8) -> bool) -> usize {
+    text.iter().take_while(|byte| belongs(byte)).count()
+}
+
+/// The length of `shape`, if the text begins like it. `9` stands for a digit, `x` for a hexadecimal one, and `T` also for
+/// a space.
+fn shape_len(text: &[u8], shape: &[u8]) -> Option<usize> {
+    let fits = |(byte, wanted): (&u8, &u8)| match wanted {
+        b'9' => byte.is_ascii_digit(),
+        b'x' => byte.is_ascii_hexdigit(),
+        b'T' => matches!(byte, b'T' | b' '),
+        _ => byte == wanted,
+    };
+    text.get(..shape.len())?.iter().zip(shape).all(fits).then_some(shape.len())
+}
+
+/// The length of a separator with the digits behind it, or zero.
+fn suffix_len(text: &[u8], separator: u8) -> usize {
+    match text.split_first() {
+        Some((first, rest)) if *first == separator && rest.first().is_some_and(u8::is_ascii_digit) => {
+            1 + run_len(rest, u8::is_ascii_digit)
+        }
+        _ => 0,
+    }
+}
+
+fn iso_time_len(text: &[u8]) -> Option<usize> {
+    let len = shape_len(text, b"9999-99-99T99:99:99")?;
+    Some(len + suffix_len(&text[len..], b'.'))
+}
+
+/// Seconds, milliseconds, microseconds or nanoseconds, with a fraction or with the sequence number of a stream ID.
+fn epoch_time_len(text: &[u8]) -> Option<usize> {
+    let digits = run_len(text, u8::is_ascii_digit);
+    if ![10, 13, 16, 19].contains(&digits) {
+        return None;
+    }
+    // The digits may be the beginning of a random identifier.
+    let hex_digits = run_len(text, u8::is_ascii_hexdigit);
+    let seconds: u64 = std::str::from_utf8(&text[..10]).ok()?.parse().ok()?;
+    if !EPOCH_SECONDS.contains(&seconds) || hex_digits > digits && hex_digits >= HEX_DIGITS_MIN {
+        return None;
+    }
+    let sequence = if digits == 13 { suffix_len(&text[digits..], b'-') } else { 0 };
+    Some(digits + sequence.max(suffix_len(&text[digits..], b'.')))
+}

@@ -1,0 +1,128 @@
+//! Recognises the common uses of keys in a recording: locks, leases, counters of IDs, and entries of a cache.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_resp::Value;
+
+use crate::command::{Access, Command};
+use crate::data::Key;
+use crate::mask::tokens;
+use crate::recording::{Operation, Recording, Request};
+
+const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
+const ID_WORDS: [&str; 10] =
+    ["id", "ids", "nextid", "lastid", "next", "seq", "sequence", "serial", "fence", "fencing"];
+
+/// A key that one operation creates and deletes.
+#[derive(Clone, Debug)]
+pub(crate) struct Transient {
+    pub(crate) key: Key,
+    /// The positions of the two requests in the recording.
+    pub(crate) created: usize,
+    pub(crate) deleted: usize,
+    /// It had a TTL, so it would have gone by itself.
+    pub(crate) is_lease: bool,
+}
+
+/// Whether a word of the key's name says that it is a lock.
+pub fn has_lock_name(key: &[u8]) -> bool {
+    let mut words = key.split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| {
+        word.ends_with(b"Lock") || LOCK_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    })
+}
+
+/// Whether the request creates the key only if it is missing, as one takes a lock.
+pub(crate) fn claims(request: &Request, key: &Key) -> bool {
+    request.commands.iter().filter(|command| command.keys.contains(key)).any(|command| {
+        command.name == "setnx"
+            || command.name == "set" && command.has_option("NX")
+            || command.access == Access::Script && has_lock_name(&key.name)
+    })
+}
+
+pub(crate) fn transients(recording: &Recording, operation: &Operation) -> Vec<Transient> {
+    let mut created: BTreeMap<&Key, usize> = BTreeMap::new();
+    let mut transients = Vec::new();
+    for &position in &operation.requests {
+        for change in &recording.requests[position].changes {
+            if change.creates() {
+                created.insert(&change.key, position);
+            } else if change.deletes()
+                && let Some(created) = created.remove(&change.key)
+            {
+                let key = change.key.clone();
+                transients.push(Transient { key, created, deleted: position, is_lease: change.had_ttl() });
+            }
+        }
+    }
+    transients
+}
+
+pub(crate) fn leases(recording: &Recording, operation: &Operation) -> Vec<Key> {
+    transients(recording, operation).into_iter().filter(|it| it.is_lease).map(|it| it.key).collect()
+}
+
+/// The keys from which the operation draws IDs: it counts them up by one, and then writes the number elsewhere. An ID
+/// may be written in another form, such as base 62, so the name of the counter counts too.
+pub(crate) fn id_counters(recording: &Recording, operation: &Operation) -> BTreeSet<Key> {
+    let commands: Vec<&Command> = recording.requests_of(operation).flat_map(|it| &it.commands).collect();
+    let mut counters = BTreeSet::new();
+    for (position, command) in commands.iter().enumerate() {
+        let counts_one = command.name == "incr"
+            || matches!(command.name, "incrby" | "hincrby")
+                && command.words.last().is_some_and(|by| by == "1");
+        let Some(Value::Integer(number)) = command.reply.as_ref().filter(|_| counts_one) else { continue };
+        let number = number.to_string();
+        let is_stored = commands[position + 1..].iter().any(|later| stores(later, number.as_bytes()));
+        let mut words = command.words[1..].iter().flat_map(|word| tokens(word));
+        let has_id_name =
+            words.any(|word| ID_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())));
+        if is_stored || has_id_name {
+            counters.extend(command.keys.iter().cloned());
+        }
+    }
+    counters
+}
+
+/// Amounts, scores and the like are small numbers too, but no IDs.
+fn stores(command: &Command, number: &[u8]) -> bool {
+    let has_number = |word: &[u8]| tokens(word).any(|token| token == number);
+    let has_only_amounts =
+        ["incr", "decr", "expire", "trim", "lrem"].iter().any(|it| command.name.contains(it));
+    let first_value = if command.access == Access::Script { 3 } else { 2 };
+    command.may_write()
+        && (command.keys.iter().any(|key| has_number(&key.name))
+            || !has_only_amounts && command.words.iter().skip(first_value).any(|word| has_number(word)))
+}
+
+/// The keys that the operation reads in vain and then creates, each with the position of the write. These are entries of
+/// a cache, or the first write of a read-modify-write cycle.
+pub(crate) fn writes_after_a_miss(recording: &Recording, operation: &Operation) -> Vec<(Key, usize)> {
+    let mut read: BTreeSet<&Key> = BTreeSet::new();
+    let mut writes = Vec::new();
+    for &position in &operation.requests {
+        let request = &recording.requests[position];
+        let created = request.changes.iter().filter(|change| change.creates() && read.contains(&change.key));
+        writes.extend(created.map(|change| (change.key.clone(), position)));
+        read.extend(request.keys_read());
+    }
+    writes
+}
+
+/// The entries of a cache that the operation fills. It is no harm if one of these is not written.
+pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<Key> {
+    let is_fill = |(key, position): &(Key, usize)| {
+        let write = &recording.requests[*position];
+        // A cache writes only after a miss. A line that also overwrites holds the only copy of its data.
+        let mut same_line =
+            recording.requests.iter().filter(|it| it.label.signature == write.label.signature);
+        let overwrites = same_line.any(|it| it.changes.iter().any(|change| !change.creates()));
+        let expires = operation.after.as_ref().and_then(|data| data.get(key)).is_some_and(|it| it.has_ttl());
+        let mut later = recording.requests[*position..].iter().filter(|it| it.label.operation.is_some());
+        let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
+        let has_cache_name = key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache");
+        has_cache_name || !overwrites && (expires || is_invalidated)
+    };
+    writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
+}

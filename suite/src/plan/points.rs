@@ -1,0 +1,222 @@
+//! Finds the points of one recording at which a fault can do harm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_clock::Nanos;
+
+use super::consumers::consumer_points;
+use super::races::race_points;
+use crate::command::Access;
+use crate::data::Key;
+use crate::finding::Rule;
+use crate::mask::{is_generated, tokens};
+use crate::patterns::{claims, has_lock_name, id_counters};
+use crate::recording::{Operation, Recording, Request};
+
+/// Without a plugin, a TTL that follows its key within this time is taken to come from the same operation.
+const TTL_FOLLOWS_WITHIN: Nanos = Nanos::from_millis(5);
+/// A function with such a word in its name is meant to remove the locks of others.
+const BREAKS_LOCKS: [&str; 6] = ["force", "reset", "clear", "break", "flush", "purge"];
+
+/// The kinds of points, in the order in which they are tried at one line.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Kind {
+    /// The request leaves the key without the TTL that the neighbour gives it.
+    MissingTtl,
+    /// The process dies between the request and the neighbour.
+    Crash,
+    /// The same call runs between the neighbour, which reads, and the request, which writes.
+    Race,
+    /// The same, while the lease on the key ends.
+    Pause,
+    /// The operation runs inside a later one, which reads what it writes.
+    RaceWithNext,
+    /// A later operation invalidates the key before the request fills it.
+    StaleFill,
+    /// The request releases the lock that the neighbour has taken.
+    Unlock,
+    /// The neighbour waits in the background for what the request writes.
+    Consumer,
+    LostReply,
+    Reset,
+}
+
+/// A place in a recording, and the fault for it. Numbers are positions in the recording's requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Point {
+    pub(crate) kind: Kind,
+    pub(crate) request: usize,
+    pub(crate) neighbour: usize,
+    pub(crate) key: Option<Key>,
+    /// A request of the later operation that takes part.
+    pub(crate) partner: Option<usize>,
+}
+
+impl Kind {
+    /// The rules that it can show to be broken.
+    pub(crate) fn rules(self) -> &'static [Rule] {
+        match self {
+            Kind::MissingTtl => &[Rule::MissingTtl],
+            Kind::Crash => &[Rule::PartialOperation],
+            Kind::Race | Kind::Pause | Kind::RaceWithNext | Kind::StaleFill => &[Rule::Race],
+            Kind::Unlock => &[Rule::ForeignUnlock],
+            Kind::Consumer => &[Rule::Stall],
+            Kind::LostReply | Kind::Reset => &[Rule::DoubledWrite, Rule::SilentFailure, Rule::Stall],
+        }
+    }
+
+    /// The name of its fault in the summary.
+    pub(crate) fn fault_name(self) -> &'static str {
+        match self {
+            Kind::MissingTtl | Kind::Crash => "crash",
+            Kind::Race | Kind::RaceWithNext | Kind::StaleFill => "second client",
+            Kind::Pause | Kind::Unlock => "pause",
+            Kind::LostReply => "lost reply",
+            Kind::Reset | Kind::Consumer => "reset",
+        }
+    }
+}
+
+impl Point {
+    pub(super) fn between(kind: Kind, request: usize, neighbour: usize) -> Point {
+        Point { kind, request, neighbour, key: None, partner: None }
+    }
+
+    pub(super) fn on(self, key: &Key) -> Point {
+        Point { key: Some(key.clone()), ..self }
+    }
+
+    /// The same point in another recording of the test.
+    pub(crate) fn find_again(&self, own: &Recording, other: &Recording) -> Option<Point> {
+        points(other).into_iter().find(|point| {
+            point.kind == self.kind
+                && other.requests[point.request].label == own.requests[self.request].label
+                && other.requests[point.neighbour].label.signature
+                    == own.requests[self.neighbour].label.signature
+        })
+    }
+}
+
+pub(crate) fn points(recording: &Recording) -> Vec<Point> {
+    let mut points = Vec::new();
+    for (number, operation) in recording.operations.iter().enumerate() {
+        if recording.obstacle(operation).is_none() {
+            points.extend(missing_ttl_points(recording, &operation.requests));
+            points.extend(crash_points(recording, operation));
+            points.extend(race_points(recording, number));
+            points.extend(connection_points(recording, &operation.requests));
+        }
+    }
+    if !recording.has_plugin {
+        let all: Vec<usize> = (0..recording.requests.len()).collect();
+        let follows_at_once = |point: &Point| {
+            let delay =
+                recording.requests[point.neighbour].sent.since(recording.requests[point.request].sent);
+            delay <= TTL_FOLLOWS_WITHIN
+        };
+        points.extend(missing_ttl_points(recording, &all).into_iter().filter(follows_at_once));
+        // Only a hang can be judged, and a lost reply shows no other than a reset does.
+        points.extend(connection_points(recording, &all).into_iter().filter(|it| it.kind == Kind::Reset));
+    }
+    points.extend(unlock_points(recording));
+    points.extend(consumer_points(recording));
+    points
+}
+
+fn connection_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
+    let mut points = Vec::new();
+    for &position in requests {
+        let request = &recording.requests[position];
+        // Whoever waits for data is judged as a consumer, which has to get the next message.
+        let waits = request.has(Access::Subscribe) || request.blocks() && !request.found_something();
+        if waits || request.data_commands().next().is_none() {
+            continue;
+        }
+        if request.may_write() {
+            points.push(Point::between(Kind::LostReply, position, position));
+        }
+        points.push(Point::between(Kind::Reset, position, position));
+    }
+    points
+}
+
+/// A key that lived for ever before is no leak, so only keys count that are new or have just lost their TTL.
+fn missing_ttl_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
+    let mut unprotected: BTreeMap<&Key, usize> = BTreeMap::new();
+    let mut points = Vec::new();
+    for &position in requests {
+        for change in &recording.requests[position].changes {
+            if change.deletes() {
+                unprotected.remove(&change.key);
+            } else if change.leaves_ttl() {
+                let written = unprotected.remove(&change.key);
+                points
+                    .extend(written.map(|at| Point::between(Kind::MissingTtl, at, position).on(&change.key)));
+            } else if change.creates() || change.had_ttl() {
+                unprotected.insert(&change.key, position);
+            }
+        }
+    }
+    points
+}
+
+fn crash_points(recording: &Recording, operation: &Operation) -> Vec<Point> {
+    let counters = id_counters(recording, operation);
+    let ttl_points = missing_ttl_points(recording, &operation.requests);
+    let mut writes = operation.requests.clone();
+    writes.retain(|position| !recording.requests[*position].changes.is_empty());
+    let mut has_drawn_id = false;
+    let mut has_lasting_change = false;
+    let mut points = Vec::new();
+    for pair in writes.windows(2) {
+        for change in &recording.requests[pair[0]].changes {
+            let is_counter = counters.contains(&change.key);
+            has_drawn_id |= is_counter;
+            has_lasting_change |= !is_counter && !change.leaves_ttl();
+        }
+        // An ID that is never used shifts all later ones, which does no harm but defeats the comparison.
+        let leaves_only_a_gap = has_drawn_id && !has_lasting_change;
+        // The key that stays for ever is reported as a missing TTL, and one cause gets one finding.
+        let lacks_ttl = ttl_points.iter().any(|point| point.request == pair[0] && point.neighbour == pair[1]);
+        if !leaves_only_a_gap && !lacks_ttl {
+            points.push(Point::between(Kind::Crash, pair[0], pair[1]));
+        }
+    }
+    points
+}
+
+/// Taking and releasing a lock may be two operations, so this looks at the whole test.
+fn unlock_points(recording: &Recording) -> Vec<Point> {
+    let mut taken: BTreeMap<&Key, usize> = BTreeMap::new();
+    let mut points = Vec::new();
+    for (position, request) in recording.requests.iter().enumerate() {
+        for change in &request.changes {
+            if change.creates() && claims(request, &change.key) {
+                taken.insert(&change.key, position);
+            } else if change.deletes()
+                && let Some(taken_at) = taken.remove(&change.key)
+                && let Some(token) = change.before.as_ref().and_then(|entry| entry.text())
+                && change.had_ttl()
+                && releases(recording, &recording.requests[taken_at], request, &change.key, token)
+            {
+                points.push(Point::between(Kind::Unlock, position, taken_at).on(&change.key));
+            }
+        }
+    }
+    points
+}
+
+/// Whether the deletion of a key is the release of a lock by its holder.
+fn releases(recording: &Recording, taking: &Request, deletion: &Request, key: &Key, token: &[u8]) -> bool {
+    let operation = &deletion.label.operation;
+    if operation.is_some() && *operation == taking.label.operation {
+        return true;
+    }
+    // An entry of a cache is also added with NX, and anybody may delete it.
+    let is_lock = has_lock_name(&key.name) || is_generated(token) && tokens(token).count() <= 6;
+    let names_other_keys = deletion.keys().collect::<BTreeSet<_>>() != BTreeSet::from([key]);
+    let is_clean_up = names_other_keys && !deletion.has(Access::Script);
+    let mut functions = deletion.origin.frames.iter().map(|frame| frame.function.to_lowercase());
+    let is_deliberate = functions.any(|name| BREAKS_LOCKS.iter().any(|word| name.contains(word)));
+    is_lock && !is_clean_up && !is_deliberate && (operation.is_some() || !recording.has_plugin)
+}

@@ -1,0 +1,108 @@
+//! Finds the points at which a second client can get between a read and the write that depends on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::points::{Kind, Point};
+use crate::data::Key;
+use crate::patterns::{claims, transients, writes_after_a_miss};
+use crate::recording::{Operation, Recording};
+
+/// So many later operations are looked at for one that takes part.
+const PARTNERS_MAX: usize = 20;
+
+/// A read of a key, and a later change of it by the same operation.
+struct Cycle<'a> {
+    key: &'a Key,
+    read: usize,
+    write: usize,
+}
+
+/// The races of the operation with this number.
+pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
+    let operation = &recording.operations[number];
+    let cycles = cycles(recording, operation);
+    let transients = transients(recording, operation);
+    let mut points = Vec::new();
+    for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
+        // The earliest moment is the best, since the second client then finds the data as it was recorded.
+        let hold = first_write_after(recording, operation, cycle.read).unwrap_or(cycle.write);
+        points.push(Point { partner: Some(cycle.write), ..Point::between(Kind::Race, hold, cycle.read) });
+        let guards = transients.iter().filter(|it| it.created < cycle.read && hold < it.deleted);
+        let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));
+        points.extend(leases.map(|lease| Point::between(Kind::Pause, hold, cycle.read).on(&lease.key)));
+    }
+    for later in followers(recording, number) {
+        points.extend(race_with_next(recording, operation, later, &cycles));
+        points.extend(stale_fill(recording, operation, later));
+    }
+    points
+}
+
+fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>> {
+    let mut last_read: BTreeMap<&Key, usize> = BTreeMap::new();
+    let mut cycles = Vec::new();
+    for &position in &operation.requests {
+        let request = &recording.requests[position];
+        for change in &request.changes {
+            let read = last_read.remove(&change.key);
+            cycles.extend(read.map(|read| Cycle { key: &change.key, read, write: position }));
+        }
+        last_read.extend(request.keys_read().map(|key| (key, position)));
+    }
+    cycles
+}
+
+fn first_write_after(recording: &Recording, operation: &Operation, read: usize) -> Option<usize> {
+    let mut later = operation.requests.iter().copied().filter(|position| *position > read);
+    later.find(|position| !recording.requests[*position].changes.is_empty())
+}
+
+/// The later operations that begin with the data that this one has left. Only those can be moved into it.
+fn followers(recording: &Recording, number: usize) -> Vec<&Operation> {
+    let Some(left) = &recording.operations[number].after else { return Vec::new() };
+    let follows = |later: &&Operation| {
+        recording.obstacle(later).is_none()
+            && later.before.as_ref().is_some_and(|data| crate::data::changes(left, data).is_empty())
+    };
+    recording.operations[number + 1..].iter().take(PARTNERS_MAX).take_while(follows).collect()
+}
+
+/// The later operation has to be another call of the same function, or a cycle on the same key. Any other may rely on
+/// coming second.
+fn race_with_next(
+    recording: &Recording,
+    operation: &Operation,
+    later: &Operation,
+    own_cycles: &[Cycle<'_>],
+) -> Option<Point> {
+    let later_cycles = cycles(recording, later);
+    own_cycles.iter().find_map(|cycle| {
+        let signature = &recording.requests[cycle.read].label.signature;
+        let repeats_read = |position: &usize| {
+            let request = &recording.requests[*position];
+            request.label.signature == *signature && request.keys_read().any(|key| key == cycle.key)
+        };
+        let of_cycle = later_cycles.iter().find(|other| other.key == cycle.key).map(|other| other.read);
+        let later_read = of_cycle.or_else(|| later.requests.iter().copied().find(repeats_read))?;
+        let write = first_write_after(recording, operation, cycle.read)?;
+        let point = Point::between(Kind::RaceWithNext, write, cycle.read).on(cycle.key);
+        Some(Point { partner: Some(later_read), ..point })
+    })
+}
+
+/// The operation computes an entry from other keys, and the later one changes both such a key and the entry.
+fn stale_fill(recording: &Recording, operation: &Operation, later: &Operation) -> Option<Point> {
+    let changes = recording.requests_of(later).flat_map(|request| &request.changes);
+    let changed: BTreeSet<&Key> = changes.map(|change| &change.key).collect();
+    writes_after_a_miss(recording, operation).into_iter().find_map(|(key, write)| {
+        let reads_source = |position: &usize| {
+            recording.requests[*position].keys_read().any(|source| *source != key && changed.contains(source))
+        };
+        let read =
+            operation.requests.iter().copied().filter(|position| *position < write).rfind(reads_source)?;
+        let mut of_later = later.requests.iter().copied();
+        let invalidation =
+            of_later.find(|position| recording.requests[*position].change_of(&key).is_some())?;
+        Some(Point { partner: Some(invalidation), ..Point::between(Kind::StaleFill, write, read).on(&key) })
+    })
+}

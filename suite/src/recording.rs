@@ -1,0 +1,274 @@
+//! What happened in one run of one test: its operations, their requests, and the data between them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use squall_clock::{Mono, Nanos};
+
+use crate::command::{Access, Command};
+use crate::data::{Change, Data, Key};
+use crate::mask::family;
+
+/// A test, as the runner lists it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+pub(crate) struct Test {
+    pub(crate) id: String,
+    pub(crate) file: String,
+    /// It passes only after the earlier tests of its file, so these run before it.
+    #[serde(skip)]
+    pub(crate) needs_predecessors: bool,
+}
+
+/// A call in the project's code.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Deserialize)]
+pub(crate) struct Frame {
+    pub(crate) function: String,
+    pub(crate) file: String,
+    pub(crate) line: u32,
+}
+
+/// What the plugin says about a request. Without a plugin, all is empty.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Origin {
+    /// The ID of the operation. Fixtures, the test itself and background threads have none.
+    pub(crate) operation: Option<String>,
+    /// From the outermost call to the innermost.
+    pub(crate) frames: Vec<Frame>,
+    /// The name of the client library.
+    pub(crate) client: String,
+    /// The library sends this request again by itself.
+    pub(crate) resent: bool,
+    /// Commands with the same number, other than zero, form one pipeline.
+    pub(crate) pipeline: u64,
+}
+
+/// A command, a pipeline or a transaction.
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    pub(crate) origin: Arc<Origin>,
+    pub(crate) connection: usize,
+    pub(crate) database: u32,
+    pub(crate) is_resp3: bool,
+    pub(crate) commands: Vec<Command>,
+    pub(crate) changes: Vec<Change>,
+    pub(crate) sent: Mono,
+    /// When the server replied.
+    pub(crate) answered: Option<Mono>,
+    /// Finds the same request in another run.
+    pub(crate) label: Label,
+    /// The run's fault came at this request.
+    pub(crate) is_hit: bool,
+}
+
+/// The identity of a request among all runs of its test.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct Label {
+    pub(crate) operation: Option<String>,
+    /// Its source lines and the names of its commands.
+    pub(crate) signature: Arc<str>,
+    /// How many requests of the operation had that signature before.
+    pub(crate) occurrence: usize,
+}
+
+/// An outermost call from a test into the project's code, which has sent a request.
+#[derive(Clone, Debug)]
+pub(crate) struct Operation {
+    /// The function and the number of its call, such as `add_points#2`.
+    pub(crate) id: String,
+    /// Positions in [`Recording::requests`].
+    pub(crate) requests: Vec<usize>,
+    pub(crate) began: Mono,
+    pub(crate) before: Option<Data>,
+    pub(crate) ended: Option<Mono>,
+    /// Missing if it never ended, or if the data was not being watched.
+    pub(crate) after: Option<Data>,
+    pub(crate) end: End,
+    /// Somebody else has changed data while it ran.
+    pub(crate) is_disturbed: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum End {
+    /// With the plugin's text for the result.
+    Returned(String),
+    Raised,
+    Hung,
+    /// It was still running when the test ended.
+    Open,
+}
+
+/// A message of Pub/Sub that a client was sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Delivery {
+    pub(crate) connection: usize,
+    pub(crate) at: Mono,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) enum TestStatus {
+    Passed,
+    Skipped,
+    Failed(String),
+    #[default]
+    Unfinished,
+}
+
+/// What became of a run's fault.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Injection {
+    #[default]
+    NotReached,
+    /// A replay got another reply than the recorded one, at this position. A real client might have acted otherwise.
+    Diverged(usize),
+    RepairFailed,
+    Done,
+}
+
+/// What became of a background consumer whose connection was closed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ConsumerFate {
+    Recovered,
+    /// It did not get the next message or entry.
+    Missed,
+    /// It subscribed again, but nobody reads that connection.
+    Deaf,
+    /// An exception that nothing catches would have ended its process.
+    Crashed,
+    /// Nobody was reading in the background, or the test did not wait for the consumer.
+    Unknown,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Recording {
+    pub(crate) test: Test,
+    /// Which of the test's two recordings this is, or repeats with a fault. They differ in entropy and in time.
+    pub(crate) take: u64,
+    pub(crate) has_plugin: bool,
+    pub(crate) status: TestStatus,
+    pub(crate) duration: Nanos,
+    pub(crate) requests: Vec<Request>,
+    pub(crate) operations: Vec<Operation>,
+    pub(crate) deliveries: Vec<Delivery>,
+    /// The commands that came after the recording had reached its limits.
+    pub(crate) commands_left_out: usize,
+    pub(crate) injection: Injection,
+    /// The data after a crash and the repair, before the restart.
+    pub(crate) repaired: Option<Data>,
+    pub(crate) consumer: Option<ConsumerFate>,
+}
+
+impl Request {
+    pub(crate) fn signature_of(origin: &Origin, commands: &[Command]) -> Arc<str> {
+        let lines = origin.frames.iter().map(|frame| format!("{}:{}", frame.file, frame.line));
+        let mut parts: Vec<String> = lines.collect();
+        parts.extend(command_names(commands).into_iter().map(str::to_owned));
+        // Without source lines, only the keys tell requests apart.
+        if origin.frames.is_empty() {
+            parts.push(key_family(commands));
+        }
+        parts.join(" ").into()
+    }
+
+    /// The commands that touch data or channels.
+    pub(crate) fn data_commands(&self) -> impl Iterator<Item = &Command> {
+        self.commands.iter().filter(|command| !matches!(command.access, Access::Support | Access::None))
+    }
+
+    pub(crate) fn has(&self, access: Access) -> bool {
+        self.commands.iter().any(|command| command.access == access)
+    }
+
+    pub(crate) fn may_write(&self) -> bool {
+        self.commands.iter().any(Command::may_write)
+    }
+
+    pub(crate) fn blocks(&self) -> bool {
+        self.commands.iter().any(|command| command.blocks)
+    }
+
+    pub(crate) fn found_something(&self) -> bool {
+        self.data_commands().any(Command::found_something)
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.commands.iter().flat_map(|command| &command.keys)
+    }
+
+    /// The keys that it only looks at. A script that has changed nothing counts as a read.
+    pub(crate) fn keys_read(&self) -> impl Iterator<Item = &Key> {
+        let reads = |command: &&Command| {
+            command.access == Access::Read || command.access == Access::Script && self.changes.is_empty()
+        };
+        self.commands.iter().filter(reads).flat_map(|command| &command.keys)
+    }
+
+    pub(crate) fn change_of(&self, key: &Key) -> Option<&Change> {
+        self.changes.iter().find(|change| change.key == *key)
+    }
+
+    /// Whether a script was missing, so that the request has done nothing and will be sent again.
+    pub(crate) fn is_void(&self) -> bool {
+        self.data_commands().next().is_some() && self.data_commands().all(Command::lacked_script)
+    }
+}
+
+/// The names of the commands, each once. A loop that fills a pipeline then gives the same names for any length.
+pub(crate) fn command_names(commands: &[Command]) -> BTreeSet<&'static str> {
+    commands.iter().map(Command::stable_name).collect()
+}
+
+/// The first key or channel of the commands, up to its first colon: `session:*`.
+pub(crate) fn key_family(commands: &[Command]) -> String {
+    let key = commands.iter().flat_map(|command| &command.keys).map(|key| &key.name).next();
+    let on_channel = commands.iter().find(|it| matches!(it.access, Access::Publish | Access::Subscribe));
+    let Some(name) = key.or_else(|| on_channel?.words.get(1)) else { return String::new() };
+    let name = crate::mask::shown(&family(name));
+    match name.split_once(':') {
+        Some((prefix, _)) => format!("{prefix}:*"),
+        None => name,
+    }
+}
+
+impl Operation {
+    pub(crate) fn result(&self) -> Option<&str> {
+        match &self.end {
+            End::Returned(result) => Some(result),
+            _ => None,
+        }
+    }
+}
+
+impl Recording {
+    pub(crate) fn operation(&self, id: &str) -> Option<&Operation> {
+        self.operations.iter().find(|operation| operation.id == id)
+    }
+
+    /// The operation that has sent the request at this position.
+    pub(crate) fn operation_of(&self, request: usize) -> Option<&Operation> {
+        self.operation(self.requests[request].label.operation.as_ref()?)
+    }
+
+    pub(crate) fn requests_of<'a>(&'a self, operation: &'a Operation) -> impl Iterator<Item = &'a Request> {
+        operation.requests.iter().map(|position| &self.requests[*position])
+    }
+
+    /// The position of the request at which the fault came.
+    pub(crate) fn hit(&self) -> Option<usize> {
+        self.requests.iter().position(|request| request.is_hit)
+    }
+
+    /// Why the rules cannot judge the data after this operation.
+    pub(crate) fn obstacle(&self, operation: &Operation) -> Option<&'static str> {
+        if operation.end == End::Open {
+            Some("it was still running when its test ended")
+        } else if operation.before.is_none() || operation.after.is_none() {
+            Some("its test has too much data or too many commands")
+        } else if operation.is_disturbed {
+            Some("another thread, task or program changed data meanwhile")
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The report for CI systems: a case for each finding, and one for each rule that has none.
+
+use squall_sim::junit::{NamedCase, Status, render_named};
+
+use super::Report;
+use crate::finding::Rule;
+
+const SUITE: &str = "squall test";
+
+impl Report<'_> {
+    pub fn to_junit(&self) -> String {
+        let mut cases = vec![self.case_of_suite()];
+        for rule in Rule::ALL {
+            let findings: Vec<_> = self.outcome.findings.iter().filter(|it| it.cause.rule == rule).collect();
+            for finding in &findings {
+                let status = if finding.is_accepted { Status::Skipped } else { Status::Failed };
+                let mut case = NamedCase::new(SUITE, &finding.cause.to_string(), status);
+                case.message = finding.headline();
+                case.details = self.details(finding);
+                cases.push(case);
+            }
+            if findings.is_empty() {
+                let was_applied = self.outcome.coverage.rules.contains(&rule)
+                    && (self.outcome.runner.is_some() || !rule.needs_plugin());
+                let mut case = NamedCase::new(
+                    SUITE,
+                    &rule.id(),
+                    if was_applied { Status::Passed } else { Status::Skipped },
+                );
+                case.message = "no fault was injected that could break this rule".to_owned();
+                cases.push(case);
+            }
+        }
+        render_named(&cases)
+    }
+
+    /// It is an error if the suite was inconclusive, so that CI does not show only passed and skipped cases.
+    fn case_of_suite(&self) -> NamedCase {
+        let status = if self.outcome.inconclusive.is_some() { Status::Error } else { Status::Passed };
+        let mut case = NamedCase::new(SUITE, "the suite can be judged", status);
+        case.seconds = self.seconds;
+        case.message = self.outcome.inconclusive.iter().flat_map(|reason| reason.lines().next()).collect();
+        case.details = self.summary().iter().map(|(label, row)| format!("{label}: {row}\n")).collect();
+        case
+    }
+}

@@ -1,0 +1,92 @@
+//! The report for the terminal.
+
+use std::fmt::Write;
+
+use super::{Report, some_of};
+use crate::finding::{Finding, Step};
+use crate::mask::one_line;
+use crate::outcome::Status;
+
+/// Sentences are wrapped at this column. Commands never are, so that they can be copied.
+const WIDTH: usize = 110;
+const LABEL_WIDTH: usize = 14;
+const RED: &str = "\x1b[1;31m";
+const GREEN: &str = "\x1b[1;32m";
+const YELLOW: &str = "\x1b[1;33m";
+
+impl Report<'_> {
+    /// The new findings, and then the summary.
+    pub fn to_text(&self, has_colours: bool) -> String {
+        let painted =
+            |colour: &str, text: String| if has_colours { format!("{colour}{text}\x1b[0m") } else { text };
+        let mut text = String::new();
+        for finding in self.outcome.new_findings() {
+            let _ = writeln!(text, "{}\n{}", painted(RED, finding.headline()), self.details(finding));
+        }
+        let colour = match self.outcome.status() {
+            Status::Passed => GREEN,
+            Status::Failed => RED,
+            Status::Inconclusive => YELLOW,
+        };
+        let _ =
+            writeln!(text, "{} (seed {}, {:.1} s)", painted(colour, self.verdict()), self.seed, self.seconds);
+        let mut last_label = "";
+        for (label, row) in self.summary() {
+            let shown = if label == last_label { "" } else { label };
+            text += &wrapped(&format!("  {shown:LABEL_WIDTH$}"), &row);
+            last_label = label;
+        }
+        if self.outcome.status() == Status::Failed {
+            text +=
+                "To tolerate these findings, run again with --accept, and commit the file that it writes.\n";
+        }
+        text
+    }
+
+    /// All lines of a finding below its headline.
+    pub(super) fn details(&self, finding: &Finding) -> String {
+        let source_of = |step: &Step| match step {
+            Step::Request { source: Some(source), .. } => one_line(&source.to_string(), 200) + "  ",
+            _ => String::new(),
+        };
+        let width = finding.steps.iter().map(|step| source_of(step).chars().count()).max().unwrap_or(0);
+        let mut text = String::new();
+        for step in &finding.steps {
+            let (Step::Request { text: what, .. } | Step::Event(what)) = step;
+            let _ = writeln!(text, "  {:width$}{what}", source_of(step));
+        }
+        for wrong in &finding.wrong {
+            let _ = writeln!(text, "  {wrong}");
+        }
+        if !finding.functions.is_empty() {
+            text += &wrapped("  affects: ", &some_of(&finding.functions.iter().cloned().collect::<Vec<_>>()));
+        }
+        if !finding.test.is_empty() {
+            let _ = writeln!(text, "  seen in {}", one_line(&finding.test, 300));
+        }
+        text += &wrapped("  remedy: ", finding.remedy);
+        let _ = writeln!(text, "  replay: {}", self.replay_command(finding));
+        text
+    }
+}
+
+/// The text behind a prefix, with further lines indented as far. Only its first line is wrapped: the others quote output.
+fn wrapped(prefix: &str, text: &str) -> String {
+    let (sentence, quoted) = text.split_once('\n').unwrap_or((text, ""));
+    let mut result = prefix.to_owned();
+    let mut column = prefix.len();
+    for word in sentence.split(' ') {
+        let length = word.chars().count();
+        if column > prefix.len() && column + 1 + length > WIDTH {
+            result += &format!("\n{:1$}", "", prefix.len());
+            column = prefix.len();
+        } else if column > prefix.len() {
+            result.push(' ');
+            column += 1;
+        }
+        result += word;
+        column += length;
+    }
+    result.push('\n');
+    quoted.lines().fold(result, |result, line| result + line + "\n")
+}

@@ -1,0 +1,63 @@
+//! A background consumer loses its connection. It has to get the test's next write all the same.
+
+use bytes::Bytes;
+
+use super::evidence::{Harm, culprit, event, sent, wrong};
+use super::{Abort, NOT_REACHED, Trial, Verdict};
+use crate::command::{Access, masked_leaves};
+use crate::fault::{Consumer, Fault};
+use crate::finding::Rule;
+use crate::mask::masked;
+use crate::recording::{ConsumerFate, TestStatus};
+
+const DEAD: Harm = Harm {
+    rule: Rule::Stall,
+    title: "a consumer stops when its connection is lost",
+    remedy: "Catch connection errors around the loop, wait a moment, and subscribe or read again. In Node.js, the \
+             client also needs a listener for `error`.",
+};
+const SKIPS: Harm = Harm {
+    rule: Rule::Stall,
+    title: "a consumer skips what was written while it reconnected",
+    remedy: "Go on from the ID of the last entry that was handled, not from `$`, or use a consumer group.",
+};
+
+impl Trial<'_> {
+    pub(super) async fn disconnect_consumer(&mut self) -> Result<Verdict, Abort> {
+        let listening = self.neighbour();
+        // A command that catches up, such as XRANGE, does not name the key in its reply.
+        let names: Vec<Vec<u8>> = listening.keys().map(|key| masked(&key.name)).collect();
+        let leaves = listening.data_commands().flat_map(|command| &command.reply).flat_map(masked_leaves);
+        let mut payload: Vec<Bytes> = leaves.filter(|leaf| !names.contains(leaf)).map(Bytes::from).collect();
+        // The recorded read may have brought several writes at once, and only the first is waited for.
+        let words = self.request().commands.iter().flat_map(|command| &command.words);
+        let written: Vec<Vec<u8>> = words.map(|word| masked(word)).collect();
+        payload.retain(|leaf| written.iter().any(|word| word == leaf));
+        let consumer = Consumer { request: listening.clone(), payload };
+        let run = self.inject(Fault::Disconnect { write: self.request().label.clone(), consumer }).await?;
+        let hit = run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?;
+        let is_back = run.requests[hit..].iter().any(|it| it.label.signature == listening.label.signature);
+        let is_subscriber = listening.has(Access::Subscribe);
+        let (harm, what) = match run.consumer {
+            Some(ConsumerFate::Recovered) => return Ok(Verdict::Passed),
+            Some(ConsumerFate::Unknown) | None => {
+                return Err(Abort::NotJudged("no consumer was reading in the background for long enough"));
+            }
+            Some(ConsumerFate::Crashed) => (DEAD, "nothing catches the error, which would end the process"),
+            Some(ConsumerFate::Deaf) => (DEAD, "the library subscribes again, but nobody reads the messages"),
+            // It has got the entry in a form that was not recognised.
+            Some(ConsumerFate::Missed) if is_back && run.status == TestStatus::Passed => {
+                return Ok(Verdict::Passed);
+            }
+            Some(ConsumerFate::Missed) if is_back && !is_subscriber => {
+                (SKIPS, "the consumer reads again, but not that")
+            }
+            Some(ConsumerFate::Missed) => (DEAD, "the consumer is not back 30 s later"),
+        };
+        let steps =
+            vec![sent(listening), event("its connection is closed"), sent(self.request()), event(what)];
+        let place = if is_subscriber { "the message" } else { "the entry" };
+        let wrong = vec![wrong(place.to_owned(), "never handled", "Without the fault", "handled")];
+        Ok(self.alarm(&harm, culprit(listening), steps, wrong))
+    }
+}

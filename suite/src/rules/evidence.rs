@@ -1,0 +1,121 @@
+//! Puts a finding into words: its function, its steps, and the data that is wrong.
+
+use std::collections::BTreeSet;
+
+use super::{Trial, Verdict};
+use crate::command::{Command, reply_text};
+use crate::compare::{Difference, Mismatch};
+use crate::finding::{Cause, Finding, Rule, SourceLine, Step, WrongData};
+use crate::mask::{one_line, shown};
+use crate::plan::common_depth;
+use crate::recording::{End, Frame, Operation, Request, key_family};
+
+const COMMANDS_SHOWN_MAX: usize = 3;
+const MISMATCHES_SHOWN_MAX: usize = 4;
+
+/// What a rule says about one kind of harm.
+pub(super) struct Harm {
+    pub(super) rule: Rule,
+    pub(super) title: &'static str,
+    pub(super) remedy: &'static str,
+}
+
+/// The function that has sent the request.
+pub(super) fn culprit(request: &Request) -> Frame {
+    let without_plugin = || Frame { function: key_family(&request.commands), file: String::new(), line: 0 };
+    request.origin.frames.last().cloned().unwrap_or_else(without_plugin)
+}
+
+/// The innermost function that has sent both requests.
+pub(super) fn common_culprit(one: &Request, other: &Request) -> Frame {
+    let depth = common_depth(&one.origin.frames, &other.origin.frames);
+    depth.map_or_else(|| culprit(one), |depth| one.origin.frames[depth].clone())
+}
+
+/// A request with its replies.
+pub(super) fn answered(request: &Request) -> Step {
+    step(request, |command| match &command.reply {
+        Some(reply) if !request.commands.iter().any(|it| it.name == "multi") || !command.may_write() => {
+            format!("{command} → {}", reply_text(reply))
+        }
+        _ => command.to_string(),
+    })
+}
+
+/// A request whose reply does not matter.
+pub(super) fn sent(request: &Request) -> Step {
+    step(request, Command::to_string)
+}
+
+fn step(request: &Request, describe: impl Fn(&Command) -> String) -> Step {
+    let mut texts: Vec<String> = request.data_commands().take(COMMANDS_SHOWN_MAX).map(describe).collect();
+    let others = request.data_commands().count() - texts.len();
+    if others > 0 {
+        texts.push(format!("{others} more"));
+    }
+    let frame = request.origin.frames.last().filter(|frame| frame.line > 0);
+    let source = frame.map(|frame| SourceLine { file: frame.file.clone(), line: frame.line });
+    Step::Request { source, text: one_line(&texts.join("; "), 200) }
+}
+
+pub(super) fn event(text: impl Into<String>) -> Step {
+    Step::Event(text.into())
+}
+
+/// The name by which the test knows the operation of this request.
+pub(super) fn operation_name(request: &Request) -> &str {
+    request.origin.frames.first().map_or("the operation", |frame| &frame.function)
+}
+
+/// How an operation has ended, as the rest of a sentence about it.
+pub(super) fn ending(operation: &Operation) -> String {
+    match &operation.end {
+        End::Returned(result) => format!("returns {}", shown(result.as_bytes())),
+        End::Raised => "raises an error".to_owned(),
+        End::Hung | End::Open => "never ends".to_owned(),
+    }
+}
+
+pub(super) fn wrong_data(difference: &Difference, reference: &'static str) -> Vec<WrongData> {
+    let mismatches = difference.mismatches().into_iter().take(MISMATCHES_SHOWN_MAX);
+    mismatches.map(|mismatch| WrongData { mismatch, reference }).collect()
+}
+
+pub(super) fn wrong(place: String, found: &str, reference: &'static str, expected: &str) -> WrongData {
+    WrongData {
+        mismatch: Mismatch { place, found: found.to_owned(), expected: expected.to_owned() },
+        reference,
+    }
+}
+
+impl Trial<'_> {
+    pub(super) fn finding(
+        &self,
+        harm: &Harm,
+        culprit: Frame,
+        steps: Vec<Step>,
+        wrong: Vec<WrongData>,
+    ) -> Finding {
+        Finding {
+            cause: Cause { rule: harm.rule, function: one_line(&culprit.function, 200), file: culprit.file },
+            title: harm.title,
+            steps,
+            wrong,
+            remedy: harm.remedy,
+            test: self.base.test.id.clone(),
+            functions: BTreeSet::new(),
+            alarms: 1,
+            is_accepted: false,
+        }
+    }
+
+    pub(super) fn alarm(
+        &self,
+        harm: &Harm,
+        culprit: Frame,
+        steps: Vec<Step>,
+        wrong: Vec<WrongData>,
+    ) -> Verdict {
+        Verdict::Alarm(Box::new(self.finding(harm, culprit, steps, wrong)))
+    }
+}

@@ -1,0 +1,76 @@
+//! Answers the messages of a plugin.
+
+use std::rc::Rc;
+
+use squall_sim::SimStream;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::sync::oneshot;
+
+use super::plugins::{Event, TestOutcome};
+use super::run::Run;
+use super::shared::{POLL_INTERVAL, Shared};
+use crate::recording::{End, TestStatus};
+
+/// The longest message is the list of all tests.
+const MESSAGE_BYTES_MAX: u64 = 64 << 20;
+const NOTHING: &str = "{}";
+
+pub(super) async fn serve(shared: Rc<Shared>, stream: SimStream) {
+    let mut stream = BufReader::new(stream);
+    // The run whose test has started on this connection.
+    let mut own_run: Option<Rc<Run>> = None;
+    loop {
+        let mut line = Vec::new();
+        let read = (&mut stream).take(MESSAGE_BYTES_MAX).read_until(b'\n', &mut line).await;
+        let Some(event) = read.ok().and_then(|_| serde_json::from_slice(&line).ok()) else { break };
+        if matches!(event, Event::Start) {
+            own_run = shared.current_run();
+        }
+        let Some(answer) = answer(&shared, own_run.as_deref(), event).await else { break };
+        if stream.write_all(format!("{answer}\n").as_bytes()).await.is_err() {
+            break;
+        }
+    }
+    if let Some(run) = own_run {
+        run.finish(TestStatus::Failed("its process has ended".to_owned()));
+    }
+}
+
+async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<String> {
+    match (event, run) {
+        (Event::Hello(runner), _) => {
+            shared.runner.replace(Some(runner));
+            return next_order(shared).await;
+        }
+        (Event::Tests(listing), _) => {
+            shared.listing.replace(Some(listing));
+            return next_order(shared).await;
+        }
+        (Event::Ready, _) => return next_order(shared).await,
+        (Event::Forked, _) => {
+            while shared.current_run().is_some() {
+                shared.stage.host.world().sleep(POLL_INTERVAL).await;
+            }
+        }
+        (_, None) => {}
+        (Event::Start, Some(run)) => run.start().await,
+        (Event::Begin, Some(run)) => run.begin_target().await,
+        (Event::End { operation, result }, Some(run)) => {
+            run.end_operation(&operation, result.map_or(End::Raised, End::Returned)).await;
+        }
+        (Event::Uncaught, Some(run)) => run.note_uncaught().await,
+        (Event::Linger, Some(run)) => return Some(format!("{{\"wait\":{}}}", run.lingers())),
+        (Event::Done { outcome, message }, Some(run)) => run.finish(match outcome {
+            TestOutcome::Passed => TestStatus::Passed,
+            TestOutcome::Skipped => TestStatus::Skipped,
+            TestOutcome::Failed => TestStatus::Failed(message),
+        }),
+    }
+    Some(NOTHING.to_owned())
+}
+
+async fn next_order(shared: &Shared) -> Option<String> {
+    let (sender, receiver) = oneshot::channel();
+    shared.next_order.replace(Some(sender));
+    receiver.await.ok()
+}

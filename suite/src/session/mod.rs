@@ -1,0 +1,347 @@
+//! Runs the tests of a suite in a simulated world, one at a time, each from the same data, time and entropy.
+//!
+//! The test command is started once. Its plugin then runs single tests on order. A command without a plugin counts as one
+//! test, and is started anew for each run.
+
+mod consumers;
+mod control;
+mod injection;
+mod inspector;
+mod plugins;
+mod proxy;
+mod replayer;
+mod run;
+mod shared;
+mod stage;
+mod wire;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::json;
+use squall_clock::Nanos;
+use squall_net::{Address, Endpoint, Host, Listener};
+use squall_sim::{SimStream, World};
+
+pub(crate) use plugins::Listing;
+pub use stage::{Additions, CONTROL_PORT, Machine, PROXY_PORT, Stage, Variable};
+
+use crate::fault::Fault;
+use crate::mask::one_line;
+use crate::recording::{Injection, Recording, Test, TestStatus};
+use injection::HANGS_AFTER;
+use inspector::{Checkpoint, words};
+use plugins::Isolation;
+use run::Run;
+use shared::{POLL_INTERVAL, Shared};
+
+/// The simulated time that a test may take, and a whole command.
+const TEST_TIME_MAX: Nanos = Nanos::from_secs(600);
+const COMMAND_TIME_MAX: Nanos = Nanos::from_secs(3_600);
+/// A test starts this long after the date at which its modules are loaded, so that their clock does not run backwards.
+const LOADING_TIME: Nanos = Nanos::from_secs(5);
+/// The second recording begins later than the first by this odd time, so that the two differ in all that depends on it.
+const TIME_BETWEEN_TAKES: Nanos = Nanos::from_micros(3_217_391);
+const OUTPUT_LINES_SHOWN: usize = 15;
+
+/// Why a session cannot go on.
+#[derive(Clone, Debug)]
+pub(crate) enum Interruption {
+    /// The time budget is used up, or the user has pressed ^C.
+    Stopped,
+    /// A command of the user's has failed. It would do so in any world.
+    Failed(String),
+    /// A test has left the server unusable, as SHUTDOWN does. The other tests need a fresh world.
+    Broken(String),
+}
+
+pub(crate) struct Session {
+    shared: Rc<Shared>,
+    sources: Vec<String>,
+    stop: Arc<AtomicBool>,
+    date_micros: u64,
+    /// The data before the command was started, and after it has loaded its tests.
+    initial_data: Checkpoint,
+    loaded_data: Checkpoint,
+    pub(crate) runs: usize,
+}
+
+/// What a command has turned out to be.
+pub(crate) enum Discovery {
+    Runner {
+        name: String,
+        listing: Listing,
+    },
+    /// It has ended without loading a plugin.
+    Plain,
+}
+
+impl Session {
+    pub(crate) async fn open(
+        stage: Stage,
+        sources: Vec<String>,
+        stop: Arc<AtomicBool>,
+    ) -> Result<Session, Interruption> {
+        // However long the services took to start, each world begins its tests at the same date.
+        let date_micros =
+            (stage.host.now().unix_us + 1).next_multiple_of(Nanos::from_secs(3_600).as_micros());
+        let shared = Rc::new(Shared::new(stage));
+        listen(&shared, PROXY_PORT, proxy::serve).await?;
+        listen(&shared, CONTROL_PORT, control::serve).await?;
+        let initial_data = shared.inspector.lock().await.checkpoint().await.map_err(unreadable)?;
+        let loaded_data = Checkpoint::default();
+        Ok(Session { shared, sources, stop, date_micros, initial_data, loaded_data, runs: 0 })
+    }
+
+    fn world(&self) -> &World {
+        self.shared.stage.host.world()
+    }
+
+    pub(crate) fn can_repair(&self) -> bool {
+        self.shared.stage.repair.is_some()
+    }
+
+    /// The error for a repair that has not ended well.
+    pub(crate) fn repair_failure(&self) -> Interruption {
+        let output = self.shared.stage.repair.as_ref().map(|machine| last_lines(&machine.output()));
+        Interruption::Failed(format!("the command of --repair has failed{}", output.unwrap_or_default()))
+    }
+
+    pub(crate) async fn discover(&mut self) -> Result<Discovery, Interruption> {
+        if !self.launch().await? {
+            return Ok(Discovery::Plain);
+        }
+        self.order(&json!({ "order": "list" }));
+        let has_listed = self.await_runner(COMMAND_TIME_MAX).await?;
+        let name = self.shared.runner.borrow().as_ref().map(|runner| runner.name.clone()).unwrap_or_default();
+        match self.shared.listing.take().filter(|_| has_listed) {
+            Some(listing) => Ok(Discovery::Runner { name, listing }),
+            None => Err(self.command_failure("has ended before it listed its tests")),
+        }
+    }
+
+    /// Runs a test without a fault. A test without an ID stands for the whole command.
+    pub(crate) async fn record(&mut self, test: &Test, take: u64) -> Result<Recording, Interruption> {
+        let has_plugin = !test.id.is_empty();
+        self.run(Recording { test: test.clone(), take, has_plugin, ..Recording::default() }, None).await
+    }
+
+    /// Repeats the run of a recording, with a fault.
+    pub(crate) async fn inject(&mut self, base: &Recording, fault: Fault) -> Result<Recording, Interruption> {
+        let Recording { take, has_plugin, .. } = *base;
+        let blank = Recording { test: base.test.clone(), take, has_plugin, ..Recording::default() };
+        let recording = self.run(blank, Some((fault, base))).await?;
+        if recording.injection == Injection::RepairFailed {
+            return Err(self.repair_failure());
+        }
+        Ok(recording)
+    }
+
+    async fn run(
+        &mut self,
+        blank: Recording,
+        fault: Option<(Fault, &Recording)>,
+    ) -> Result<Recording, Interruption> {
+        self.runs += 1;
+        let has_plugin = blank.has_plugin;
+        let usual = fault.as_ref().map(|(_, base)| (base.duration, base.requests.len()));
+        let fault = fault.map(|(fault, _)| fault);
+        // After a fault, the test may repeat its work and then wait for an operation that hangs.
+        let patience = usual.map(|(duration, _)| Nanos(2 * duration.0 + 3 * HANGS_AFTER.0 / 2));
+        let order = json!({
+            "order": "run",
+            "test": blank.test.id,
+            "file": blank.test.file,
+            "with_predecessors": blank.test.needs_predecessors,
+            "take": blank.take,
+            "target": fault.as_ref().filter(|fault| fault.has_replay()).and_then(Fault::operation),
+            "lingers": matches!(fault, Some(Fault::Disconnect { .. })),
+            "timeout_seconds": patience.map(Nanos::as_secs),
+        });
+        if has_plugin {
+            self.prepare_runner().await?;
+        } else {
+            self.reset_server(&self.initial_data).await?;
+        }
+        let date = self.date_micros + LOADING_TIME.as_micros() + blank.take * TIME_BETWEEN_TAKES.as_micros();
+        let first_connection = self.shared.connections_opened.get();
+        let run = Rc::new(Run::new(&self.shared, blank, fault, date));
+        self.shared.run.replace(Some(Rc::clone(&run)));
+        if has_plugin {
+            self.order(&order);
+        } else {
+            run.start().await;
+            self.shared.stage.suite.start(Additions::default());
+        }
+        let limit = if has_plugin { TEST_TIME_MAX } else { COMMAND_TIME_MAX };
+        let supervised = self.supervise(&run, patience.map_or(limit, |it| it + LOADING_TIME), usual).await;
+        run.finish(TestStatus::Unfinished);
+        self.shared.run.take();
+        self.clean_up(&run, first_connection).await;
+        supervised?;
+        match self.shared.failure.take() {
+            Some(error) => Err(unreadable(error)),
+            None => Ok(run.take_recording()),
+        }
+    }
+
+    /// Returns when the run is over, or has taken too long.
+    async fn supervise(
+        &self,
+        run: &Run,
+        limit: Nanos,
+        usual: Option<(Nanos, usize)>,
+    ) -> Result<(), Interruption> {
+        let mut deadline = self.world().now() + limit;
+        while !run.is_over.get() && self.world().now() < deadline {
+            self.pause().await?;
+            if let Some(status) = self.shared.stage.suite.exit_status() {
+                let has_passed = status.success() && !run.recording.borrow().has_plugin;
+                let failure = format!("the command has ended with {status}{}", self.last_output());
+                run.finish(if has_passed { TestStatus::Passed } else { TestStatus::Failed(failure) });
+            }
+            // A repair may take long, and the time for the test counts from the fault.
+            if let Some((since, _)) = run.progress.injected.get() {
+                let is_repairing = !run.is_idle() && self.world().now() < since + TEST_TIME_MAX;
+                deadline = deadline.max(if is_repairing { self.world().now() } else { since } + limit);
+            }
+            let Some(usual) = usual else { continue };
+            // Only a forked test can be killed by itself. Otherwise it is cheaper to let its timeout end it.
+            if run.check_for_hang(usual).await && self.isolation() != Some(Isolation::Reload) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn clean_up(&self, run: &Run, first_connection: usize) {
+        let is_done = run.recording.borrow().status != TestStatus::Unfinished;
+        let goes_on = match self.isolation() {
+            Some(Isolation::Fork) => true,
+            Some(Isolation::Reload) => is_done,
+            Some(Isolation::Restart) | None => false,
+        };
+        if !goes_on || !matches!(self.await_runner(HANGS_AFTER).await, Ok(true)) {
+            self.kill_command();
+        }
+        self.world().sleep(POLL_INTERVAL).await;
+        self.shared.reset_connections_from(first_connection);
+        while !run.is_idle() {
+            self.world().sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn isolation(&self) -> Option<Isolation> {
+        self.shared.runner.borrow().as_ref().map(|runner| runner.isolation)
+    }
+
+    fn kill_command(&self) {
+        self.shared.stage.suite.stop();
+        self.shared.runner.take();
+        self.shared.next_order.take();
+    }
+
+    /// Leaves a runner that waits for an order, and the data that it had when it was ready for the first time.
+    async fn prepare_runner(&mut self) -> Result<(), Interruption> {
+        if self.shared.next_order.borrow().is_none() && !self.launch().await? {
+            return Err(self.command_failure("has ended before it loaded its tests"));
+        }
+        self.reset_server(&self.loaded_data).await?;
+        let definitions = self.shared.definitions.borrow().clone();
+        let defined = self.shared.inspector.lock().await.write(&definitions).await;
+        defined.map_err(unreadable)
+    }
+
+    async fn reset_server(&self, data: &Checkpoint) -> Result<(), Interruption> {
+        self.shared.set_clocks(self.date_micros);
+        let mut inspector = self.shared.inspector.lock().await;
+        let flushed = inspector.write(&[(0, words(&[b"SCRIPT", b"FLUSH"]))]).await;
+        flushed.and(inspector.restore(data).await).map_err(unreadable)
+    }
+
+    /// Starts the command. Returns whether a plugin has answered.
+    async fn launch(&mut self) -> Result<bool, Interruption> {
+        self.kill_command();
+        self.shared.definitions.take();
+        self.reset_server(&self.initial_data).await?;
+        self.shared.stage.suite.reseed(0);
+        self.shared.stage.suite.start(plugins::additions(&self.shared.stage, &self.sources));
+        if self.await_runner(COMMAND_TIME_MAX).await? {
+            let checkpoint = self.shared.inspector.lock().await.checkpoint().await;
+            self.loaded_data = checkpoint.map_err(unreadable)?;
+            return Ok(true);
+        }
+        match self.shared.stage.suite.exit_status() {
+            Some(status) if status.success() => Ok(false),
+            Some(status) => Err(self.command_failure(&format!("fails without faults, with {status}"))),
+            None => Err(self.command_failure("has not ended within an hour of simulated time")),
+        }
+    }
+
+    fn order(&self, order: &serde_json::Value) {
+        if let Some(runner) = self.shared.next_order.take() {
+            // If the runner has ended, its exit status tells.
+            let _ = runner.send(order.to_string());
+        }
+    }
+
+    /// Returns whether the runner waits for an order.
+    async fn await_runner(&self, limit: Nanos) -> Result<bool, Interruption> {
+        let deadline = self.world().now() + limit;
+        while self.shared.next_order.borrow().is_none() {
+            if self.shared.stage.suite.exit_status().is_some() || self.world().now() >= deadline {
+                return Ok(false);
+            }
+            self.pause().await?;
+        }
+        Ok(true)
+    }
+
+    async fn pause(&self) -> Result<(), Interruption> {
+        self.world().sleep(POLL_INTERVAL).await;
+        if self.stop.load(Ordering::Relaxed) { Err(Interruption::Stopped) } else { Ok(()) }
+    }
+
+    fn last_output(&self) -> String {
+        last_lines(&self.shared.stage.suite.output())
+    }
+
+    fn command_failure(&self, what: &str) -> Interruption {
+        let output = self.last_output();
+        let hint = if output.contains("squall_pytest") {
+            "\npytest finds its plugin through PYTHONPATH, which the command replaces. Set that variable before `squall`."
+        } else {
+            ""
+        };
+        Interruption::Failed(format!("the command {what}{output}{hint}"))
+    }
+}
+
+async fn listen<F: Future<Output = ()> + 'static>(
+    shared: &Rc<Shared>,
+    port: u16,
+    serve: fn(Rc<Shared>, SimStream) -> F,
+) -> Result<(), Interruption> {
+    let host = shared.stage.host.clone();
+    let endpoint = Endpoint::Tcp(Address { host: "*".to_owned(), port });
+    let listener = host.listen(&endpoint, 1_024).await;
+    let mut listener = listener.map_err(|error| Interruption::Failed(format!("port {port}: {error}")))?;
+    let shared = Rc::clone(shared);
+    host.spawn(async move {
+        while let Ok(stream) = listener.accept().await {
+            shared.stage.host.spawn(serve(Rc::clone(&shared), stream));
+        }
+    });
+    Ok(())
+}
+
+fn unreadable(error: String) -> Interruption {
+    Interruption::Broken(format!("the data of the server cannot be read: {error}"))
+}
+
+fn last_lines(output: &[String]) -> String {
+    let lines: Vec<&String> = output.iter().filter(|line| !line.trim().is_empty()).collect();
+    let last = &lines[lines.len().saturating_sub(OUTPUT_LINES_SHOWN)..];
+    last.iter().map(|line| format!("\n  | {}", one_line(line, 200))).collect()
+}

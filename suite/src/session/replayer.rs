@@ -1,0 +1,102 @@
+//! Sends recorded requests again, as another process would.
+//!
+//! A replay is a possible execution of the project's code as long as its replies equal the recorded ones. After any other
+//! reply the code might have acted differently, so the replay stops.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use squall_clock::Nanos;
+use squall_net::Address;
+use squall_resp::Value;
+use squall_sim::{Client, SimHost};
+
+use super::inspector::{Words, call, words};
+use crate::command::{Access, Command, assign_replies, leaves, masked_leaves};
+use crate::fault::Replay;
+use crate::mask::masked;
+use crate::recording::Request;
+
+/// A blocking command that got data in the recording waits this long for it.
+const TIMEOUT: Nanos = Nanos::from_millis(500);
+/// Further connections of the recording share these.
+const CONNECTIONS_MAX: usize = 8;
+
+/// Dropping it closes its connections, which ends their transactions as the death of a process does.
+pub(super) struct Replayer {
+    host: SimHost,
+    node: Address,
+    clients: BTreeMap<usize, Client<SimHost>>,
+    /// What the server has generated in place of each recorded value, such as the ID of a stream entry.
+    generated: BTreeMap<Bytes, Bytes>,
+}
+
+impl Replayer {
+    pub(super) fn new(host: &SimHost, node: &Address) -> Replayer {
+        Replayer {
+            host: host.clone(),
+            node: node.clone(),
+            clients: BTreeMap::new(),
+            generated: BTreeMap::new(),
+        }
+    }
+
+    /// The error is the position of the request that got another reply.
+    pub(super) async fn play(&mut self, replay: &Replay) -> Result<(), usize> {
+        for (position, request) in replay.requests.iter().enumerate() {
+            // It has only waited.
+            if request.blocks() && !request.found_something() {
+                continue;
+            }
+            let is_needed = |command: &&Command| {
+                command.name == "select"
+                    || !matches!(command.access, Access::None | Access::Subscribe) && !command.lacked_script()
+            };
+            let recorded: Vec<Command> = request.commands.iter().filter(is_needed).cloned().collect();
+            let replayed = self.send(request, &recorded).await.ok_or(position)?;
+            for (recorded, replayed) in recorded.iter().zip(&replayed) {
+                let is_ignored = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink");
+                if !is_ignored && !self.accept_reply(recorded, replayed) {
+                    return Err(position);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, request: &Request, recorded: &[Command]) -> Option<Vec<Command>> {
+        let mut batch: Vec<Words> = Vec::new();
+        let client = self.clients.entry(request.connection % CONNECTIONS_MAX).or_insert_with(|| {
+            if request.is_resp3 {
+                batch.push(words(&[b"HELLO", b"3"]));
+            }
+            Client::logged_in(&self.host, vec![self.node.clone()], TIMEOUT).with_database(request.database)
+        });
+        let greetings = batch.len();
+        let current = |word: &Bytes| self.generated.get(word).unwrap_or(word).clone();
+        batch.extend(recorded.iter().map(|command| command.words.iter().map(current).collect()));
+        let replies = call(client, &batch).await.ok()?.split_off(greetings);
+        let mut replayed = recorded.to_vec();
+        assign_replies(&mut replayed, replies);
+        Some(replayed)
+    }
+
+    fn accept_reply(&mut self, recorded: &Command, replayed: &Command) -> bool {
+        let (Some(expected), Some(found)) = (&recorded.reply, &replayed.reply) else { return false };
+        // Some time has always passed.
+        if let ("ttl" | "pttl", Value::Integer(1..), Value::Integer(1..)) = (recorded.name, expected, found) {
+            return true;
+        }
+        if (*expected == Value::Null) != (*found == Value::Null)
+            || masked_leaves(expected) != masked_leaves(found)
+        {
+            return false;
+        }
+        // Only stream IDs are taken over. A client hands them back to the server without looking at them.
+        if recorded.name.starts_with('x') {
+            let pairs = leaves(expected).into_iter().zip(leaves(found));
+            self.generated.extend(pairs.filter(|(old, new)| old != new && masked(old) == masked(new)));
+        }
+        true
+    }
+}

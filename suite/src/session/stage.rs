@@ -1,0 +1,64 @@
+//! What a session needs from the simulated world around it. The scenarios provide it.
+
+use std::process::ExitStatus;
+use std::rc::Rc;
+
+use squall_net::Address;
+use squall_sim::SimHost;
+
+use crate::command::Define;
+
+/// The port of the proxy, to which all of the suite's connections to Redis have to lead.
+pub const PROXY_PORT: u16 = 6379;
+/// The port at which plugins reach the session.
+pub const CONTROL_PORT: u16 = 6378;
+
+/// A world whose server and services are running.
+pub struct Stage {
+    /// The machine of the session and its proxy.
+    pub host: SimHost,
+    pub node: Address,
+    /// The ports at which the suite looks for Redis. A plugin leaves connections to other ports alone.
+    pub redis_ports: Vec<u16>,
+    /// Other programs reach the node directly, so its data can change unseen.
+    pub has_services: bool,
+    pub define: Define,
+    pub suite: Rc<dyn Machine>,
+    /// The machine for the command of `--repair`.
+    pub repair: Option<Rc<dyn Machine>>,
+}
+
+/// A machine that runs one command of the user's.
+pub trait Machine {
+    /// Starts the command, with the project's files as they are on disk.
+    fn start(&self, additions: Additions);
+
+    /// Kills all its processes.
+    fn stop(&self);
+
+    /// How the command has ended since its last start.
+    fn exit_status(&self) -> Option<ExitStatus>;
+
+    /// From now on, its entropy and the order of its threads follow from this number.
+    fn reseed(&self, stream: u64);
+
+    /// The last lines that it has printed since its last start.
+    fn output(&self) -> Vec<String>;
+}
+
+/// What a command gets besides the user's environment.
+#[derive(Clone, Debug, Default)]
+pub struct Additions {
+    /// Files for [`squall_guest::OWN_FOLDER`].
+    pub files: Vec<(String, Vec<u8>)>,
+    pub variables: Vec<Variable>,
+}
+
+/// A value that is appended to an environment variable.
+#[derive(Clone, Debug)]
+pub struct Variable {
+    pub name: &'static str,
+    /// What stands between the user's value and this one. Without it, the user's value is replaced.
+    pub separator: Option<char>,
+    pub value: String,
+}
