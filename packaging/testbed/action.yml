@@ -1,8 +1,14 @@
 name: Squall testbed
-description: Plays failover scenarios, and keeps a page that replays each failure
+description: Injects faults into your tests or plays failover scenarios, and keeps a page about what it finds
 inputs:
+  test:
+    description: The command of your test suite, such as `pytest` or `npx jest`, for `squall test`
+    default: ""
+  test-options:
+    description: Further options of `squall test`, as for a shell, such as `--for 10m`
+    default: ""
   scenarios:
-    description: Files or patterns, separated by spaces. Without any, `squall` is only put on the PATH
+    description: Files or patterns, separated by spaces. Without any, and without `test`, `squall` is only put on the PATH
     default: ""
   exec:
     description: A command that runs in each scenario, as with `--exec`
@@ -72,7 +78,25 @@ runs:
         trap finish EXIT
         squall run $SCENARIOS ${EXEC:+--exec "$EXEC"} --seeds "$SEEDS" --shard "$SHARD" --jobs "$(nproc)" \
           --junit "$out/junit.xml" --artefacts squall-results 2>&1 | tee "$out/summary.txt"
-    - if: always() && inputs.scenarios != ''
+    - name: Test
+      if: inputs.test != ''
+      shell: bash
+      env:
+        SQUALL_TEST: ${{ inputs.test }}
+        SQUALL_TEST_OPTIONS: ${{ inputs.test-options }}
+      run: |
+        out=$(mktemp -d)
+        finish() {
+          head -n 500 "$out/test-summary.txt" | sed "s/^/    /" >> "$GITHUB_STEP_SUMMARY"
+          mkdir -p squall-results
+          mv "$out"/* squall-results
+        }
+        trap finish EXIT
+        eval "options=($SQUALL_TEST_OPTIONS)"
+        [[ " ${options[*]}" == *" --jobs"* ]] || options+=(--jobs "$(nproc)")
+        squall test "${options[@]}" --junit "$out/test-junit.xml" --report "$out/test-report.html" -- "$SQUALL_TEST" \
+          | tee "$out/test-summary.txt"
+    - if: always() && (inputs.scenarios != '' || inputs.test != '')
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}

@@ -13,6 +13,7 @@ const Module = require('module');
 const net = require('net');
 const path = require('path');
 const { setTimeout: sleep } = require('timers/promises');
+const vm = require('vm');
 const { Tracker, wellFormed } = require('./squall_operations.cjs');
 const { Sources } = require('./squall_sources.cjs');
 
@@ -117,6 +118,36 @@ class Leftovers {
   }
 }
 
+/** Reading and compiling the libraries again would be most of a run. A script, unlike a function, fits any sandbox. */
+function cacheLibraries() {
+  const isLibrary = (file) => typeof file === 'string' && file.includes('/node_modules/');
+  const texts = new Map();
+  const { readFileSync } = fs;
+  const readCached = (file, encoding) => {
+    if (!isLibrary(file) || encoding !== 'utf8') return readFileSync(file, encoding);
+    if (!texts.has(file)) texts.set(file, readFileSync(file, encoding));
+    return texts.get(file);
+  };
+  // Jest reads through its own copy of `fs`.
+  for (const { id, exports } of Object.values(Module._cache)) {
+    if (id.endsWith('/graceful-fs/graceful-fs.js')) exports.readFileSync = readCached;
+  }
+  const scripts = new Map();
+  const { compileFunction } = vm;
+  vm.compileFunction = (code, parameters, options) => {
+    // A dynamic import is bound to the sandbox for which it was compiled.
+    if (!isLibrary(options?.filename) || !options.parsingContext || code.includes('import(')) {
+      return compileFunction(code, parameters, options);
+    }
+    const key = `${options.filename} ${parameters}`;
+    if (scripts.get(key)?.code !== code) {
+      const script = new vm.Script(`(function (${parameters}) {${code}\n})`, { filename: options.filename });
+      scripts.set(key, { code, script });
+    }
+    return scripts.get(key).script.runInContext(options.parsingContext);
+  };
+}
+
 /** Serves the orders of `squall test`. */
 class Session {
   constructor(settings, files, runFile) {
@@ -132,6 +163,7 @@ class Session {
   async serve(runnerModule) {
     await this.control.connect(this.settings);
     await this.instrumentSources(runnerModule);
+    cacheLibraries();
     this.entropy = new Entropy();
     this.leftovers = new Leftovers(this.tracker);
     // Between two runs, jest has no handlers for what the last one still throws.

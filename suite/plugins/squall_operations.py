@@ -25,6 +25,8 @@ from types import CodeType, FrameType
 from typing import Any
 
 RESULT_CHARACTERS_MAX = 4000
+# The packages of the client libraries, and their names.
+CLIENTS = {"redis": "redis-py", "valkey": "valkey-py"}
 TEST_FOLDERS = {"test", "tests", "testing", "__tests__"}
 TEST_FILES = {"conftest.py", "tests.py", "test.py"}
 PACKAGE_FOLDERS = {"site-packages", "dist-packages"}
@@ -35,9 +37,9 @@ TEST_CLIENTS = {
     "django/test/client.py": "request",
     "werkzeug/test.py": "open",
     "flask/testing.py": "open",
-    "starlette/testclient.py": "handle_request",
-    "httpx/_transports/asgi.py": "handle_async_request",
-    "httpx/_transports/wsgi.py": "handle_request",
+    # The test clients of FastAPI and Starlette are built on these.
+    "httpx/_client.py": "send",
+    "httpx2/_client.py": "send",
 }
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
@@ -87,7 +89,7 @@ class Sources:
         """The function and the file. A lambda or a comprehension counts as the function that contains it."""
         scopes = getattr(code, "co_qualname", code.co_name).split(".<locals>.")
         named = [scope for scope in scopes if "<" not in scope] or scopes
-        return named[-1], os.path.relpath(os.path.join(self.root, code.co_filename), self.root)
+        return ".".join(named), os.path.relpath(os.path.join(self.root, code.co_filename), self.root)
 
 
 @dataclasses.dataclass
@@ -98,8 +100,9 @@ class Operation:
     has_sent: bool = False
     # The instruction at which its frame last saw an exception.
     raised_at: int = -1
-    # The last call of the client library, and what that sent.
-    last_request: tuple[FrameType, bytes] | None = None
+    # The last call of the client library, and all that it has sent, which includes the greetings after a reconnect.
+    library_call: FrameType | None = None
+    sent_by_call: set[bytes] = dataclasses.field(default_factory=set)
 
     @property
     def is_open(self) -> bool:
@@ -167,10 +170,10 @@ class Tracker:
 
     def end(self, operation: Operation, result: Any, has_raised: bool) -> None:
         operation.frame = None
-        operation.last_request = None
+        operation.library_call = None
         if CURRENT.get() is operation:
             CURRENT.set(None)
-        # The caller of a function that returns a coroutine has not begun to wait for it.
+        # A process that the test has forked shares the connection to the session, and must not use it.
         if operation.has_sent and os.getpid() == self.process:
             self.on_end(operation.id, None if has_raised else result_text(result))
 
@@ -185,9 +188,12 @@ class Tracker:
             # A task or a pool's thread has a stack of its own, which begins below the operation.
             if not operation.is_web_request and operation.frame not in frames:
                 frames.append(operation.frame)
-            request = (library_entry(stack), payload)
-            origin.update(operation=operation.id, resent=request == operation.last_request)
-            operation.last_request = request
+            library_call = library_entry(stack)
+            if library_call is not operation.library_call:
+                operation.library_call = library_call
+                operation.sent_by_call.clear()
+            origin.update(operation=operation.id, resent=payload in operation.sent_by_call)
+            operation.sent_by_call.add(payload)
         origin["frames"] = [(*self.sources.describe(frame.f_code), frame.f_lineno or 0) for frame in reversed(frames)]
         text = json.dumps(origin).encode()
         return b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n" % (len(text), text)
@@ -199,7 +205,7 @@ class Tracker:
 
     def install(self) -> None:
         """Patches the client libraries that are installed."""
-        for package, client in (("redis", "redis-py"), ("valkey", "valkey-py")):
+        for package, client in CLIENTS.items():
             for module, patch in (("connection", self.patch), ("asyncio.connection", self.patch_asyncio)):
                 try:
                     classes = vars(importlib.import_module(f"{package}.{module}"))
@@ -263,10 +269,10 @@ def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
 
 def library_entry(stack: list[FrameType]) -> FrameType:
     """The call by which the client library was entered. If it sends the same bytes twice, the library has retried."""
-    package = str(stack[0].f_globals.get("__name__")).partition(".")[0]
     entry = stack[0]
     for frame in stack:
-        if str(frame.f_globals.get("__name__")).partition(".")[0] != package:
+        # A health check passes through this module twice.
+        if str(frame.f_globals.get("__name__")).partition(".")[0] not in (*CLIENTS, __name__):
             break
         entry = frame
     return entry
@@ -313,11 +319,8 @@ def result_text(result: Any) -> str | None:
 
 def body_of(response: Any) -> str:
     """Reading a response that is streamed would run the application, and take the body from the test."""
-    stream = getattr(response, "stream", None) if type(response).__module__.startswith("httpx") else None
-    if stream is not None:
-        # httpx has not read the response of its transport yet. The transports of tests hold it in memory.
-        body = getattr(stream, "_stream", None) or getattr(stream, "_body", b"")
-        body = b"".join(body) if isinstance(body, list) else body
+    if type(response).__module__.startswith("httpx"):
+        body = vars(response).get("_content")
     elif hasattr(response, "get_data"):
         body = response.get_data() if response.content_length is not None else b""
     else:

@@ -20,7 +20,7 @@ from collections.abc import Generator
 from typing import Any
 
 import pytest
-from squall_operations import Sources, Tracker
+from squall_operations import CLIENTS, Sources, Tracker
 
 # A pytest that a test starts is no part of the session.
 SETTINGS: dict[str, Any] = json.loads(os.environ.pop("SQUALL_PLUGIN", "null")) or {}
@@ -170,7 +170,7 @@ def prepare(config: pytest.Config) -> None:
 
 def close_connections() -> None:
     """All forks would share the sockets that the project has opened on import. redis-py opens them again."""
-    for package in ("redis", "valkey"):
+    for package in CLIENTS:
         classes = vars(sys.modules.get(f"{package}.connection", sys))
         connection_class = classes.get("AbstractConnection") or classes.get("Connection")
         for candidate in gc.get_objects() if connection_class else []:

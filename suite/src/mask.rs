@@ -23,7 +23,8 @@ pub fn masked(text: &[u8]) -> Vec<u8> {
             (ID, run_len(rest, u8::is_ascii_hexdigit))
         } else {
             // A number is taken whole, so that no time is found in its middle.
-            let len = run_len(rest, u8::is_ascii_digit).max(1);
+            let digits = run_len(rest, u8::is_ascii_digit);
+            let len = if digits > 0 { digits + long_fraction_len(&rest[digits..]) } else { 1 };
             (&rest[..len], len)
         };
         result.extend(replacement);
@@ -101,6 +102,13 @@ fn suffix_len(text: &[u8], separator: u8) -> usize {
         }
         _ => 0,
     }
+}
+
+/// The length of a fraction with so many digits that it would pass for an identifier, as in 0.30000000000000004.
+fn long_fraction_len(text: &[u8]) -> usize {
+    let len = suffix_len(text, b'.');
+    let is_whole_word = !text.get(len).is_some_and(u8::is_ascii_alphanumeric);
+    if len > HEX_DIGITS_MIN && is_whole_word { len } else { 0 }
 }
 
 fn iso_time_len(text: &[u8]) -> Option<usize> {

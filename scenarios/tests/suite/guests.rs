@@ -18,7 +18,7 @@ const IOREDIS: &str = "node -e 'require(\"ioredis\")'";
 pub(crate) const PING: &str = "python3 -S -c \"import os, socket; s = socket.create_connection((os.environ['REDIS_HOST'], 6379)); \
                     s.send(b'PING\\r\\n'); s.recv(9)\"";
 
-fn command(program: &str, folder: impl AsRef<Path>) -> Command {
+pub(crate) fn command(program: &str, folder: impl AsRef<Path>) -> Command {
     let inherited = std::env::var("NODE_PATH").unwrap_or_default();
     let mut command = Command::new(program);
     command.current_dir(folder).env("NODE_PATH", format!("{NODE_PACKAGES}:{inherited}"));

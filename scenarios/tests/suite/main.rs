@@ -42,6 +42,7 @@ mod stories;
 mod studies;
 mod summaries;
 mod swarms;
+mod test_suites;
 mod tidy;
 mod user_programs;
 mod verdicts;

@@ -185,3 +185,26 @@ fn an_anomaly_leads_to_its_operation_and_to_the_output() {
     assert_eq!(browser.run("return document.querySelectorAll('#anomalies i, .figure').length"), 0);
     assert_eq!(browser.complaints(), json!([]));
 }
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+fn the_page_of_a_suite_shows_a_finding_with_its_code_as_text() {
+    use crate::test_suites::{PYTEST, project, squall_test};
+
+    let Some(browser) = Browser::open().filter(|_| crate::guests::has(PYTEST)) else { return };
+    let app =
+        "def add(n):\n    total = int(db.get('<img src=x>') or 0) + n\n    db.set('<img src=x>', total)\n";
+    let folder = project(app, "def test_add():\n    app.add(5)\n");
+    let output = squall_test(&folder, &["--only", "race", "--report", "page.html"], "pytest");
+    assert_eq!(output.status.code(), Some(1), "{}", text(&output.stdout));
+    browser.show(&folder.path().join("page.html"));
+    let texts = |selector: &str| {
+        browser.run(&format!("return [...document.querySelectorAll('{selector}')].map((it) => it.innerText)"))
+    };
+    assert_eq!(texts("h1"), json!(["1 finding"]));
+    assert_eq!(texts(".source")[1], "app.py:5 db.set('<img src=x>', total)");
+    assert_eq!(texts(".wrong code"), json!(["<img src=x>", "5", "10"]));
+    assert_eq!(texts(".replay"), json!(["squall test --only race:add -- pytest"]));
+    assert_eq!(browser.run("return document.images.length"), 0);
+    assert_eq!(browser.complaints(), json!([]));
+}

@@ -37,6 +37,7 @@ const TOP: &[&str] = &[
     "rustfmt.toml",
     "scenarios",
     "sim",
+    "suite",
     "target",
     "testkit",
 ];
@@ -269,7 +270,7 @@ fn crates_use_only_the_allowed_crates() {
             faults.push(format!("{name}: is missing from the table of docs/architecture.md"));
             continue;
         };
-        let simulated = ["sim", "guest", "scenarios"].contains(&name.as_str());
+        let simulated = ["sim", "guest", "suite", "scenarios"].contains(&name.as_str());
         for dependency in &package.dependencies {
             let target = dependency.name.trim_start_matches("squall-");
             let ours = dependency.name.starts_with("squall-");
@@ -280,7 +281,7 @@ fn crates_use_only_the_allowed_crates() {
                 ));
             }
             // Not even as a dev-dependency or an optional one: Cargo unifies features, so the server would link it.
-            if !simulated && ["sim", "guest", "scenarios", "madsim"].contains(&target) {
+            if !simulated && ["sim", "guest", "suite", "scenarios", "madsim"].contains(&target) {
                 faults.push(format!("{name} -> {target}: production code knows no simulator"));
             }
         }

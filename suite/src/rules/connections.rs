@@ -18,7 +18,7 @@ const WITHOUT_FAULT: &str = "Without the fault";
 
 const RETRY: Harm = Harm {
     rule: Rule::DoubledWrite,
-    title: "a retry after a lost reply writes twice",
+    title: "a retry after a lost connection writes twice",
     remedy: "Give the write an ID, and check and record that ID in the same script as the write. Or retry only what is \
              safe to repeat.",
 };
@@ -101,11 +101,13 @@ impl Trial<'_> {
         let mut steps = self.cut_steps();
         let wrong = wrong_data(&difference, WITHOUT_FAULT);
         let name = operation_name(self.request());
-        let Some(resent) = resent.filter(|_| self.point.kind == Kind::LostReply) else {
+        // After a reset, a retry of the code's own may repeat earlier writes too. A library repeats only what was lost.
+        let has_lost_reply = self.point.kind == Kind::LostReply;
+        let Some(resent) = resent.filter(|it| has_lost_reply || !it.origin.resent) else {
             steps.push(event(format!("{name} {}", ending(found.operation))));
             return Ok(self.alarm(&SWALLOWED, culprit(self.request()), steps, wrong));
         };
-        if self.is_watched(once) && !resent.origin.resent {
+        if has_lost_reply && self.is_watched(once) && !resent.origin.resent {
             return Ok(Verdict::Remark(format!(
                 "{} repeats its WATCH transaction if the reply to EXEC is lost, and so applies it twice. A client \
                  cannot tell that from a conflict; an ID for each change would.",

@@ -4,7 +4,7 @@ use super::evidence::{Harm, answered, common_culprit, event, operation_name, sen
 use super::{Abort, Judged, NOT_REACHED, Trial, Verdict, injected};
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
-use crate::finding::{Rule, Step};
+use crate::finding::{Rule, Step, WrongData};
 use crate::mask::{shown, tokens};
 use crate::patterns::{cache_fills, leases, transients};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
@@ -55,7 +55,9 @@ impl Trial<'_> {
                 |request: &Request| request.keys().any(|key| locks.iter().any(|lock| lock.key == *key));
             let is_optimistic =
                 whole.requests.iter().flat_map(|it| &it.commands).any(|it| it.name == "watch");
-            if if swaps { is_optimistic } else { whole.requests.get(position).is_some_and(is_at_lock) } {
+            let is_excluded =
+                if swaps { is_optimistic } else { whole.requests.get(position).is_some_and(is_at_lock) };
+            if is_excluded {
                 return Ok(Verdict::Passed);
             }
         }
@@ -71,24 +73,8 @@ impl Trial<'_> {
         let leases = leases(self.base, once.operation);
         let difference = self.noise.compare(found.after, expected.after, |key, _| leases.contains(key));
         let mut wrong_things = wrong_data(&difference, SERIAL);
-        if let (Some(result), Some(serial_result)) = (found.operation.result(), expected.operation.result())
-            && !self.have_same_result(found.operation, expected.operation)
-            && !self.returns_its_fill(once)
-        {
-            let place = "the second result".to_owned();
-            wrong_things.push(wrong(
-                place,
-                &shown(result.as_bytes()),
-                SERIAL,
-                &shown(serial_result.as_bytes()),
-            ));
-        } else if expected.operation.result().is_none() && once.operation.result().is_some() {
-            wrong_things.push(wrong(
-                "the second call".to_owned(),
-                "accepted",
-                SERIAL,
-                "refused with an error",
-            ));
+        if wrong_things.is_empty() {
+            wrong_things.extend(self.wrong_result(once, found.operation, expected.operation));
         }
         if wrong_things.is_empty() {
             return Ok(Verdict::Passed);
@@ -183,6 +169,17 @@ impl Trial<'_> {
         ];
         let culprit = common_culprit(self.neighbour(), self.request());
         Ok(self.alarm(&STALE_CACHE, culprit, steps, wrong_data(&difference, SERIAL)))
+    }
+
+    /// The data may be right although both clients were told that they have won.
+    fn wrong_result(&self, once: Judged<'_>, found: &Operation, serial: &Operation) -> Option<WrongData> {
+        if self.have_same_result(found, serial) || self.returns_its_fill(once) {
+            return None;
+        }
+        let text = |operation: &Operation| {
+            operation.result().map_or("an error".to_owned(), |it| shown(it.as_bytes()))
+        };
+        Some(wrong("the second client's result".to_owned(), &text(found), SERIAL, &text(serial)))
     }
 
     /// The operation has noticed the other client, and has told its caller that it did nothing.

@@ -1,0 +1,7 @@
+import pytest
+from settings import db
+
+
+@pytest.fixture(autouse=True)
+def empty_database():
+    db.flushdb()

@@ -1,0 +1,270 @@
+//! `squall test`, through the binary: the pairs of `examples/suites`, and small projects that each show one behaviour.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
+
+use std::path::Path;
+use std::process::Output;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::guests::{command, has, text};
+
+const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/suites");
+pub(crate) const PYTEST: &str = "python3 -c 'import pytest, redis'";
+const FRAMEWORKS: &str = "python3 -c 'import django, fastapi, flask, httpx, pytest, redis'";
+const JEST: &str = r#"node -e '["jest", "ioredis", "redis"].map((name) => require.resolve(name))'"#;
+/// The packages are in NODE_PATH, where `npx` does not look.
+const RUN_JEST: &str = r#"node "$(node -p 'require.resolve("jest/bin/jest")')""#;
+
+const CLIENT: &str = "import redis\ndb = redis.Redis.from_url('redis://localhost', decode_responses=True)\n";
+const LOST_UPDATE: &str = "def add(n):\n    total = int(db.get('sum') or 0) + n\n    db.set('sum', total)\n";
+const POPPED_JOB: &str = "def work():\n    job = db.lmove('jobs', 'taken')\n    if job:\n        \
+                          db.pipeline().sadd('done', job).lrem('taken', 1, job).execute()\n";
+
+/// A project with this `app.py`, below a client, and this `test_app.py`, below the import of the former.
+pub(crate) fn project(app: &str, tests: &str) -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    write(&folder, "app.py", &format!("{CLIENT}{app}"));
+    write(&folder, "test_app.py", &format!("import app\n{tests}"));
+    folder
+}
+
+fn write(folder: &TempDir, name: &str, content: &str) {
+    std::fs::write(folder.path().join(name), content).expect("a file");
+}
+
+fn lost_update() -> TempDir {
+    project(LOST_UPDATE, "def test_add():\n    app.add(5)\n")
+}
+
+pub(crate) fn squall_test(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Output {
+    let mut squall = command(env!("CARGO_BIN_EXE_squall"), folder);
+    // Whatever plugins are installed would only cost time.
+    squall.env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1").arg("test").args(options).args(["--", line]);
+    squall.output().expect("squall can be run")
+}
+
+/// The exit status has to agree with the JSON.
+#[track_caller]
+fn result(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Value {
+    let output = squall_test(folder, &[&["--json"], options].concat(), line);
+    let result: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)));
+    let expected = match result["status"].as_str() {
+        Some("passed") => 0,
+        Some("failed") => 1,
+        _ => 7,
+    };
+    assert_eq!(output.status.code(), Some(expected), "{result:#}");
+    result
+}
+
+fn ids(result: &Value) -> Vec<&str> {
+    let findings = result["findings"].as_array().expect("a list of findings");
+    findings.iter().filter_map(|finding| finding["id"].as_str()).collect()
+}
+
+#[track_caller]
+fn assert_separates(example: &str, line: &str, expected: &[&str]) -> Value {
+    let folder = Path::new(EXAMPLES).join(example);
+    let with_bugs = result(&folder, &[], line);
+    assert_eq!(ids(&with_bugs), expected, "{with_bugs:#}");
+    assert!(with_bugs["inconclusive"].is_null(), "{with_bugs:#}");
+    let twins = result(&folder, &[], &format!("FIXED=1 {line}"));
+    assert_eq!(twins["status"], "passed", "{twins:#}");
+    // A twin passes because it survives its faults, not because it gets none.
+    assert_eq!(twins["coverage"]["lines_with_faults"], twins["coverage"]["lines"], "{twins:#}");
+    with_bugs
+}
+
+#[test]
+fn each_bug_of_the_python_examples_is_found_and_no_twin_is_accused() {
+    if has(FRAMEWORKS) {
+        let expected = [
+            "doubled-write:add_fine",
+            "race:book_seat",
+            "partial-operation:lend",
+            "silent-failure:reserve",
+            "missing-ttl:start_password_reset",
+            "foreign-unlock:unlock_catalogue",
+            "stall:watch_returns",
+            "race:Depot.add_weight",
+            "stall:Depot.follow_scans",
+            "race:book_room",
+            "silent-failure:unsubscribe",
+            "partial-operation:vote",
+        ];
+        assert_separates("python", "pytest", &expected);
+    }
+}
+
+#[test]
+fn each_bug_of_the_jest_examples_is_found_and_no_twin_is_accused() {
+    if has(JEST) {
+        let expected = [
+            "doubled-write:ioredis",
+            "race:claimNickname",
+            "missing-ttl:markOnline",
+            "stall:onCall",
+            "silent-failure:post",
+            "foreign-unlock:Game.closeSeason",
+            "race:Game.configure",
+            "partial-operation:Game.gift",
+        ];
+        let result = assert_separates("jest", RUN_JEST, &expected);
+        // The lines have come through Babel's source map and the plugin's own changes.
+        let code =
+            |finding: usize, step: usize| result["findings"][finding]["steps"][step]["code"].to_string();
+        assert!(code(1, 0).contains("client.hExists("), "{result:#}");
+        assert!(code(7, 2).contains("this.redis.rpush("), "{result:#}");
+    }
+}
+
+#[test]
+fn a_finding_replays_and_does_not_depend_on_jobs_or_on_the_server() {
+    if !has(&format!("{PYTEST} && command -v redis-server")) {
+        return;
+    }
+    let app = "import time, uuid\ndef note(text):\n    old = db.get('notes') or ''\n    \
+               db.set('notes', f'{old}{uuid.uuid4()} {time.time()} {text};')\n";
+    let folder = project(
+        &format!("{app}{LOST_UPDATE}"),
+        "def test_note():\n    app.note('a')\ndef test_add():\n    app.add(5)\n",
+    );
+    let first = result(&folder, &[], "pytest");
+    assert_eq!(ids(&first), ["race:add", "race:note"]);
+    let parallel = result(&folder, &["--jobs", "2"], "pytest");
+    assert_eq!(parallel["findings"], first["findings"]);
+    assert_eq!(parallel["coverage"], first["coverage"]);
+
+    assert_eq!(first["findings"][1]["replay"], "squall test --only race:note -- pytest");
+    let replayed = result(&folder, &["--only", "race:note", "--server", "redis-server"], "pytest");
+    assert_eq!(ids(&replayed), ["race:note"]);
+    assert_eq!(replayed["findings"][0]["steps"], first["findings"][1]["steps"]);
+}
+
+#[test]
+fn a_suite_that_proves_nothing_is_inconclusive() {
+    if !has(PYTEST) {
+        return;
+    }
+    let atomic = "def add(n):\n    db.incrby('sum', n)\n";
+    let adds = "def test_add():\n    app.add(1)\n";
+    for (tests, options, reason) in [
+        (&format!("{adds}def test_wrong():\n    assert 1 == 2\n")[..], &[][..], "fails without faults"),
+        ("import missing_module\n", &[], "fails without faults"),
+        ("def test_nothing():\n    pass\n", &[], "has sent no command"),
+        ("def test_own():\n    app.db.set('a', 1)\n", &[], "no test has called project code"),
+        (adds, &["--only", "race:typo"], "no such function"),
+    ] {
+        let result = result(project(atomic, tests), options, "pytest");
+        assert!(result["inconclusive"].as_str().is_some_and(|it| it.contains(reason)), "{result:#}");
+    }
+    let missing = result(project(atomic, adds), &[], "no-such-command");
+    assert!(missing["inconclusive"].to_string().contains("not found"), "{missing:#}");
+}
+
+#[test]
+fn accepted_findings_pass_and_new_ones_fail() {
+    if !has(PYTEST) {
+        return;
+    }
+    let folder = lost_update();
+    write(&folder, "squall-accepted.toml", "# Ours.");
+    assert_eq!(result(&folder, &["--accept"], "pytest")["status"], "passed");
+    let file = std::fs::read_to_string(folder.path().join("squall-accepted.toml")).expect("the file");
+    assert!(file.starts_with("# Ours.\n"), "{file}");
+
+    write(&folder, "app.py", &format!("{CLIENT}\n\n{LOST_UPDATE}{}", LOST_UPDATE.replace("add", "plus")));
+    write(&folder, "test_more.py", "import app\ndef test_plus():\n    app.plus(5)\n");
+    let later = result(&folder, &["--junit", "out/junit.xml"], "pytest");
+    assert_eq!(later["status"], "failed");
+    let junit = std::fs::read_to_string(folder.path().join("out/junit.xml")).expect("the file");
+    assert!(
+        junit.contains("<skipped message=\"race in add:")
+            && junit.contains("<failure message=\"race in plus:"),
+        "{junit}"
+    );
+}
+
+#[test]
+fn what_the_repair_mends_is_no_finding() {
+    if !has(PYTEST) {
+        return;
+    }
+    let folder = project(POPPED_JOB, "def test_work():\n    app.db.rpush('jobs', 'j1')\n    app.work()\n");
+    let with = |repair| result(&folder, &["--only", "partial-operation", "--repair", repair], "pytest");
+    assert_eq!(ids(&with("true")), ["partial-operation:work"]);
+    assert_eq!(with("python3 -c 'import app; app.db.lmove(\"taken\", \"jobs\")'")["status"], "passed");
+    assert!(with("echo broken; false")["inconclusive"].to_string().contains("broken"));
+}
+
+#[test]
+fn the_retries_of_the_client_library_are_one_finding() {
+    if has(PYTEST) {
+        let app = "from redis.backoff import NoBackoff\nfrom redis.retry import Retry\n\
+                   db = redis.Redis(retry=Retry(NoBackoff(), 1))\n\
+                   def count():\n    db.incr('n')\ndef queue():\n    db.rpush('jobs', 'j')\n";
+        let result =
+            result(project(app, "def test_both():\n    app.count()\n    app.queue()\n"), &[], "pytest");
+        assert_eq!(ids(&result), ["doubled-write:redis-py"]);
+        assert_eq!(result["findings"][0]["affects"], serde_json::json!(["count", "queue"]));
+    }
+}
+
+#[test]
+fn a_call_that_never_ends_after_a_reset_is_a_stall() {
+    if has(PYTEST) {
+        let app = "import threading\ndef fetch():\n    try:\n        return db.get('a')\n    \
+                   except redis.ConnectionError:\n        threading.Event().wait()\n";
+        let folder = project(app, "def test_fetch():\n    app.fetch()\n");
+        assert_eq!(ids(&result(folder, &[], "pytest")), ["stall:fetch"]);
+    }
+}
+
+#[test]
+fn tests_that_need_earlier_ones_or_a_thread_from_their_import_are_judged() {
+    if has(PYTEST) {
+        let app = format!(
+            "import threading\nworker = threading.Thread(target=threading.Event().wait, daemon=True)\nworker.start()\n{LOST_UPDATE}"
+        );
+        let tests = "def test_first():\n    app.db.set('sum', 1)\n\
+                     def test_second():\n    app.add(5)\n    assert app.worker.is_alive() and app.db.get('sum') == '6'\n";
+        let result = result(project(&app, tests), &["--only", "race"], "pytest");
+        assert_eq!(result["findings"][0]["wrong"][0]["expected"], "11", "{result:#}");
+    }
+}
+
+#[test]
+fn any_other_command_gets_three_rules_and_is_told_so() {
+    if !has("command -v redis-cli") {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let script = "redis-cli SET session:1 ada; redis-cli EXPIRE session:1 60; \
+                  redis-cli SET lock:a holder1 NX EX 5; redis-cli DEL lock:a";
+    let output = text(&squall_test(&folder, &[], script));
+    assert!(
+        output.contains("missing TTL in session:*") && output.contains("foreign unlock in lock:*"),
+        "{output}"
+    );
+    assert!(output.contains("only 3 of the 7 rules apply"), "{output}");
+}
+
+#[test]
+fn a_scenario_adds_services_which_are_reached_at_localhost() {
+    if !has(PYTEST) {
+        return;
+    }
+    let tests = "import socket\ndef test_add():\n    socket.create_connection(('localhost', 5432)).close()\n    app.add(5)\n";
+    let folder = project(LOST_UPDATE, tests);
+    let service =
+        "python3 -S -c 'import socket, time; s = socket.create_server((str(), 5432)); time.sleep(1e6)'";
+    let scenario = format!(
+        "[[program]]\nname = \"db\"\nrun = \"{service}\"\nbackground = true\nready = {{ port = 5432 }}\n"
+    );
+    write(&folder, "services.toml", &scenario);
+    let result = result(&folder, &["--only", "race", "--scenario", "services.toml"], "pytest");
+    assert_eq!(ids(&result), ["race:add"], "{result:#}");
+}

@@ -1,0 +1,72 @@
+//! The reports of an outcome, and the file of accepted findings.
+
+use std::collections::BTreeSet;
+
+use squall_suite::accepted::Accepted;
+use squall_suite::finding::{Cause, Finding, Rule, Step};
+use squall_suite::outcome::{Coverage, Outcome, Status};
+use squall_suite::report::Report;
+
+const AWKWARD: &str = "a'b \"<i>&$(x)";
+
+fn finding(function: &str) -> Finding {
+    Finding {
+        cause: Cause { file: "app.py".to_owned(), function: function.to_owned(), rule: Rule::Race },
+        title: "two clients at once lose an update",
+        steps: vec![Step::Request { source: None, text: format!("GET {AWKWARD}") }],
+        wrong: Vec::new(),
+        remedy: "Use INCRBY.",
+        test: format!("test_app.py::test[{AWKWARD}]"),
+        functions: BTreeSet::new(),
+        alarms: 1,
+        is_accepted: false,
+    }
+}
+
+fn report<'a>(outcome: &'a Outcome, command: &'a [String]) -> Report<'a> {
+    Report { outcome, command, options: &[], seed: 1, seconds: 1.0, version: "1", project: ".".into() }
+}
+
+#[test]
+fn the_users_text_stays_text_in_commands_and_markup() {
+    let coverage = Coverage { tests: 500, ..Coverage::default() };
+    let outcome = Outcome { findings: vec![finding(AWKWARD)], coverage, ..Outcome::default() };
+    let command = ["pytest", "-k", AWKWARD].map(str::to_owned);
+    let report = report(&outcome, &command);
+    let words = shlex::split(&report.replay_command(&outcome.findings[0])).expect("a shell can read it");
+    let only = format!("race:{AWKWARD}");
+    let test = &outcome.findings[0].test;
+    assert_eq!(words, ["squall", "test", "--only", &only, "--test", test, "--", "pytest", "-k", AWKWARD]);
+    for markup in [report.to_page(), report.to_junit()] {
+        assert!(markup.contains("&lt;i&gt;&amp;") && !markup.contains("<i>"), "{markup}");
+    }
+}
+
+#[test]
+fn an_inconclusive_suite_is_an_error_in_junit_and_passes_no_rule() {
+    let outcome = Outcome { inconclusive: Some("no test has run".to_owned()), ..Outcome::default() };
+    assert_eq!(outcome.status(), Status::Inconclusive);
+    let junit = report(&outcome, &[]).to_junit();
+    assert!(junit.contains("<error message=\"no test has run\">"), "{junit}");
+    assert_eq!(junit.matches("<skipped ").count(), Rule::ALL.len());
+}
+
+#[test]
+fn an_accepted_finding_is_known_by_its_rule_function_and_file() {
+    let text = Accepted::default().with([finding(AWKWARD), finding("gone")].iter());
+    let accepted = Accepted::parse(&text).expect("what was written can be read");
+    let mut elsewhere = finding(AWKWARD);
+    elsewhere.cause.file = "other.py".to_owned();
+    let mut findings = [finding(AWKWARD), elsewhere, finding("other")];
+    let unused: Vec<String> = accepted.mark(&mut findings).iter().map(ToString::to_string).collect();
+    assert_eq!(findings.map(|finding| finding.is_accepted), [true, false, false]);
+    assert_eq!(unused, ["race:gone"]);
+}
+
+#[test]
+fn a_file_of_accepted_findings_may_come_from_windows_but_needs_known_rules() {
+    assert!(Accepted::parse("\u{feff}[[finding]]\r\nrule = \"race\"\r\nfunction = \"f\"\r\n").is_ok());
+    let error =
+        Accepted::parse("[[finding]]\nrule = \"races\"\nfunction = \"f\"\n").expect_err("no such rule");
+    assert!(error.contains("`races` is no rule"), "{error}");
+}
