@@ -289,7 +289,8 @@ impl Cluster {
         self.accept_if_prepared(name);
     }
 
-    /// This node cannot make the copy durable. The source keeps the slots, and learns why.
+    /// This node cannot make the copy durable. The source keeps the slots, and learns why. It then closes the
+    /// connection, which drops the copy; if this node closed it, the reason would not arrive.
     pub(super) fn import_not_secured(&mut self, name: JobId, cause: &str) {
         let Some(import) = self.migrations.imports.get(&name) else { return };
         let is_waiting = matches!(
@@ -299,7 +300,7 @@ impl Cluster {
         if let Some(link) = import.link.filter(|_| is_waiting) {
             let reason = format!("the target cannot write the keys to its disk: {cause}");
             self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
-            self.drop_copy(name, AfterDeletion::Retry, &reason);
+            self.warning(format!("Slot migration {name}: {reason}"));
         }
     }
 

@@ -197,7 +197,7 @@ fn a_restarted_server_does_not_follow_the_primary_that_it_has_replaced() {
         mesh.call(B, &["SET", "later", "1"]);
         mesh.call(B, &["SAVE"]);
         mesh.restart(A, &[]);
-        mesh.restart(B, &["--replicaof", "10.0.0.1", &port(A)]);
+        mesh.restart(B, &["--replicaof", "primary", &port(A)]);
         mesh.run(seconds(100));
         assert_eq!(mesh.text(B, &["GET", "later"]), "1");
         assert_eq!(mesh.info(B, "master_dataset_refused"), "1");

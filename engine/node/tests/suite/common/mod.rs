@@ -318,6 +318,7 @@ impl MemoryDisk {
         let missing = || DiskError { kind: ErrorKind::NotFound, message: "No such file".to_string() };
         match op {
             DiskOp::Open { file, path, mode } => {
+                let path = path.trim_start_matches("./").to_owned();
                 if mode == OpenFor::Reading && !self.files.contains_key(&path) {
                     return Err(missing());
                 }
