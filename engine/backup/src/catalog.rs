@@ -143,9 +143,16 @@ pub(crate) fn leading<'a>(
     backups: impl Iterator<Item = (&'a IndexName, &'a Summary)>,
 ) -> Vec<(&'a IndexName, &'a Summary)> {
     let mut leading: Vec<(&IndexName, &Summary)> = Vec::new();
+    // While two servers are primaries, their backups lead in turn. A stale replica of one must not pass for newer than the
+    // other. So each backup is also compared with the last one that has led in its own replication history.
+    let mut by_history: BTreeMap<&str, &Summary> = BTreeMap::new();
     for (name, summary) in backups {
-        if leading.last().is_none_or(|(_, newest)| !is_behind(summary, newest)) {
+        let id = summary.standing.position.as_ref().map(|(id, _)| id.as_str());
+        let newest = leading.last().map(|(_, newest)| *newest);
+        let of_own_history = id.and_then(|id| by_history.get(id).copied());
+        if !newest.into_iter().chain(of_own_history).any(|earlier| is_behind(summary, earlier)) {
             leading.push((name, summary));
+            by_history.extend(id.map(|id| (id, summary)));
         }
     }
     leading

@@ -8,17 +8,18 @@ use squall_net::{Disk, DiskFile, OpenMode};
 use squall_node::check::shard_in;
 
 use crate::error::{BackupError, Result};
-use crate::source::{Source, SourceFiles};
+use crate::source::{Source, SourceFiles, read_small_file};
 
 /// The nodes.conf of ten thousand nodes fits.
 const NODES_CONF_BYTES_MAX: usize = 16 << 20;
+const GROUP_FILE: &str = "group.conf";
 const SHOWN_ID_DIGITS: usize = 8;
 const SHOWN_RANGES_MAX: usize = 4;
 
 /// Empty for backups of earlier releases, and for files that Redis wrote outside a cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Origin {
-    /// The id of the dataset, and of the one that it replaced on an operator's word.
+    /// The id of the dataset, and of the one that it replaced on an operator's word. That of its group precedes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dataset_ids: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,6 +40,13 @@ impl Origin {
     /// What cannot be read stays unknown: it must not prevent a backup.
     pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, shards: &[SourceFiles<D::File>]) -> Origin {
         let mut origin = Origin::default();
+        // The members of a group wrote their first bases before they had found each other, under ids of their own.
+        if let Ok(Some(text)) = read_small_file(disk, &source.path_of(GROUP_FILE)).await {
+            let text = String::from_utf8_lossy(&text);
+            origin
+                .dataset_ids
+                .extend(text.lines().find_map(|line| line.strip_prefix("group ")).map(str::to_owned));
+        }
         for files in shards {
             origin.dataset_ids.extend_from_slice(&files.header.dataset_ids);
         }

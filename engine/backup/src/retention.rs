@@ -75,7 +75,10 @@ async fn old_backups<H: Host, T: Target>(
     let good: Vec<_> = catalog.summaries().filter(|(name, _)| is_good(name)).collect();
     let leading = leading(good.iter().copied());
     let recent = keep.of(&good);
-    let Some((first_recent, _)) = recent.first() else { return Ok(Vec::new()) };
+    // A damaged backup goes only with a good one that is as old, because a later backup may still repair it.
+    let Some((first_recent, _)) = recent.first().filter(|_| recent.len() < good.len()) else {
+        return Ok(Vec::new());
+    };
     let protected: BTreeSet<&IndexName> = keep.of(&leading).iter().map(|(name, _)| *name).collect();
     for (name, summary) in catalog.entries.range(*first_recent..) {
         if let Err(damage) = summary {

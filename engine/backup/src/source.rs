@@ -141,10 +141,10 @@ impl Source {
         let Some(log) = log else { return self.open_snapshot(host).await };
         if let Some(ended_at) = ended_at(&log).await? {
             let snapshot = self.open_snapshot(host).await.ok();
-            return snapshot.filter(|snapshot| snapshot.header.created >= ended_at).ok_or_else(|| {
+            return snapshot.filter(|snapshot| snapshot.header.created > ended_at).ok_or_else(|| {
                 self.refusal(
                     "has no current data: the server has given up its append-only file, and has saved no snapshot \
-                     since. If 'appendonly' was switched off, run BGSAVE. After a full synchronisation, try again",
+                     since. If 'appendonly' was switched off, run BGSAVE a second later. After a full synchronisation, try again",
                 )
             });
         }
@@ -298,6 +298,10 @@ impl<F: DiskFile> OpenFile<F> {
 
 /// The second in which the server has given up this log, if it has.
 async fn ended_at<F: DiskFile>(log: &SourceFiles<F>) -> Result<Option<u64>> {
+    // BGREWRITEAOF without `appendonly` writes a base that no write follows.
+    if log.increments.is_empty() {
+        return Ok(Some(log.header.created));
+    }
     match log.increments.iter().rfind(|increment| increment.bytes > 0) {
         Some(last) => Ok(log_ended_at(&last.tail().await?)),
         None => Ok(None),

@@ -308,9 +308,11 @@ impl Checker<'_> {
         };
         let names = backups.scenario.nodes.iter().map(|node| &node.get_ref().name);
         let Some(primary) = names.filter(is_primary).find(|name| self.can_be_backed_up(name)) else { return };
+        // Without a log, a server may have restarted empty.
+        let may_be_new = !backups.scenario.server.contains_key("appendonly");
         let made = match backups.scenario.cluster {
             Some(_) => backups.back_up_cluster(self.host, primary, None).await,
-            None => backups.back_up(primary, &backups.store.client(None, None), None, true).await,
+            None => backups.back_up(primary, &backups.store.client(None, None), None, may_be_new).await,
         };
         let made = match made {
             Ok(made) => made,
@@ -326,7 +328,10 @@ impl Checker<'_> {
             return;
         }
         let recent = made.summary.made - LISTED_AFTER_SECONDS;
-        if !made.summary.spans.iter().any(|(from, until)| (*from..=*until).contains(&recent)) {
+        // The notes of an idle server can cause a rewrite, after which its log begins anew.
+        let is_too_young = made.begins.is_some_and(|begins| begins > recent);
+        if !is_too_young && !made.summary.spans.iter().any(|(from, until)| (*from..=*until).contains(&recent))
+        {
             self.violation(format!("the backup of an idle primary lacks its recent seconds: {}", made.name));
         }
         if let Some(other) = made.behind.filter(|_| journal.restores.is_empty()) {

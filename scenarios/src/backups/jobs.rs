@@ -11,7 +11,7 @@ use squall_backup::{
     remove_old, restore, verify,
 };
 use squall_clock::{Mono, Nanos};
-use squall_net::Host;
+use squall_net::{Disk, Host};
 use squall_resp::Value;
 use squall_sim::{Client, DiskFault, MachineId, MachineStatus, SimHost, Testbed};
 
@@ -219,6 +219,8 @@ impl Backups {
         ));
         let files = Files::read(&self.world, self.machine, folder);
         files.install(&self.world, self.machine_of(node));
+        let own = self.host_of(node);
+        files.create_folders(&own).await;
         self.world.restart(self.machine_of(node));
         self.journal.borrow_mut().restores.push(CompletedRestore {
             node: node.to_owned(),
@@ -227,6 +229,7 @@ impl Backups {
             second: restored.second,
             files,
         });
+        own.disk().sync_dir(".").await.expect("a new disk has no faults");
     }
 
     async fn verify(&self, host: &SimHost) {

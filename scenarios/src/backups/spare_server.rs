@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 use squall_driver::{Config, LogLevel, LogLine, Node, ProcessInfo, RunningServer, ServerOptions, start};
+use squall_net::{Disk, Host};
 use squall_sim::{MachineId, MachineStatus, Process, SimHost, World};
 
 use crate::nodes::state_history::Digest;
@@ -37,6 +38,13 @@ impl Files {
         }
     }
 
+    /// Installed files can be opened only once their folders exist.
+    pub(super) async fn create_folders(&self, host: &SimHost) {
+        for (folder, _) in self.0.keys().filter_map(|path| path.rsplit_once('/')) {
+            host.disk().create_dir(folder).await.expect("a new disk has no faults");
+        }
+    }
+
     pub(super) fn has_log(&self) -> bool {
         self.0.keys().any(|path| path.ends_with(".manifest"))
     }
@@ -59,6 +67,7 @@ impl SpareServer {
         let last_warning = Rc::new(RefCell::new(String::new()));
         let shared_server = Rc::downgrade(&server);
         let shared_warning = Rc::clone(&last_warning);
+        let files = Rc::new(files.clone());
         let program = move |host: SimHost| {
             let last_warning = Rc::clone(&shared_warning);
             let log = move |line: LogLine<'_>| {
@@ -72,7 +81,9 @@ impl SpareServer {
                 log: Box::new(log),
             };
             let shared_server = shared_server.clone();
+            let files = Rc::clone(&files);
             Box::pin(async move {
+                files.create_folders(&host).await;
                 let running = start(host, options);
                 if let Some(server) = shared_server.upgrade() {
                     server.replace(Some(running.clone()));

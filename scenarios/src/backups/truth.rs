@@ -1,6 +1,6 @@
 //! What restored data has to be, judged by the states that the nodes have held.
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::Mono;
 use squall_sim::World;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -8,8 +8,6 @@ use super::Backups;
 use super::jobs::Moment;
 use crate::nodes::state_history::{Digest, HeldState, NodeHistory, Recorded};
 
-/// A write reaches the log within this time. Longest is the wait for the sync of the previous increment.
-const APPEND_DELAY: Nanos = Nanos::from_millis(5);
 /// More nodes than this that all take themselves for primaries are not combined.
 const PRIMARIES_MAX: usize = 16;
 const EMPTY: Digest = [0; 20];
@@ -93,8 +91,7 @@ fn first_logged_state(world: &World, node: &NodeHistory, moment: &Moment) -> usi
         return 0;
     }
     // A process that is killed or paused after a turn has not appended its writes, and has not acknowledged them.
-    let logged_by = Mono(last.at.0.saturating_sub(APPEND_DELAY.0));
-    node.states.partition_point(|state| state.at <= logged_by).saturating_sub(1)
+    node.states.iter().rposition(|state| state.logged_by.is_some_and(|by| by < moment.began)).unwrap_or(0)
 }
 
 /// All ways to choose so many of these datasets.

@@ -310,8 +310,7 @@ impl Course {
             let at = self.time();
             let node = self.node();
             let command = *pick(&mut self.rng, &["BGREWRITEAOF", "BGREWRITEAOF", "BGREWRITEAOF", "BGSAVE"]);
-            // Without a log, a rewrite would leave files that look like one.
-            self.order(at, &node, &[if self.has_log { command } else { "BGSAVE" }]);
+            self.order(at, &node, &[command]);
         }
     }
 

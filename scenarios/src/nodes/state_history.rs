@@ -6,11 +6,14 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 use squall_driver::Node;
 use squall_net::Host;
 use squall_sim::SimHost;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// A running process appends a write within this time. Longest is the wait for the sync of the previous increment.
+const APPEND_DELAY: Nanos = Nanos::from_millis(5);
 
 pub(crate) type Digest = [u8; 20];
 
@@ -22,6 +25,8 @@ pub(crate) struct HeldState {
     pub(crate) start: u32,
     pub(crate) is_primary: bool,
     pub(crate) digest: Digest,
+    /// A time by which its process has appended it to the log. None if the process has ended before.
+    pub(crate) logged_by: Option<Mono>,
 }
 
 pub(crate) struct NodeHistory {
@@ -81,6 +86,13 @@ impl StateObserver {
         let history = nodes.get_mut(&self.name).expect("the node was entered at its start");
         history.has_log = node.config().appendonly;
         history.has_times = node.config().aof_timestamp_enabled;
+        let at = self.host.world().now();
+        let start = self.host.world().start_count(self.host.machine());
+        let waiting =
+            history.states.iter_mut().rev().take_while(|it| it.start == start && it.logged_by.is_none());
+        waiting
+            .filter(|state| at.since(state.at) >= APPEND_DELAY)
+            .for_each(|state| state.logged_by = Some(at));
         history.states.extend(self.state.filter(|_| self.state != before));
         // The seconds of a load count for the dataset that is loaded, as the first base of a log does.
         let Some(held) = before.or(self.state) else { return };
@@ -112,6 +124,7 @@ impl StateObserver {
                 start: world.start_count(self.host.machine()),
                 is_primary,
                 digest,
+                logged_by: None,
             })
         })
     }

@@ -146,7 +146,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         let file = self.write_pieces(path, whole).await?;
         let offset = whole.iter().map(|piece| piece.bytes).sum();
         let before = whole.last().and_then(|piece| piece.log.clone()).unwrap_or(before);
-        let mut log = LogReader::new(offset, before.clone().into());
+        let mut log = LogReader::new(offset, before.into());
         let mut contents = self.reader.read_all(rest);
         while let Some(content) = contents.next().await {
             let content = content?;
@@ -154,10 +154,15 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
                 log.take(&content, Some(stop)).map_err(|damage| self.damage(&format!("{path}: {damage}")))?;
             self.append(path, &file, content).await?;
             if let Some(cut) = cut {
+                if self.count_pieces(path, &file, offset, rest).await? < rest.len() {
+                    return Err(not_as_written(path));
+                }
                 file.truncate(cut.offset).await.about(path)?;
                 file.append(cut.ending.clone()).await.about(path)?;
                 self.syncs.begin(path, &file).await?;
-                check_end_of_log(path, &file, offset, before, &cut).await?;
+                if file.read(cut.offset, CHUNK_BYTES).await.about(path)? != cut.ending {
+                    return Err(not_as_written(path));
+                }
                 return Ok(cut);
             }
         }
@@ -265,28 +270,6 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
             None => self.path_of(NOT_FINISHED),
         }
     }
-}
-
-/// Reads a log that was cut, from `start` on: it has to end with a whole command, and have the writes up to the cut.
-async fn check_end_of_log<F: DiskFile>(
-    path: &str,
-    file: &F,
-    start: u64,
-    before: Log,
-    cut: &LogCut,
-) -> Result<()> {
-    let mut log = LogReader::new(start, before.into());
-    let mut offset = start;
-    loop {
-        let chunk = file.read(offset, CHUNK_BYTES).await.about(path)?;
-        if chunk.is_empty() {
-            break;
-        }
-        offset += chunk.len() as u64;
-        log.take(&chunk, None).map_err(|_| not_as_written(path))?;
-    }
-    let (whole, progress) = log.whole();
-    if whole == offset && progress.commands == cut.commands { Ok(()) } else { Err(not_as_written(path)) }
 }
 
 /// Replaces a file as a whole.

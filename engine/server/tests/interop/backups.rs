@@ -159,8 +159,10 @@ fn a_backup_takes_the_files_that_the_server_uses() {
     eventually("the abandoned log is refused", || {
         target.back_up(&server, &as_configured).is_err_and(|said| said.contains("has no current data"))
     });
-    client.done(&["SAVE"]);
-    target.back_up(&server, &as_configured).unwrap();
+    eventually("a later snapshot is taken", || {
+        client.done(&["SAVE"]);
+        target.back_up(&server, &as_configured).is_ok()
+    });
     assert_eq!(target.restored_value(&[], "orders"), value("2"));
 
     // The log is in use again, and then left behind by a server that starts without it.
