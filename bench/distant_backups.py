@@ -12,6 +12,7 @@ import asyncio
 import json
 import os
 import random
+import signal
 import socket
 import statistics
 import subprocess
@@ -125,6 +126,8 @@ def main() -> None:
     parser.add_argument("--sessions", type=int, default=400_000)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
+    # The servers are ended also if this process is.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     server_port = free_port()
     store_port = free_port()
     relay_port = free_port()

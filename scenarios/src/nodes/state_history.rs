@@ -15,6 +15,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// A running process appends a write within this time. Longest is the wait for the sync of the previous increment.
 const APPEND_DELAY: Nanos = Nanos::from_millis(5);
 
+/// The longest step of a clock, or standstill of a process, whose seconds a backup may offer.
+const CLOCK_STEP_SECONDS_MAX: u64 = 10;
+
 pub(crate) type Digest = [u8; 20];
 
 /// The dataset and the role of a node, from the end of a turn until the next state.
@@ -97,7 +100,8 @@ impl StateObserver {
         // The seconds of a load count for the dataset that is loaded, as the first base of a log does.
         let Some(held) = before.or(self.state) else { return };
         let second = now.unix_seconds();
-        if held.is_primary && second > self.second {
+        // Seconds that a clock has skipped come again when it is corrected, and then have other data.
+        if held.is_primary && second > self.second && second - self.second <= CLOCK_STEP_SECONDS_MAX {
             ends_of_seconds.push((self.second..=second - 1, held.digest));
         }
         self.second = second;

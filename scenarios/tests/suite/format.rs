@@ -24,8 +24,17 @@ fn the_reference_is_up_to_date() {
 #[test]
 fn every_example_of_a_fault_and_an_order_is_valid() {
     let page = format_reference::markdown();
-    let examples: Vec<&str> = page
+    let (before, rest) = page.split_once("## `[[backup]]`").expect("the page has the section");
+    let (of_backups, after) = rest.split_once("\n## ").expect("another section follows");
+    for example in of_backups.lines().filter(|line| line.starts_with("    { ")) {
+        let nodes =
+            if example.contains("cluster") { "cluster.primaries = 1" } else { "node = [{ name = 'a1' }]" };
+        let text = format!("backup = [{}]\n{nodes}", example.replace("\"a\"", "\"a1\""));
+        assert_eq!(Scenario::read("example", &text).err().map(|error| error.to_string()), None, "{text}");
+    }
+    let examples: Vec<&str> = before
         .lines()
+        .chain(after.lines())
         .filter_map(|line| line.strip_prefix("    { "))
         .filter(|line| line.contains("at = "))
         .collect();

@@ -10,7 +10,7 @@ use squall_node::Preview;
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually, free_port, path_text, run};
+use crate::harness::{Program, Server, eventually, free_port, path_text};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 
