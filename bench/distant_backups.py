@@ -3,8 +3,9 @@
 
     bench/distant_backups.py SQUALL-SERVER [OTHER-SQUALL-SERVER ...]
 
-The first program also is the server. Half of the sessions lie in the base of its append-only file, and half in the log. It needs
-`minio` on the PATH. A relay on the loopback interface delays each direction by half of the round trip, and limits nothing else.
+The first program also is the server. Half of the sessions lie in the base of its append-only file, and half in the log.
+It needs `minio` on the PATH. A relay on the loopback interface delays each direction by half of the round trip, and
+limits nothing else. Backups run at the lowest priority, so the computer has to be idle.
 """
 
 import argparse

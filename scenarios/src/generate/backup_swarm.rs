@@ -46,6 +46,9 @@ struct Course {
     orders: Vec<OperatorStep>,
 }
 
+/// Adds one kind of event to a run.
+type Part = fn(&mut Course);
+
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
     use Setup::{Alone, Cluster, Group, Replicas};
@@ -164,7 +167,7 @@ impl Course {
         }
         let is_replicated = self.setup == Setup::Replicas;
         let is_cluster = self.setup == Setup::Cluster;
-        let parts: [(f64, fn(&mut Course)); 14] = [
+        let parts: [(f64, Part); 14] = [
             (if is_cluster || !self.has_log { 0.0 } else { 0.35 }, Course::followers),
             (if is_cluster { 0.0 } else { 0.25 }, Course::race_with_retention),
             (if is_replicated { 0.35 } else { 0.0 }, Course::stale_replica),
