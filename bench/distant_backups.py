@@ -3,8 +3,9 @@
 
     bench/distant_backups.py SQUALL-SERVER [OTHER-SQUALL-SERVER ...]
 
-The first program also is the server. Half of the sessions lie in the base of its append-only file, and half in the log. It needs
-`minio` on the PATH. A relay on the loopback interface delays each direction by half of the round trip, and limits nothing else.
+The first program also is the server. Half of the sessions lie in the base of its append-only file, and half in the log.
+It needs `minio` on the PATH. A relay on the loopback interface delays each direction by half of the round trip, and
+limits nothing else. Backups run at the lowest priority, so the computer has to be idle.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import asyncio
 import json
 import os
 import random
+import signal
 import socket
 import statistics
 import subprocess
@@ -125,6 +127,8 @@ def main() -> None:
     parser.add_argument("--sessions", type=int, default=400_000)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
+    # The servers are ended also if this process is.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     server_port = free_port()
     store_port = free_port()
     relay_port = free_port()
