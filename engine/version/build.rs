@@ -15,6 +15,7 @@ const SOURCES: &[&str] = &[
     ":/net",
     ":/scenarios",
     ":/sim",
+    ":/suite",
     ":/!*/tests/*",
     ":/!*/examples/*",
     ":/!*.md",

@@ -258,7 +258,7 @@ def inherit_operation_in_pools() -> None:
 
         return original(pool, within_operation)
 
-    concurrent.futures.ThreadPoolExecutor.submit = submit  # type: ignore[method-assign, assignment]
+    concurrent.futures.ThreadPoolExecutor.submit = submit  # type: ignore[method-assign]
 
 
 def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
@@ -332,8 +332,8 @@ def value_text(value: Any, depth: int) -> str:
     """Like `repr`, but it runs none of the project's code, which might send commands."""
     if value is None or isinstance(value, enum.Enum):
         return str(getattr(value, "name", None))
-    if type(value).__module__ in ("builtins", "decimal") and not isinstance(value, (dict, list, tuple, set, frozenset)):
-        return repr(value) if type(value).__repr__ is not object.__repr__ and not callable(value) else "<object>"
+    if type(value) in (bool, int, float, str, bytes) or type(value).__module__ == "decimal":
+        return repr(value)
     if depth > 0 and isinstance(value, dict):
         pairs = list(dict.items(value))[:100]
         return "{" + ", ".join(sorted(f"{value_text(k, 1)}: {value_text(v, depth - 1)}" for k, v in pairs)) + "}"

@@ -63,7 +63,7 @@ class Run:
     def perform(self, items: list[pytest.Item]) -> None:
         self.control.ask("start")
         real_seed()
-        random.seed = self.seed  # type: ignore[assignment]
+        random.seed = self.seed
         items[0].config.pluginmanager.register(self)
         try:
             for item, following in zip(items, [*items[1:], None]):  # noqa: B905 (Python 3.8 has no `strict`)

@@ -119,9 +119,8 @@ impl Trial<'_> {
         let given_ttl = writes.flat_map(|it| &it.changes).filter(|change| change.leaves_ttl());
         for name in given_ttl.map(|change| masked(&change.key.name)) {
             // A short name such as `order1` is also data in its own right, so only a random ID counts without its prefix.
-            if name.ends_with(b"<id>") {
-                references.insert(b"<id>".to_vec());
-            }
+            let first_id = name.windows(4).position(|part| part == b"<id>");
+            references.extend(first_id.map(|position| name[position..].to_vec()));
             references.insert(name);
         }
         difference.excuse_surplus(&references);

@@ -10,6 +10,8 @@ use crate::mask::{one_line, shown};
 use crate::plan::common_depth;
 use crate::recording::{End, Frame, Operation, Request, key_family};
 
+/// Decorators and middleware are the outermost calls of many operations, but nobody thinks of them as the operation.
+const WRAPPER_WORDS: [&str; 5] = ["wrap", ".inner", "decorat", "middleware", "__call__"];
 const COMMANDS_SHOWN_MAX: usize = 3;
 const MISMATCHES_SHOWN_MAX: usize = 4;
 
@@ -64,7 +66,9 @@ pub(super) fn event(text: impl Into<String>) -> Step {
 
 /// The name by which the test knows the operation of this request.
 pub(super) fn operation_name(request: &Request) -> &str {
-    request.origin.frames.first().map_or("the operation", |frame| &frame.function)
+    let is_wrapper = |name: &str| WRAPPER_WORDS.iter().any(|word| name.to_lowercase().contains(word));
+    let mut names = request.origin.frames.iter().map(|frame| frame.function.as_str());
+    names.find(|name| !is_wrapper(name)).unwrap_or("the operation")
 }
 
 /// How an operation has ended, as the rest of a sentence about it.

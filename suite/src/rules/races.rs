@@ -173,7 +173,11 @@ impl Trial<'_> {
 
     /// The data may be right although both clients were told that they have won.
     fn wrong_result(&self, once: Judged<'_>, found: &Operation, serial: &Operation) -> Option<WrongData> {
-        if self.have_same_result(found, serial) || self.returns_its_fill(once) {
+        // Two clients that delete the same thing, and get nothing for it, have both got what they wanted.
+        let is_gone = |key: &Key| once.before.contains_key(key) && !once.after.contains_key(key);
+        let only_deletes =
+            matches!(found.result(), Some("None" | "undefined")) && self.neighbour().keys_read().any(is_gone);
+        if only_deletes || self.have_same_result(found, serial) || self.returns_its_fill(once) {
             return None;
         }
         let text = |operation: &Operation| {
