@@ -39,7 +39,7 @@ fn lost_update() -> TempDir {
 }
 
 pub(crate) fn squall_test(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Output {
-    let mut squall = command(env!("CARGO_BIN_EXE_squall"), folder);
+    let mut squall = command(env!("CARGO_BIN_EXE_squall"), folder.as_ref());
     // Whatever plugins are installed would only cost time.
     squall.env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1").arg("test").args(options).args(["--", line]);
     squall.output().expect("squall can be run")
