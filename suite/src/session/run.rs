@@ -26,6 +26,9 @@ const GRID: Nanos = Nanos::from_millis(100);
 /// The end of an operation takes this long, whether or not its data is read.
 const END_TIME: Nanos = Nanos::from_micros(300);
 
+/// How many requests have come with each operation and signature.
+type Occurrences = BTreeMap<(Option<String>, Arc<str>), usize>;
+
 pub(super) struct Run {
     pub(super) shared: Rc<Shared>,
     pub(super) fault: Option<Fault>,
@@ -41,7 +44,7 @@ pub(super) struct Run {
     pub(super) requests_seen: Cell<usize>,
     /// The requests and messages that are being handled, apart from those that block.
     activities: Cell<usize>,
-    occurrences: RefCell<BTreeMap<(Option<String>, Arc<str>), usize>>,
+    occurrences: RefCell<Occurrences>,
     /// The positions of the operations that have not ended.
     open_operations: RefCell<BTreeMap<String, usize>>,
     bytes: Cell<usize>,
