@@ -299,7 +299,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "managed-swarm",
         title: "Each seed generates a cluster that runs itself, nodes that come and go, clients and faults",
         is_clustered: true,
-        draw: |seed| loss_age::bounded(managed_swarm::draw(seed)),
+        draw: managed_swarm::draw,
     },
     GeneratedScenario {
         name: "power-cut-swarm",
