@@ -413,7 +413,11 @@ impl Cluster {
         self.end_failover_pause();
         self.durability.cancel_deferred();
         self.abandon_slot_migrations();
+        // A member replicates the group's new leader before the cluster has confirmed it, and is not told again which slots
+        // are open.
+        let open_slots = self.group.map(|_| (self.migrating.clone(), self.importing.clone()));
         self.drop_own_slots();
+        (self.migrating, self.importing) = open_slots.unwrap_or_default();
         // A member of a group stays in its shard. What it knows of the primary's may be out of date.
         let shard =
             self.group.map(|group| group.shard).or(self.members.get(primary).and_then(|node| node.shard));

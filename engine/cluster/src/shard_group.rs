@@ -151,6 +151,19 @@ impl Cluster {
         }
     }
 
+    /// Those of the slots that a primary of another shard has claimed in a message after `since`.
+    pub fn claimed_elsewhere_since(
+        &self,
+        slots: &crate::SlotSet,
+        since: squall_clock::Mono,
+    ) -> crate::SlotSet {
+        let is_heard = |slot| self.owner(slot).is_some_and(|owner| owner.data_received > Some(since));
+        let mut claimed: crate::SlotSet =
+            slots.iter().filter(|slot| self.belongs_to_another_shard(*slot) && is_heard(*slot)).collect();
+        claimed.subtract(&self.members.unclaimed_among(slots));
+        claimed
+    }
+
     /// Whether the keys of the slot are of no use to this node's shard any more.
     pub fn belongs_to_another_shard(&self, slot: crate::Slot) -> bool {
         let owner = self.members.owner(slot).and_then(|id| self.members.get(id));

@@ -154,12 +154,14 @@ impl Cluster {
 
     /// nodes.conf shows granted slots as migrating slots that this node does not own.
     pub(crate) fn restore_grants(&mut self) {
-        let myself = self.my_id();
+        // A replica keeps the slots that its primary moves key by key. If it were elected without them, it would create anew
+        // the keys that have moved, and MIGRATE would then overwrite the real ones.
+        let (myself, shard_primary) = (self.my_id(), self.members.my_shard_primary());
         let granted: Vec<_> = self
             .migrating
             .iter()
             .map(|(slot, to)| (*slot, *to))
-            .filter(|(slot, _)| self.members.owner(*slot) != Some(myself))
+            .filter(|(slot, _)| self.members.owner(*slot) != Some(shard_primary))
             .collect();
         let mut by_target: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
         for (slot, to) in granted {

@@ -159,6 +159,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     if !context.engine.acl.may_read_all_keys(context.session, context.args) {
         return Err(CommandError::line("NOPERM this user may not read all keys of the database"));
     }
+    context.engine.definition_versions.is_asked = true;
     let versions = context.engine.versions();
     let mut entries: Vec<(Name, Version, Definition)> = Vec::new();
     if context.arg(1) == FORMAT && context.arg(2) != digest_of(&versions).as_bytes() {
@@ -216,9 +217,10 @@ impl Engine {
             self.propagate_own_command(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         }
         let (now, state) = (self.data.now.mono, &mut self.definition_versions);
-        // A node without indexes is offered them when it joins, and with its first slot.
-        let has_any =
-            !self.data.indexes.is_empty() || self.slot_migration_notes.keys().any(|it| it.contains(':'));
+        // A cluster that has never had an index sends nothing.
+        let has_any = state.is_asked
+            || !self.data.indexes.is_empty()
+            || self.slot_migration_notes.keys().any(|it| it.contains(':'));
         let Some(routing) = self.routing.as_deref().filter(|_| has_any && now >= state.next_comparison)
         else {
             return;

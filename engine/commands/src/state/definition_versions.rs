@@ -10,6 +10,8 @@ pub(crate) struct DefinitionVersions {
     pub unsent: BTreeSet<String>,
     /// Counts this node's own changes. An answer that was asked for before one of them is outdated.
     pub changes: u64,
+    /// Another node has compared its versions with this one's, so there are some, even if this node has lost all.
+    pub is_asked: bool,
     pub next_comparison: Mono,
     pub comparisons: usize,
 }

@@ -5,7 +5,7 @@
 //! that keeps files first sets its dataset aside, in `foreign-keys-<time>-<node>.rdb`.
 
 use squall_cluster::{Member, SlotSet};
-use squall_commands::Engine;
+use squall_commands::{Engine, Role};
 use squall_store::Slot;
 
 use super::{ClusterPart, ClusterState};
@@ -36,8 +36,7 @@ impl ClusterPart {
         }
         let (me, noted) = (cluster.myself().id, cluster.migrations().recorded_slots());
         let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
-        let slots = (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked);
-        for slot in slots.filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
+        for slot in all_slots().filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
             match cluster.owner(slot).map(|node| node.id) {
                 _ if noted.contains(slot) || cluster.importing_from(slot).is_some() => {}
                 Some(owner) if owner == me => {}
@@ -90,11 +89,48 @@ impl ClusterPart {
 }
 
 impl ClusterState {
+    /// A replica deletes no keys, so one that is promoted after a restart may have loaded some of slots that have moved on.
+    /// Its nodes.conf may be older than those keys, too. So it waits until the owner of each slot has claimed it again.
+    pub fn sweep_inherited_keys(&mut self, engine: &Engine, effects: &mut Effects) {
+        let cluster = &self.cluster;
+        if engine.data.role != Role::Primary || engine.data.loading || !cluster.myself().is_primary() {
+            return self.inherited_slots = None;
+        }
+        if self.inherited_slots.as_ref().is_some_and(|(_, slots)| slots.is_empty()) || cluster.is_forgotten()
+        {
+            return;
+        }
+        let (moving, deleted) =
+            (cluster.migrations().recorded_slots(), SlotSet::from_iter(self.lost_slots.iter().copied()));
+        let is_stray = |slot: &Slot| {
+            let is_settled =
+                moving.contains(*slot) || deleted.contains(*slot) || cluster.importing_from(*slot).is_some();
+            engine.data.keys_in_slot(*slot) > 0 && cluster.belongs_to_another_shard(*slot) && !is_settled
+        };
+        let (since, mut strays): (_, SlotSet) = match self.inherited_slots.take() {
+            Some((since, slots)) => (since, slots.iter().filter(is_stray).collect()),
+            None => (engine.data.now.mono, all_slots().filter(is_stray).collect()),
+        };
+        let lost = cluster.claimed_elsewhere_since(&strays, since);
+        strays.subtract(&lost);
+        self.inherited_slots = Some((since, strays));
+        if !lost.is_empty() {
+            effects
+                .warning(format!("Deleting the keys of {}, which belong to other nodes", shown_slots(&lost)));
+            self.lost_slots.extend(lost.iter());
+            self.set_aside_before_purge(engine);
+        }
+    }
+
     /// No keys are deleted until the dataset is in a file of its own.
     pub fn set_aside_before_purge(&mut self, engine: &Engine) {
         let (seconds, id) = (engine.data.now.unix_seconds(), self.cluster.myself().id.to_string());
         self.foreign_keys.get_or_insert_with(|| format!("foreign-keys-{seconds}-{}.rdb", &id[..8]));
     }
+}
+
+fn all_slots() -> impl Iterator<Item = Slot> {
+    (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked)
 }
 
 /// `3 slots (0-1 7)`, with the first few ranges.

@@ -19,7 +19,8 @@ pub(crate) mod slot_migration;
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_base::Address;
-use squall_cluster::{Cluster, NodeId};
+use squall_clock::Mono;
+use squall_cluster::{Cluster, NodeId, SlotSet};
 use squall_commands::cluster::Routing;
 use squall_commands::{ClientId, CommandError, Engine};
 use squall_group::GroupId;
@@ -55,6 +56,8 @@ pub(crate) struct ClusterState {
     pub is_dataset_reported: bool,
     /// Slots whose keys are to be deleted, in slices.
     pub lost_slots: VecDeque<Slot>,
+    /// At a primary: since when it is one, and the foreign slots of which it had keys then and has yet to hear.
+    pub inherited_slots: Option<(Mono, SlotSet)>,
     /// The file in which the dataset has to be set aside before any keys are deleted.
     pub foreign_keys: Option<String>,
     /// A snapshot is due when they are deleted. Otherwise the next start would find them, and set them aside again.
@@ -189,6 +192,7 @@ impl ClusterState {
             assigned_role: None,
             is_dataset_reported: false,
             lost_slots: VecDeque::new(),
+            inherited_slots: None,
             foreign_keys: None,
             saves_after_purge: false,
             securing_copies: None,

@@ -87,6 +87,8 @@ pub(crate) struct Persistence {
     delayed_load: Option<DelayedLoad>,
     /// This process has loaded a snapshot, or saved one.
     has_snapshot: bool,
+    /// `appendonly` was on when this process began.
+    has_started_with_log: bool,
     set_aside: Option<SetAside>,
 }
 
@@ -119,6 +121,7 @@ impl Persistence {
             loading_from: engine.data.now.mono,
             delayed_load: None,
             has_snapshot: false,
+            has_started_with_log: engine.config.appendonly,
             set_aside: None,
         }
     }

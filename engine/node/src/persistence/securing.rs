@@ -1,7 +1,7 @@
 //! Makes the dataset as it is now survive a loss of power, by whichever means this node has: its append-only file, or an
 //! import log if it keeps only snapshots. `node::securing` decides when.
 
-use std::task::Poll;
+use std::task::{Poll, ready};
 
 use squall_commands::Engine;
 
@@ -15,9 +15,14 @@ pub(crate) struct DiskGoal {
 }
 
 impl Persistence {
-    /// Whether a restart would find a dataset. A node without save points has one if somebody has sent it SAVE.
+    /// Whether a restart would find a dataset.
     pub fn keeps_files(&self, engine: &Engine) -> bool {
-        engine.config.appendonly || !engine.config.save.is_empty() || self.has_snapshot
+        engine.config.appendonly || self.keeps_snapshots(engine)
+    }
+
+    /// A node without save points has a snapshot if somebody has sent it SAVE.
+    fn keeps_snapshots(&self, engine: &Engine) -> bool {
+        !engine.config.save.is_empty() || self.has_snapshot
     }
 
     /// Begins to secure all writes that have been recorded.
@@ -29,22 +34,24 @@ impl Persistence {
 
     /// Whether these writes are secured. The error says why they cannot be now.
     pub fn poll_securing(&mut self, engine: &Engine, goal: DiskGoal) -> Poll<Result<(), String>> {
-        let now = engine.data.now.mono;
-        let (is_durable, failure) = if engine.config.appendonly {
-            let no_base = self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
-            (self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))
-        } else if self.keeps_files(engine) {
+        let (config, now) = (&engine.config, engine.data.now.mono);
+        // After CONFIG SET, the next start may lack `appendonly yes` and load the snapshot.
+        let may_load_snapshot =
+            !(config.appendonly && self.has_started_with_log) && self.keeps_snapshots(engine);
+        let in_log = match config.appendonly {
+            true => {
+                let no_base =
+                    self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
+                progress(self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))?
+            }
+            false => Poll::Ready(()),
+        };
+        if may_load_snapshot {
             self.import_log.want(now);
             let failure = self.import_log.failure(now).filter(|_| !self.import_log.is_recording());
-            (self.import_log.durable() >= Some(goal.import_log), failure)
-        } else {
-            (true, None)
-        };
-        match failure {
-            _ if is_durable => Poll::Ready(Ok(())),
-            Some(reason) => Poll::Ready(Err(reason.to_owned())),
-            None => Poll::Pending,
+            ready!(progress(self.import_log.durable() >= Some(goal.import_log), failure)?);
         }
+        in_log.map(Ok)
     }
 
     /// Keeps the import log going while keys are on their way, however long the copy takes.
@@ -57,5 +64,13 @@ impl Persistence {
     /// Whether a snapshot should begin for the import log.
     pub fn wants_snapshot_for_imports(&self, engine: &Engine) -> bool {
         !self.is_saving() && !engine.data.loading && self.import_log.wants_snapshot(engine.data.now.mono)
+    }
+}
+
+fn progress(is_durable: bool, failure: Option<&str>) -> Poll<Result<(), String>> {
+    match failure {
+        _ if is_durable => Poll::Ready(Ok(())),
+        Some(reason) => Poll::Ready(Err(reason.to_owned())),
+        None => Poll::Pending,
     }
 }

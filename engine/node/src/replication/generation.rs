@@ -131,7 +131,7 @@ impl Replication {
         } else {
             effects.warning(
                 "The primary has restarted from a snapshot, and this replica gives up the writes that it has got since. \
-                 With 'appendonly yes' at the primary, or with Sentinel, they would have been kept.",
+                 With 'appendonly yes' at the primary, or with Squall's Sentinel, they would have been kept.",
             );
             return false;
         };

@@ -80,3 +80,16 @@ fn documents_that_a_removal_has_missed_can_still_be_deleted_by_it() {
     assert_eq!(order(&mut mesh, A, "FT.DROPINDEX old DD"), "OK");
     assert_eq!(order(&mut mesh, B, "DBSIZE"), "0");
 }
+
+#[test]
+fn an_owner_of_slots_that_has_lost_its_only_index_gets_it_back() {
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes"]);
+    order(&mut mesh, A, "CLUSTER ADDSLOTSRANGE 0 8191");
+    order(&mut mesh, B, "CLUSTER ADDSLOTSRANGE 8192 16383");
+    mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+    mesh.run(seconds(5));
+    assert_eq!(order(&mut mesh, A, "FT.CREATE only SCHEMA s TAG"), "OK");
+    mesh.restart(B, &[]);
+    mesh.run(seconds(8));
+    assert!(order(&mut mesh, B, "FT._LIST").contains("only"));
+}

@@ -160,3 +160,37 @@ fn loaded_keys_of_other_nodes_are_set_aside_once_before_they_are_deleted() {
     let [file] = &files(&mesh, A, "foreign-keys-")[..] else { panic!("the second start finds no such keys") };
     assert_eq!(value_in(&mesh, A, file), Value::Bulk("saved".into()));
 }
+
+#[test]
+fn moved_keys_survive_a_restart_that_forgets_config_set_appendonly() {
+    let (mut mesh, [_, b]) = cluster(SNAPSHOTS);
+    assert_eq!(mesh.text(B, &["CONFIG", "SET", "appendonly", "yes"]), "OK");
+    move_slot(&mut mesh, &b);
+    assert_eq!(value_in(&mesh, B, "dump.rdb"), Value::Bulk("saved".into()));
+}
+
+#[test]
+fn a_replica_remembers_an_open_slot_through_a_restart() {
+    let (mut mesh, [a, _]) = cluster(LOG);
+    assert_eq!(mesh.text(B, &["CLUSTER", "SETSLOT", "0", "MIGRATING", &a]), "OK");
+    mesh.isolate(B);
+    mesh.restart(C, &[]);
+    assert!(mesh.text(C, &["CLUSTER", "NODES"]).contains(&format!("[0->-{a}]")));
+}
+
+#[test]
+fn a_replica_that_is_promoted_with_an_old_snapshot_deletes_the_keys_that_have_moved_on() {
+    let (mut mesh, [a, b]) = cluster(SNAPSHOTS);
+    move_slot(&mut mesh, &b);
+    // The import log has ended with a snapshot that has the key.
+    mesh.run(seconds(15));
+    assert_eq!(mesh.text(B, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", &a]), "OK");
+    mesh.run(seconds(3));
+    mesh.isolate(B);
+    mesh.restart(C, &[]);
+    assert_eq!(mesh.text(C, &["DBSIZE"]), "1");
+    assert_eq!(mesh.text(C, &["CLUSTER", "FAILOVER", "TAKEOVER"]), "OK");
+    mesh.run(seconds(10));
+    assert_eq!(mesh.text(C, &["DBSIZE"]), "0");
+    assert_eq!(files(&mesh, C, "foreign-keys-").len(), 1);
+}

@@ -138,6 +138,9 @@ impl Subsystems {
     /// Writes the snapshot that has to precede the deletion of foreign keys, and lets the deletion begin when it is on disk.
     fn set_foreign_keys_aside(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
+        if self.persistence.keeps_files(engine) {
+            state.sweep_inherited_keys(engine, &mut self.effects);
+        }
         let Some(path) = &state.foreign_keys else { return };
         if self.persistence.has_set_aside(path) {
             state.foreign_keys = None;
