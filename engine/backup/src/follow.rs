@@ -70,7 +70,7 @@ pub async fn follow<H: Host, T: Target>(
 ) -> Result<Infallible> {
     let host = repository.host;
     let mut source = source.clone();
-    let mut shipper = Shipper { session: Session::new(repository, pace), report, last: None };
+    let mut shipper = Shipper { session: Session::continuous(repository, pace), report, last: None };
     let mut idle_until = Mono(0);
     let mut next_retention = Mono(0);
     loop {
@@ -129,7 +129,8 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
     async fn back_up_with_bridge(&mut self, source: &Source, pace: &'a Pace<'a, H>) -> Result<Made> {
         let repository = self.session.uploader.repository;
         let host = repository.host;
-        let mut bridge = Shipper { session: Session::new(repository, pace), report: self.report, last: None };
+        let mut bridge =
+            Shipper { session: Session::continuous(repository, pace), report: self.report, last: None };
         bridge.session.catalog = self.session.catalog.clone();
         bridge.session.previous = self.session.previous.clone();
         let is_over = Cell::new(false);

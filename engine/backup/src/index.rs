@@ -29,6 +29,10 @@ pub struct Backup {
     pub sharding: Option<Sharding>,
     #[serde(default)]
     pub standing: Standing,
+    /// The session of the continuous backup that made it. The name of an index is a hash of its content, and a continuous
+    /// backup removes the indexes that it has replaced. Without this field it could remove an equal one of another process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follower: Option<String>,
     /// It holds for the index and all pieces. How the index is stored tells it.
     #[serde(skip)]
     pub is_encrypted: bool,
@@ -132,6 +136,7 @@ impl Backup {
             shards: Vec::new(),
             sharding: None,
             standing: Standing::default(),
+            follower: None,
             is_encrypted,
         }
     }

@@ -99,7 +99,8 @@ impl fmt::Display for Origin {
         let short = |id: &String| id.chars().take(SHOWN_ID_DIGITS).collect::<String>();
         let mut parts = Vec::from_iter(self.dataset_ids.first().map(|id| format!("dataset {}", short(id))));
         if self.shards > 0 {
-            parts = vec![format!("a cluster of {} shards", self.shards)];
+            let noun = if self.shards == 1 { "shard" } else { "shards" };
+            parts.insert(0, format!("a cluster of {} {noun}", self.shards));
         }
         if let Some(shard) = &self.shard {
             let ranges =

@@ -11,7 +11,7 @@ use crate::index::Piece;
 use crate::inventory::{Inventory, StoredCopy};
 use crate::key::{Key, piece_id};
 use crate::lease::Lease;
-use crate::names::PIECES;
+use crate::names::{DAMAGED, PIECES};
 use crate::repository::{Repository, decode_piece};
 use crate::target::Target;
 
@@ -52,10 +52,21 @@ impl<H: Host, T: Target> PieceReader<'_, H, T> {
             match self.read_copy(piece, copy).await? {
                 Found::Content(content) => return Ok(content),
                 Found::Missing => {}
-                Found::Damaged => what = "is damaged",
+                Found::Damaged => {
+                    what = "is damaged";
+                    self.mark_damaged(copy).await;
+                }
             }
         }
         Err(BackupError::Damaged(format!("backup {}: piece {} {what}", self.backup, piece.id)))
+    }
+
+    /// Notes the damage in the target, so that the next backup sends the piece again instead of building on this copy. A
+    /// target that is read-only takes no mark, which is no error: the caller reports the damage all the same.
+    pub async fn mark_damaged(&self, copy: &StoredCopy) {
+        if self.repository.put(&format!("{DAMAGED}/{}", copy.name), Bytes::new()).await.is_ok() {
+            let _ = self.repository.finish().await;
+        }
     }
 
     /// An error means that the target cannot be read.

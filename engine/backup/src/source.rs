@@ -262,7 +262,7 @@ impl Source {
         let file = match host.disk().open(&path, OpenMode::Read).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(BackupError::Failed(format!(
-                    "there is nothing to back up in {}: no {} that is in use, and no {}",
+                    "there is nothing to back up in {}: no {} that is in use, and no {}. BGSAVE writes a snapshot",
                     self.directory, self.manifest, self.snapshot
                 )));
             }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use squall_net::Host;
 
@@ -10,7 +9,7 @@ use crate::catalog::{LISTINGS_MAX, names_in, too_busy};
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, Piece};
 use crate::inventory::Inventory;
-use crate::names::{DAMAGED, IndexName};
+use crate::names::IndexName;
 use crate::pace::Pace;
 use crate::read::{Found, PIECES_AT_A_TIME, PieceReader};
 use crate::repository::Repository;
@@ -121,12 +120,7 @@ async fn has_intact_copy<H: Host, T: Target>(reader: &PieceReader<'_, H, T>, pie
         match reader.read_copy(piece, copy).await? {
             Found::Content(_) => is_intact = true,
             Found::Missing => {}
-            Found::Damaged => {
-                // If the target takes no mark, the caller is told all the same.
-                if reader.repository.put(&format!("{DAMAGED}/{}", copy.name), Bytes::new()).await.is_ok() {
-                    let _ = reader.repository.finish().await;
-                }
-            }
+            Found::Damaged => reader.mark_damaged(copy).await,
         }
     }
     Ok(is_intact)

@@ -9,8 +9,11 @@ pub mod time;
 use std::cell::{Cell, RefCell};
 use std::fs::{File, TryLockError};
 use std::io::IsTerminal;
+use std::pin::pin;
 
+use futures_util::future::select;
 use rustix::fs::Mode;
+use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
 
@@ -37,6 +40,10 @@ const DONE: u8 = 0;
 const NOT_THERE: u8 = 1;
 /// It could not be tried, or not be finished.
 const FAILED: u8 = 2;
+
+/// A continuous backup says so when it has not caught up for this long. Its rounds are at most half as far apart.
+const SILENCE_MAX: Nanos = Nanos::from_secs(20);
+const SILENCE_POLL: Nanos = Nanos::from_secs(1);
 
 /// Added to the niceness of a backup's process.
 const NICENESS: i32 = 19;
@@ -198,6 +205,7 @@ async fn keep_following<T: Target>(
     let note = notes::FollowNote::begin(&source.directory, repository.host.now().unix_seconds());
     let has_shipped = Cell::new(false);
     let failure = RefCell::new(None);
+    let caught_up_at = Cell::new(None);
     let report = |event: FollowEvent<'_>| match event {
         FollowEvent::Shipped { made, is_continuation, .. } => {
             end_progress();
@@ -209,7 +217,10 @@ async fn keep_following<T: Target>(
                 output::made(made, source);
             }
         }
-        FollowEvent::CaughtUp(second) => note.update(second),
+        FollowEvent::CaughtUp(second) => {
+            caught_up_at.set(Some(repository.host.now().mono));
+            note.update(second);
+        }
         FollowEvent::Failed(error) => {
             if failure.replace(Some(error.clone())).as_ref() != Some(error) {
                 eprintln!("{error}. Trying again.");
@@ -217,7 +228,20 @@ async fn keep_following<T: Target>(
         }
         FollowEvent::Removed(removed) => output::removed(&removed),
     };
-    let Err(refusal) = follow(repository, source, keep, pace, &report).await;
+    // Requests to an object store are repeated for minutes before a round fails.
+    let report_silence = async {
+        let host = repository.host;
+        loop {
+            host.sleep_until(host.now().mono + SILENCE_POLL).await;
+            let is_behind = caught_up_at.get().is_some_and(|at| host.now().mono >= at + SILENCE_MAX);
+            if is_behind && failure.borrow().is_none() {
+                let text = format!("{} is slow or does not answer, so the log waits", repository.name());
+                report(FollowEvent::Failed(&BackupError::Failed(text)));
+            }
+        }
+    };
+    let following = pin!(follow(repository, source, keep, pace, &report));
+    let (Err(refusal), _) = select(following, pin!(report_silence)).await.factor_first();
     note.withdraw();
     Err(refusal)
 }

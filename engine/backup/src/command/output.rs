@@ -49,8 +49,9 @@ pub fn made(made: &Made, source: &Source) {
     ));
     match made.summary.spans.as_slice() {
         _ if !made.has_log => say(&format!(
-            "It is {} as it was last saved. Only a server with 'appendonly yes' can be restored to a second.",
-            source.snapshot
+            "It is {} as it was last saved. Only a server with 'appendonly yes' can be restored to a second. If \
+             it has that, name its configuration file: there is no {} in use.",
+            source.snapshot, source.manifest
         )),
         [] if made.summary.standing.is_primary == Some(false) => {
             say("It can be restored to its end. It is of a replica, so its seconds need --accept-replica.")
@@ -114,7 +115,8 @@ fn kept(keys: u64) {
 
 pub fn removed(removed: &Removed) {
     if removed.backups > 0 {
-        say(&format!("Removed {} old backups, {}.", removed.backups, size(removed.bytes)));
+        let noun = if removed.backups == 1 { "backup" } else { "backups" };
+        say(&format!("Removed {} old {noun}, {}.", removed.backups, size(removed.bytes)));
     }
 }
 

@@ -70,8 +70,8 @@ pub struct LeftOut {
     pub newest: u64,
 }
 
-/// Says what is being restored. The file is there until everything else is.
-const NOTE: &str = "restore-under-way";
+/// Says what is being restored. The file is there until everything else is, and no server starts beside it.
+pub const NOTE: &str = "restore-under-way";
 /// A new file system has this folder.
 const OF_FILE_SYSTEM: &str = "lost+found";
 

@@ -159,6 +159,19 @@ fn the_next_backup_replaces_a_damaged_piece() {
     });
 }
 
+#[test]
+fn damage_that_only_a_restore_has_found_is_repaired_too() {
+    on_machine(async |machine| {
+        two_backups(&machine).await;
+        let path = machine.files("target/pieces").into_iter().next().unwrap();
+        machine.write(&path, &vec![0; machine.read(&path).unwrap().len()]);
+        assert!(matches!(machine.restore("r", None).await, Err(BackupError::Damaged(_))));
+        machine.back_up().await.unwrap();
+        machine.restore("again", None).await.unwrap();
+        assert_eq!(load(&machine, "again"), [0, 1, 2, 3]);
+    });
+}
+
 /// After a loss of power a server cuts off what was not durable, and goes on differently.
 #[test]
 fn a_log_that_was_cut_is_copied_again() {

@@ -181,6 +181,17 @@ fn a_backup_takes_the_files_that_the_server_uses() {
     }
 }
 
+/// It would start empty, and its own files would hide the restored ones.
+#[test]
+fn no_server_starts_where_a_restore_is_not_finished() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join(squall_backup::RESTORE_NOTE), "{}").unwrap();
+    let arguments = ["--port", "0", "--save", "", "--dir", path_text(directory.path())];
+    let output = Command::new(SQUALL).args(arguments).output().unwrap();
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(!output.status.success() && said.contains("is not finished"), "{said}");
+}
+
 #[test]
 fn a_flush_is_undone_without_times_in_the_log() {
     let target = Target::folder();

@@ -1,4 +1,5 @@
-//! Whether the server can write where it keeps its data. A server that can't takes writes and loses them with its end.
+//! Whether the server can use the directories of its data. A server that can't write there takes writes and loses them
+//! with its end.
 
 use std::path::Path;
 
@@ -10,6 +11,13 @@ use crate::command_line;
 
 /// What prevents the server from keeping its data. Paths are relative to `base`.
 pub fn faults(config: &Config, base: &Path) -> Vec<String> {
+    // The server would start empty, and its own files would later hide or replace the restored ones.
+    if base.join(squall_backup::RESTORE_NOTE).exists() {
+        return vec![format!(
+            "a restore into '{}' is not finished. Run it again, or empty the directory",
+            base.display()
+        )];
+    }
     if config.save.is_empty()
         && !config.appendonly
         && !config.cluster_enabled
@@ -36,6 +44,20 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
         ))
     };
     directories.iter().filter_map(complaint).collect()
+}
+
+/// A warning if the server starts empty although its directory has an append-only file, as it does after a restore.
+pub fn unused_log(config: &Config) -> Option<String> {
+    let base = Path::new(&config.dir);
+    let manifest = base.join(&config.appenddirname).join(format!("{}.manifest", config.appendfilename));
+    let starts_empty =
+        !config.appendonly && config.preload_file.is_empty() && !base.join(&config.dbfilename).exists();
+    (starts_empty && manifest.exists()).then(|| {
+        format!(
+            "The server starts empty, although there is '{}'. Start it with 'appendonly yes' to load that data",
+            manifest.display()
+        )
+    })
 }
 
 fn remedy() -> String {

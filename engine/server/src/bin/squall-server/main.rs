@@ -136,6 +136,9 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
         faults.iter().for_each(|fault| log::say(LogLevel::Warning, fault));
         return Err(faults.join("\n"));
     }
+    if let Some(warning) = directories::unused_log(config) {
+        log::say(LogLevel::Warning, &warning);
+    }
     if let Some(warning) = open_files::raise_limit(config) {
         log::say(LogLevel::Warning, &warning);
     }
