@@ -169,9 +169,10 @@ class Session {
     // Between two runs, jest has no handlers for what the last one still throws.
     process.on('uncaughtException', () => {}).on('unhandledRejection', () => {});
     let order = this.control.ask('hello', { name: 'jest', isolation: 'reload' });
-    for (;;) {
+    while (order.order !== 'quit') {
       order = order.order === 'list' ? await this.list() : await this.run(order);
     }
+    process.exit(0);
   }
 
   async instrumentSources(runnerModule) {

@@ -154,16 +154,26 @@ class Tracker {
   patchNodeRedisQueue(exported) {
     const tracker = this;
     const { prototype } = exported.default;
-    const { addCommand, subscribe } = prototype;
+    const { addCommand, addBatch, subscribe } = prototype;
     const chains = new Map();
-    prototype.addCommand = function (words, options, ...rest) {
+    const withOrigin = (words, options) => {
       // The ID of a chain is a symbol, which older versions of Node.js do not take as the key of a WeakMap.
       if (options?.chainId && !chains.has(options.chainId)) chains.set(options.chainId, {});
       const own = Object.assign([...words], words);
       own.squallOrigin = tracker.origin('node-redis', chains.get(options?.chainId));
-      const reply = addCommand.call(this, own, options, ...rest);
+      return own;
+    };
+    prototype.addCommand = function (words, options, ...rest) {
+      const reply = addCommand.call(this, withOrigin(words, options), options, ...rest);
       tracker.awaitReply(reply);
       return reply;
+    };
+    // Newer versions queue a pipeline or a transaction at once. Older ones never call this.
+    prototype.addBatch = function (commands, options, ...rest) {
+      const own = commands.map((command) => ({ ...command, args: withOrigin(command.args, options) }));
+      const replies = addBatch.call(this, own, options, ...rest);
+      replies.forEach((reply) => tracker.awaitReply(reply));
+      return replies;
     };
     prototype.subscribe = function (...parameters) {
       tracker.lastSubscription = tracker.origin('node-redis');

@@ -128,6 +128,8 @@ class Session:
         control = Control()
         order = control.ask("hello", name="pytest", isolation="fork" if forks else "restart")
         while True:
+            if order["order"] == "quit":
+                os._exit(0)
             if order["order"] == "list":
                 tests = [{"id": item.nodeid, "file": path_of(item)} for item in items]
                 order = control.ask("tests", tests=tests, errors=self.errors)

@@ -6,6 +6,11 @@ use squall_guest::HaltKind;
 
 use crate::finding::{Finding, Rule};
 
+/// The reasons for which whole parts of a suite are left out.
+pub(crate) const OUT_OF_TIME: &str = "the run was stopped before them";
+pub(crate) const TEST_TOO_LARGE: &str =
+    "a test is beyond the limits of a recording, 20,000 requests or 64 MB of data";
+
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Outcome {
     /// The test runner whose plugin was loaded.
@@ -70,6 +75,13 @@ pub enum Status {
 impl Outcome {
     pub fn new_findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| !finding.is_accepted)
+    }
+
+    /// Whether a time budget or the limits of a recording have left something out.
+    pub fn is_partial(&self) -> bool {
+        self.omissions
+            .iter()
+            .any(|omission| [OUT_OF_TIME, TEST_TOO_LARGE].contains(&omission.reason.as_str()))
     }
 
     /// A finding stands even if other tests could not be judged.

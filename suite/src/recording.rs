@@ -9,6 +9,7 @@ use squall_clock::{Mono, Nanos};
 use crate::command::{Access, Command};
 use crate::data::{Change, Data, Key};
 use crate::mask::family;
+use crate::outcome::TEST_TOO_LARGE;
 
 /// A test, as the runner lists it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -264,7 +265,7 @@ impl Recording {
         if operation.end == End::Open {
             Some("it was still running when its test ended")
         } else if operation.before.is_none() || operation.after.is_none() {
-            Some("its test has too much data or too many commands")
+            Some(TEST_TOO_LARGE)
         } else if operation.is_disturbed {
             Some("another thread, task or program changed data meanwhile")
         } else {

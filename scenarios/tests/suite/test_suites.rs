@@ -161,8 +161,26 @@ fn a_suite_that_proves_nothing_is_inconclusive() {
         let result = result(project(atomic, tests), options, "pytest");
         assert!(result["inconclusive"].as_str().is_some_and(|it| it.contains(reason)), "{result:#}");
     }
-    let missing = result(project(atomic, adds), &[], "no-such-command");
-    assert!(missing["inconclusive"].to_string().contains("not found"), "{missing:#}");
+    for (line, reason) in [
+        ("no-such-command", "not found"),
+        ("pytest && false", "goes on after pytest"),
+        ("pytest && pytest", "a second test runner"),
+    ] {
+        let result = result(project(atomic, adds), &[], line);
+        assert!(result["inconclusive"].to_string().contains(reason), "{result:#}");
+    }
+}
+
+/// Otherwise accepting one of them would hide the other.
+#[test]
+fn each_caller_that_ignores_a_reported_error_has_its_own_finding() {
+    if has(PYTEST) {
+        let app = "def save(key):\n    try:\n        return db.set(key, 1)\n    except redis.RedisError:\n        \
+                   return False\ndef log_in():\n    save('a')\ndef order():\n    save('b')\n";
+        let folder = project(app, "def test_both():\n    app.log_in()\n    app.order()\n");
+        let result = result(folder, &["--only", "silent-failure"], "pytest");
+        assert_eq!(ids(&result), ["silent-failure:log_in", "silent-failure:order"]);
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 pub use worker::{Worker, Worlds};
 
 use crate::finding::Selector;
-use crate::outcome::Outcome;
+use crate::outcome::{OUT_OF_TIME, Outcome};
 use crate::plan::Plan;
 use crate::recording::Test;
 use crate::session::{Discovery, Interruption};
@@ -22,7 +22,6 @@ use tally::{FAULTS, TESTS, Tally, place_of};
 use worker::{Job, Queue, Report};
 
 const TICK: Duration = Duration::from_millis(100);
-const OUT_OF_TIME: &str = "the time was up";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -169,7 +168,8 @@ impl Campaign<'_> {
     fn take(&mut self, job: &Job, report: Report) {
         match (job, report) {
             (_, Report::Discovered(Discovery::Plain)) => self.tests = vec![Test::default()],
-            (_, Report::Discovered(Discovery::Runner { name, listing })) => {
+            (_, Report::Discovered(Discovery::Runner { name, listing, sequel })) => {
+                self.tally.sequel = sequel;
                 self.tally.outcome.runner = Some(name);
                 self.tests = listing.tests;
                 for (file, error) in &listing.errors {

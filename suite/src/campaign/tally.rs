@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Cause, Finding, Selector};
-use crate::outcome::{Coverage, FailedTest, Omission, Outcome};
+use crate::outcome::{Coverage, FailedTest, Omission, Outcome, TEST_TOO_LARGE};
 use crate::plan::Candidate;
 use crate::recording::{Recording, Request, TestStatus};
 use crate::rules::Verdict;
@@ -17,6 +17,8 @@ const COMMANDS: &str = "command";
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) outcome: Outcome,
+    /// What the command does after its runner, if that could hide a failure.
+    pub(super) sequel: Option<String>,
     /// Each with the position of the target that its steps come from.
     findings: BTreeMap<Cause, (usize, Finding)>,
     /// By unit and reason: the count, and the places.
@@ -95,12 +97,7 @@ impl Tally {
             None,
         );
         let test = Some(recording.test.id.clone()).filter(|id| !id.is_empty());
-        self.omit(
-            recording.commands_left_out,
-            COMMANDS,
-            "their test has too much data or too many commands",
-            test,
-        );
+        self.omit(recording.commands_left_out, COMMANDS, TEST_TOO_LARGE, test);
     }
 
     pub(super) fn add_verdict(&mut self, position: usize, candidate: &Candidate, verdict: Verdict) {
@@ -119,8 +116,11 @@ impl Tally {
         self.lines.insert(place_of(subject));
         self.lines_with_faults.insert(place_of(subject));
         self.operations_with_faults.extend(subject.label.operation.clone().map(|id| (candidate.test, id)));
-        self.requests_with_faults
-            .insert((candidate.test, candidate.point.request), subject.data_commands().count());
+        // The commands of background work are not in the total either.
+        if subject.label.operation.is_some() || !candidate.recording.has_plugin {
+            let commands = subject.data_commands().count();
+            self.requests_with_faults.insert((candidate.test, candidate.point.request), commands);
+        }
     }
 
     fn add_alarm(&mut self, position: usize, mut finding: Finding) {
@@ -172,8 +172,12 @@ impl Tally {
         let unknown = named.find(|function| runner.is_some() && !self.functions.contains(*function));
         let reason = if !failed_tests.is_empty() {
             "the suite fails without faults".to_owned()
+        } else if let Some(sequel) = &self.sequel {
+            sequel.clone()
         } else if coverage.tests_recorded == 0 {
             "no test has run".to_owned()
+        } else if coverage.faults.is_empty() && self.omissions.keys().any(|(_, it)| it == TEST_TOO_LARGE) {
+            TEST_TOO_LARGE.to_owned()
         } else if self.commands_sent == 0 {
             "the suite has sent no command to Redis. It has to use REDIS_URL or localhost:6379, and no mock"
                 .to_owned()

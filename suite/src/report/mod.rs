@@ -51,6 +51,9 @@ impl Report<'_> {
         let result = match self.outcome.status() {
             Status::Failed => counted(fresh, "finding"),
             Status::Inconclusive => "inconclusive".to_owned(),
+            Status::Passed if self.outcome.is_partial() => {
+                "no new findings in the part that was judged".to_owned()
+            }
             Status::Passed if accepted > 0 => "no new findings".to_owned(),
             Status::Passed => "no findings".to_owned(),
         };

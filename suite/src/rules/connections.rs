@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use squall_clock::Nanos;
 
-use super::evidence::{Harm, answered, culprit, ending, event, operation_name, sent, wrong_data};
+use super::evidence::{
+    Harm, answered, culprit, ending, event, operation_frame, operation_name, sent, wrong_data,
+};
 use super::{Abort, Judged, NOT_REACHED, Trial, Verdict};
 use crate::data::{Data, Entry, Key};
 use crate::fault::Fault;
@@ -105,7 +107,9 @@ impl Trial<'_> {
         let has_lost_reply = self.point.kind == Kind::LostReply;
         let Some(resent) = resent.filter(|it| has_lost_reply || !it.origin.resent) else {
             steps.push(event(format!("{name} {}", ending(found.operation))));
-            return Ok(self.alarm(&SWALLOWED, culprit(self.request()), steps, wrong));
+            // The function that sends the request may well report the error, to callers of which only some ignore it.
+            let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| culprit(self.request()));
+            return Ok(self.alarm(&SWALLOWED, blamed, steps, wrong));
         };
         if has_lost_reply && self.is_watched(once) && !resent.origin.resent {
             return Ok(Verdict::Remark(format!(

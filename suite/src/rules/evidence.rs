@@ -64,11 +64,14 @@ pub(super) fn event(text: impl Into<String>) -> Step {
     Step::Event(text.into())
 }
 
-/// The name by which the test knows the operation of this request.
-pub(super) fn operation_name(request: &Request) -> &str {
+/// The function by which the test knows the operation of this request.
+pub(super) fn operation_frame(request: &Request) -> Option<&Frame> {
     let is_wrapper = |name: &str| WRAPPER_WORDS.iter().any(|word| name.to_lowercase().contains(word));
-    let mut names = request.origin.frames.iter().map(|frame| frame.function.as_str());
-    names.find(|name| !is_wrapper(name)).unwrap_or("the operation")
+    request.origin.frames.iter().find(|frame| !is_wrapper(&frame.function))
+}
+
+pub(super) fn operation_name(request: &Request) -> &str {
+    operation_frame(request).map_or("the operation", |frame| &frame.function)
 }
 
 /// How an operation has ended, as the rest of a sentence about it.

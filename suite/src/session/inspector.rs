@@ -15,6 +15,8 @@ use crate::data::{Data, Entry, Key, Shape};
 const TIMEOUT: Nanos = Nanos::from_secs(30);
 /// The client writes a whole batch before it reads, so a batch has to fit into the windows of the connection.
 const BATCH_COMMANDS_MAX: usize = 500;
+/// All keys are read before a test, and after each script. More would take minutes and gigabytes.
+const KEYS_MAX: u64 = 200_000;
 
 /// The words of a command.
 pub(super) type Words = Vec<Bytes>;
@@ -155,8 +157,13 @@ impl Inspector {
             return Err(error.clone());
         }
         let info = info.iter().flat_map(leaves).collect::<Vec<_>>().concat();
-        let number = |line: &str| line.strip_prefix("db")?.split_once(':')?.0.parse().ok();
-        let databases: Vec<u32> = String::from_utf8_lossy(&info).lines().filter_map(number).collect();
+        let sizes: Vec<(u32, u64)> =
+            String::from_utf8_lossy(&info).lines().filter_map(database_size).collect();
+        let total: u64 = sizes.iter().map(|(_, keys)| keys).sum();
+        if total > KEYS_MAX {
+            return Err(format!("it has {total} keys, and a test may have {KEYS_MAX}. Leave this test out"));
+        }
+        let databases: Vec<u32> = sizes.into_iter().map(|(database, _)| database).collect();
         let listings: Vec<_> =
             databases.iter().map(|database| (*database, words(&[b"KEYS", b"*"]))).collect();
         let mut keys = Vec::new();
@@ -206,6 +213,13 @@ impl Inspector {
         }
         Ok(backlog)
     }
+}
+
+/// Reads a line of INFO such as `db0:keys=7,expires=0`.
+fn database_size(line: &str) -> Option<(u32, u64)> {
+    let (database, fields) = line.strip_prefix("db")?.split_once(":keys=")?;
+    let keys = fields.split(',').next()?;
+    Some((database.parse().ok()?, keys.parse().ok()?))
 }
 
 fn for_each_key(keys: &[Key], names: &[&[u8]]) -> Vec<(u32, Words)> {

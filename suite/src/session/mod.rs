@@ -72,6 +72,8 @@ pub(crate) enum Discovery {
     Runner {
         name: String,
         listing: Listing,
+        /// What the command does after this runner, if that could hide a failure.
+        sequel: Option<String>,
     },
     /// It has ended without loading a plugin.
     Plain,
@@ -116,9 +118,27 @@ impl Session {
         let has_listed = self.await_runner(COMMAND_TIME_MAX).await?;
         let name = self.shared.runner.borrow().as_ref().map(|runner| runner.name.clone()).unwrap_or_default();
         match self.shared.listing.take().filter(|_| has_listed) {
-            Some(listing) => Ok(Discovery::Runner { name, listing }),
+            Some(listing) => Ok(Discovery::Runner { sequel: self.sequel(&name).await?, name, listing }),
             None => Err(self.command_failure("has ended before it listed its tests")),
         }
+    }
+
+    /// Lets the runner end as if its tests had passed. Only its tests get faults, so a second runner or a failure behind it
+    /// would otherwise go unnoticed.
+    async fn sequel(&mut self, runner: &str) -> Result<Option<String>, Interruption> {
+        self.order(&json!({ "order": "quit" }));
+        let has_second_runner = self.await_runner(HANGS_AFTER).await?;
+        let failure = self.shared.stage.suite.exit_status().filter(|status| !status.success());
+        self.kill_command();
+        Ok(match failure {
+            _ if has_second_runner => Some(format!(
+                "the command starts a second test runner after {runner}. Give each one a `squall test` of its own"
+            )),
+            Some(status) => Some(format!(
+                "the command goes on after {runner}, and fails with {status}. Give `squall test` only the runner"
+            )),
+            None => None,
+        })
     }
 
     /// Runs a test without a fault. A test without an ID stands for the whole command.
