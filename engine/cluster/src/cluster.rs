@@ -205,7 +205,7 @@ impl Cluster {
 
     pub fn poll_timeout(&self) -> Mono {
         let deadlines = soonest([
-            self.election_deadline(),
+            self.election.as_ref().map(|election| election.deadline(self.next_election_at)),
             self.durability.next_timeout(self.now.mono),
             self.manual_failover.as_ref().map(|manual| manual.deadline),
             self.migrations.deadline(self.handover_timeout()),

@@ -9,11 +9,11 @@
 //!   without a record that its successor would have, so two of them could otherwise win one epoch with different voters;
 //! - a node that does not lead claims no new epoch, and continues no slot migration.
 
-use squall_clock::Now;
+use squall_clock::{Mono, Now};
 
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::{Epoch, NodeId, ShardId};
+use crate::{Epoch, NodeId, ShardId, SlotSet};
 
 /// This node's part in the group that its shard is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -84,12 +84,6 @@ impl Cluster {
         self.group.is_some_and(|group| !group.leads)
     }
 
-    /// Whether this node leads a group whose slots still belong to the former primary, and votes in its place.
-    pub(crate) fn speaks_for_primary(&self) -> bool {
-        let primary = self.members.my_primary();
-        self.leads_group() && primary.is_some_and(Member::is_voter)
-    }
-
     /// Puts this node behind the primary that has the shard's slots. If this node leads the group, it replaces that
     /// primary from there.
     pub(crate) fn poll_group(&mut self) {
@@ -152,13 +146,9 @@ impl Cluster {
     }
 
     /// Those of the slots that a primary of another shard has claimed in a message after `since`.
-    pub fn claimed_elsewhere_since(
-        &self,
-        slots: &crate::SlotSet,
-        since: squall_clock::Mono,
-    ) -> crate::SlotSet {
+    pub fn claimed_elsewhere_since(&self, slots: &SlotSet, since: Mono) -> SlotSet {
         let is_heard = |slot| self.owner(slot).is_some_and(|owner| owner.data_received > Some(since));
-        let mut claimed: crate::SlotSet =
+        let mut claimed: SlotSet =
             slots.iter().filter(|slot| self.belongs_to_another_shard(*slot) && is_heard(*slot)).collect();
         claimed.subtract(&self.members.unclaimed_among(slots));
         claimed

@@ -73,14 +73,14 @@ impl Election {
             |(_, at)| at + Nanos(DELAY_PER_RANK.0 * if self.is_immediate { 0 } else { self.rank as u64 });
         self.starts_at.max(self.turn.map_or(Mono(0), turn))
     }
+
+    /// When it starts, or when the next one replaces it.
+    pub(crate) fn deadline(&self, next_election_at: Mono) -> Mono {
+        if self.has_started() { next_election_at } else { self.start() }
+    }
 }
 
 impl Cluster {
-    pub(crate) fn election_deadline(&self) -> Option<Mono> {
-        let election = self.election.as_ref()?;
-        Some(if election.has_started() { self.next_election_at } else { election.start() })
-    }
-
     /// Schedules, starts, restarts or cancels the election, depending on the time and on the primary's state.
     pub(crate) fn poll_election(&mut self) {
         let now = self.now.mono;

@@ -59,7 +59,10 @@ impl Cluster {
 
     /// Why the request is refused; `None`: this node votes for the candidate.
     fn vote_refusal(&mut self, request: &Header) -> Option<String> {
-        if !self.members.me().is_voter() && !self.speaks_for_primary() {
+        // The leader of a group whose slots still belong to the former primary votes in its place.
+        let speaks_for_primary =
+            self.leads_group() && self.members.my_primary().is_some_and(Member::is_voter);
+        if !self.members.me().is_voter() && !speaks_for_primary {
             return Some("I do not vote".to_owned());
         }
         let (current, requested) = (self.current_epoch, request.current_epoch);

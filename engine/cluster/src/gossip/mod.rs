@@ -11,4 +11,5 @@ mod send;
 mod sparse_gossip;
 
 pub(crate) use handshake::MEMBERS_MAX;
+pub(crate) use send::unix_ms_of;
 pub(crate) use sparse_gossip::SparseGossip;

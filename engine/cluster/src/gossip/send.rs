@@ -163,7 +163,11 @@ impl Cluster {
         };
         let view_differs =
             to.and_then(|to| self.members.get(to)).is_some_and(|node| node.view_differs_since.is_some());
-        let share = if self.pings_all_members() || view_differs { self.members.len() / 10 } else { 0 };
+        let share = if self.sparse_gossip.pings_all(&self.members, self.now.mono) || view_differs {
+            self.members.len() / 10
+        } else {
+            0
+        };
         let wanted = ENTRIES_MIN.max(share).min(candidates);
         let mut chosen: Vec<NodeId> = Vec::with_capacity(wanted);
         for _ in 0..wanted * 3 {
@@ -204,21 +208,13 @@ impl Cluster {
     fn gossip_entry(&self, node: &Member) -> GossipEntry {
         GossipEntry {
             node: node.id,
-            ping_sent_s: (self.unix_ms_of(node.ping_sent) / 1000) as u32,
-            pong_received_s: (self.unix_ms_of(node.pong_received) / 1000) as u32,
+            ping_sent_s: (unix_ms_of(self.now, node.ping_sent) / 1000) as u32,
+            pong_received_s: (unix_ms_of(self.now, node.pong_received) / 1000) as u32,
             host: node.host.clone(),
             ports: node.ports,
             flags: NodeFlags(node.flags(false).0 & !NodeFlags::MEET)
                 .with(NodeFlags::DOUBTED, node.is_healthy() && self.is_doubted(node)),
         }
-    }
-
-    /// A monotonic time as Unix time; zero: never.
-    pub(crate) fn unix_ms_of(&self, moment: Option<Mono>) -> u64 {
-        moment.map_or(0, |moment| {
-            let age_ms = self.now.mono.since(moment).as_millis();
-            self.now.unix_ms().0.saturating_sub(age_ms)
-        })
     }
 
     // --- When to ping ---
@@ -250,7 +246,7 @@ impl Cluster {
         let interval = self.options.ping_interval.unwrap_or(half);
         let failover_replica = self.failover_pause.as_ref().map(|pause| pause.replica);
         let (mut silent, mut stuck) = (Vec::new(), Vec::new());
-        let pings_all = self.pings_all_members();
+        let pings_all = self.sparse_gossip.pings_all(&self.members, self.now.mono);
         let (watched, watch_interval) = self.watched_members();
         let is_old = |link: &BusLink| {
             self.links.get(*link).is_some_and(|link| now.since(link.created.mono) > self.options.node_timeout)
@@ -311,4 +307,12 @@ impl Cluster {
         self.broadcast(&Body::Publish(published), |node| wanted(node) && !node.reads_light);
         self.save_if_due(false);
     }
+}
+
+/// A monotonic time as Unix time; zero: never.
+pub(crate) fn unix_ms_of(now: Now, moment: Option<Mono>) -> u64 {
+    moment.map_or(0, |moment| {
+        let age_ms = now.mono.since(moment).as_millis();
+        now.unix_ms().0.saturating_sub(age_ms)
+    })
 }

@@ -70,15 +70,15 @@ impl SparseGossip {
     pub fn doubted(&self) -> &[NodeId] {
         &self.doubted
     }
+
+    /// Whether this node pings all members that have been silent for long.
+    pub(crate) fn pings_all(&self, members: &Members, now: Mono) -> bool {
+        let is_full = !self.is_active || now < self.full_gossip_until;
+        is_full && !members.is_partial_mesh()
+    }
 }
 
 impl Cluster {
-    /// Whether this node pings all members that have been silent for long.
-    pub(crate) fn pings_all_members(&self) -> bool {
-        let is_full = !self.sparse_gossip.is_active || self.now.mono < self.sparse_gossip.full_gossip_until;
-        is_full && !self.members.is_partial_mesh()
-    }
-
     /// The nodes that this node always pings, and after which silence; no nodes if it pings all members alike.
     pub(crate) fn watched_members(&self) -> (BTreeSet<NodeId>, Nanos) {
         let interval = Nanos(self.options.node_timeout.0 / PING_DIVISOR);

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::cluster::Cluster;
+use crate::gossip::unix_ms_of;
 use crate::identity::ID_TEXT_BYTES;
 use crate::member::{Health, JoinState, Member};
 
@@ -60,7 +61,7 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
     }
     let (ping_ms, pong_ms) = match is_me {
         true => (0, 0),
-        false => (cluster.unix_ms_of(node.ping_sent), cluster.unix_ms_of(node.pong_received)),
+        false => (unix_ms_of(cluster.now, node.ping_sent), unix_ms_of(cluster.now, node.pong_received)),
     };
     let epoch = if for_file {
         cluster.members.primary_or_self(node).config_epoch

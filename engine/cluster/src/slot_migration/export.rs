@@ -363,7 +363,7 @@ impl Cluster {
     fn attempt_failed(&mut self, name: JobId, reason: &str) {
         self.end_attempt(name, reason);
         let export = &self.migrations.exports[&name];
-        if self.now.mono.since(export.last_progress) > self.progress_timeout()
+        if self.now.mono.since(export.last_progress) > self.options.progress_timeout()
             || self.members.is_foreign(export.target)
         {
             self.end_export(name, JobState::Failed, reason);

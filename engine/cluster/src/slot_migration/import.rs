@@ -252,7 +252,7 @@ impl Cluster {
             let message = import.status.message.clone();
             return self.end_import(name, JobState::Failed, &message);
         }
-        let (now, timeout) = (self.now, self.progress_timeout());
+        let (now, timeout) = (self.now, self.options.progress_timeout());
         let import = self.migrations.import_mut(name);
         // The source was connected until now.
         import.last_progress = now.mono;
@@ -291,17 +291,22 @@ impl Cluster {
 
     /// This node cannot make the copy durable. The source keeps the slots, and learns why. It then closes the
     /// connection, which drops the copy; if this node closed it, the reason would not arrive.
-    pub(super) fn import_not_secured(&mut self, name: JobId, cause: &str) {
-        let Some(import) = self.migrations.imports.get(&name) else { return };
-        let is_waiting = matches!(
-            import.state,
-            State::DeletingKeys { then: AfterDeletion::Receive } | State::Preparing | State::Recording
-        );
-        if let Some(link) = import.link.filter(|_| is_waiting) {
+    pub fn migration_not_secured(&mut self, name: JobId, cause: &str, now: Now) {
+        self.now = now;
+        let is_waiting = |import: &&Import| {
+            matches!(
+                import.state,
+                State::DeletingKeys { then: AfterDeletion::Receive } | State::Preparing | State::Recording
+            )
+        };
+        if let Some(link) =
+            self.migrations.imports.get(&name).filter(is_waiting).and_then(|import| import.link)
+        {
             let reason = format!("the target cannot write the keys to its disk: {cause}");
             self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
             self.warning(format!("Slot migration {name}: {reason}"));
         }
+        self.save_if_due(false);
     }
 
     /// Whether a replica that may be elected has not got the imported keys. The source deletes its own, so
@@ -444,7 +449,7 @@ impl Cluster {
         link: MigrationLink,
         message: MigrationMessage,
     ) {
-        let (now, timeout) = (self.now, self.progress_timeout());
+        let (now, timeout) = (self.now, self.options.progress_timeout());
         self.close_migration_link(link);
         let import = self.migrations.import_mut(name);
         import.link = None;
@@ -483,7 +488,7 @@ impl Cluster {
                 self.end_import(name, JobState::Success, "");
             }
             State::Requesting { .. } | State::AwaitingSource { .. }
-                if now.mono.since(import.last_progress) >= self.progress_timeout() =>
+                if now.mono.since(import.last_progress) >= self.options.progress_timeout() =>
             {
                 let message = import.status.message.clone();
                 self.end_import(name, JobState::Failed, &message);

@@ -50,6 +50,7 @@ pub use foreign::MigrationProtocol;
 pub use job::{JobState, JobStatus, MigrationLink, MigrationOrder, MigrationRecord, Operation, RecordKind};
 pub use protocol::{MigrationMessage, parse_slots};
 
+use crate::Options;
 use crate::cluster::Cluster;
 use crate::event::Event;
 use crate::slots::SlotSet;
@@ -157,13 +158,6 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// A record of an import cannot be secured, because this node's disk fails.
-    pub fn migration_not_secured(&mut self, job: JobId, cause: &str, now: Now) {
-        self.now = now;
-        self.import_not_secured(job, cause);
-        self.save_if_due(false);
-    }
-
     /// The whole dataset was deleted or replaced, so what was copied does not match it.
     pub fn dataset_replaced(&mut self, now: Now) {
         self.now = now;
@@ -263,13 +257,16 @@ impl Cluster {
         Some((link, primary))
     }
 
-    fn progress_timeout(&self) -> Nanos {
-        self.options.node_timeouts(4).max(PROGRESS_TIMEOUT_MIN)
-    }
-
     /// How long requests may be paused while slots change hands, as in a manual failover.
     pub fn handover_timeout(&self) -> Nanos {
         self.options.manual_failover_timeout.max(HANDOVER_TIMEOUT_MIN)
+    }
+}
+
+impl Options {
+    /// How long a migration may make no progress before its connection is given up.
+    fn progress_timeout(&self) -> Nanos {
+        self.node_timeouts(4).max(PROGRESS_TIMEOUT_MIN)
     }
 }
 

@@ -5,6 +5,7 @@ use squall_clock::{Mono, Nanos, Now};
 
 use crate::admin::OrderResult;
 use crate::cluster::Cluster;
+use crate::durability::Durability;
 use crate::probes::ClusterProbe;
 use crate::{Epoch, NodeId, Slot, SlotSet};
 
@@ -85,7 +86,7 @@ impl Cluster {
                     SetSlot::Stable => {}
                     _ => self.probes.insert(ClusterProbe::SlotOpened),
                 }
-                self.save_open_slots(step);
+                self.durability.save_open_slots(step);
             }
             SetSlot::Owner(owner) => {
                 match owner == self.my_id() {
@@ -134,17 +135,8 @@ impl Cluster {
                 self.importing.insert(slot, source);
             }
         }
-        self.save_open_slots(step);
+        self.durability.save_open_slots(step);
         self.save_if_due(false);
-    }
-
-    /// Keys begin to move as soon as a slot is open. A node that forgot the open slot in a crash would delete those that
-    /// it has got, or deny those that it has given away.
-    fn save_open_slots(&mut self, step: SetSlot) {
-        match step {
-            SetSlot::Migrating(_) | SetSlot::Importing(_) => self.durability.save_now(),
-            SetSlot::Stable | SetSlot::Owner(_) => self.durability.save_soon(),
-        }
     }
 
     /// At a replica that may have missed steps: its primary is going to send the open slots again.
@@ -289,6 +281,17 @@ impl Cluster {
         if is_without_slots && self.members.get(new_owner).is_some_and(crate::Member::is_primary) {
             self.notice(format!("My last slots are given away. I follow {new_owner} from now on"));
             self.follow(new_owner);
+        }
+    }
+}
+
+impl Durability {
+    /// Keys begin to move as soon as a slot is open. A node that forgot the open slot in a crash would delete those that
+    /// it has got, or deny those that it has given away.
+    fn save_open_slots(&mut self, step: SetSlot) {
+        match step {
+            SetSlot::Migrating(_) | SetSlot::Importing(_) => self.save_now(),
+            SetSlot::Stable | SetSlot::Owner(_) => self.save_soon(),
         }
     }
 }
