@@ -45,7 +45,7 @@ pub mod node_control;
 pub mod proxy;
 pub mod pubsub;
 mod registry;
-mod release;
+pub mod release;
 mod request;
 pub mod scripts;
 pub mod search;

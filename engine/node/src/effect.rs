@@ -9,7 +9,7 @@ use squall_clock::Nanos;
 use squall_commands::config::Config;
 use squall_commands::node_control::LogLevel;
 use squall_commands::shards::ShardMessage;
-use squall_commands::{ClientId, Engine, ReplyTicket, ShutdownOptions};
+use squall_commands::{ClientId, Engine, ReplyTicket, ShutdownOptions, release};
 use squall_resp::Reply;
 
 pub use crate::links::LinkId;
@@ -374,7 +374,7 @@ impl Effects {
 
     /// Closes a client without its output. It is not served any more in the time until the driver has done so.
     pub fn close_client(&mut self, engine: &mut Engine, id: ClientId) {
-        engine.dismiss(id);
+        release::dismiss(engine, id);
         self.push(Effect::CloseClient(id));
     }
 

@@ -116,7 +116,7 @@ impl Engine {
         let Some(routing) = self.routing.as_deref() else { return };
         if routing.other_primaries.is_empty() && !before.other_primaries.is_empty() && !routing.has_own_slots
         {
-            return self.forget_definition_versions();
+            return versions::forget_definition_versions(self);
         }
         // A node without slots may have missed changes.
         let has_slots =

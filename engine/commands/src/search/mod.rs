@@ -34,7 +34,7 @@ mod versions;
 mod vocabulary;
 
 pub use command_table::COMMANDS;
-pub use versions::is_definition_version;
+pub use versions::{exchange_definition_versions, is_definition_version};
 
 use std::sync::Arc;
 

@@ -2,6 +2,7 @@
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::administration::latency::EXPIRE_CYCLE;
+use squall_commands::search::exchange_definition_versions;
 use squall_commands::{Engine, Role};
 
 use super::requests;
@@ -70,7 +71,7 @@ impl Subsystems {
         engine.flush_items_if_due();
         engine.resume_deferred_clients();
         self.advance_shared_settings(engine);
-        engine.exchange_definition_versions();
+        exchange_definition_versions(engine);
         self.close_idle_clients(engine);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);

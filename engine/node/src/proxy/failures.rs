@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
+use squall_commands::release::confirm_release;
 use squall_commands::{ClientId, Engine, LogLevel};
 use squall_resp::Value;
 
@@ -66,7 +67,7 @@ impl Proxy {
                 (Awaited::Call(call), Loss::Broken(reason)) => {
                     engine.tasks.answer(call, Value::Error(format!("CLUSTERDOWN {reason}")))
                 }
-                (Awaited::Release(number), _) => engine.confirm_release(number),
+                (Awaited::Release(number), _) => confirm_release(engine, number),
                 (Awaited::Part { ticket, .. }, _) => {
                     affected.insert(ticket.client);
                     self.client_mut(ticket.client)

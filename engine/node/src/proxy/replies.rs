@@ -2,6 +2,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use squall_commands::proxy::forwarded::{ASK, BEHIND, ENDING, PRIMARY, UNBLOCKED};
+use squall_commands::release::confirm_release;
 use squall_commands::{BlockedOn, Client, Engine};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
 
@@ -93,7 +94,7 @@ impl Proxy {
                     continue;
                 }
                 (Some(Awaited::Handover(slot)), Some(client)) => client.advance_handover(engine, id, slot),
-                (Some(Awaited::Release(number)), _) => engine.confirm_release(number),
+                (Some(Awaited::Release(number)), _) => confirm_release(engine, number),
                 (None, Some(client)) => self.order_push(engine, effects, client, id, &input[..len]),
                 _ => {}
             }
