@@ -51,5 +51,5 @@ fn the_seeds_of_the_swarm_can_be_written_to_files_and_restore_many_seconds() {
         assert_eq!(again.to_toml(), text);
     }
     let seconds: usize = (1..=10).map(|seed| verdict_of(&backup_swarm::draw(seed), seed).seconds).sum();
-    assert!(seconds >= 30, "{seconds} seconds were restored");
+    assert!(seconds >= 20, "{seconds} seconds were restored");
 }

@@ -208,6 +208,8 @@ impl World {
                 self.take_output(id);
                 self.give_input(id);
             }
+            // As in the driver, a connection that has ended is not closed again.
+            Effect::CloseClient(id) if self.closed.contains(&id) => {}
             Effect::CloseClient(id) => {
                 self.take_output(id);
                 self.closed.push(id);
