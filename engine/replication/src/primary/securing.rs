@@ -37,6 +37,12 @@ impl ToSecure {
         }
     }
 
+    fn request(self) -> BytesMut {
+        let mut request = BytesMut::new();
+        encode_command(&mut request, [&b"REPLCONF"[..], b"GETACK", self.word()].into_iter());
+        request
+    }
+
     /// What the argument of `REPLCONF GETACK` asks for, if anything.
     pub fn parse(word: &[u8]) -> Option<ToSecure> {
         [ToSecure::OpenSlots, ToSecure::Keys].into_iter().find(|what| what.word() == word)
@@ -48,19 +54,20 @@ impl Primary {
     /// comes from a replica that has read this request, and not merely an earlier one that asked for less.
     pub fn request_securing(&mut self, what: ToSecure, now: Mono) -> ReplOffset {
         assert!(!self.following, "a replica adds nothing to the stream");
-        let mut request = BytesMut::new();
-        encode_command(&mut request, [&b"REPLCONF"[..], b"GETACK", what.word()].into_iter());
-        self.feed(request.freeze(), 1, now);
+        self.feed(what.request().freeze(), 1, now);
         self.history.offset
     }
 
     /// The progress of the replicas that read the stream, with the request that ends at `offset`. Of a replica that does
     /// not know such requests, no more can be expected than that it has applied the stream.
     pub fn securing_replicas(&self, offset: ReplOffset, now: Mono) -> impl Iterator<Item = SecuringReplica> {
+        // Redis answers with the offset before the request, and names the one behind it only a second later. The two
+        // requests differ by one byte, which is less than any command, so the longer one serves for both.
+        let before_request = ReplOffset(offset.0.saturating_sub(ToSecure::OpenSlots.request().len() as u64));
         self.replicas.values().filter(|replica| replica.is_online()).map(move |replica| SecuringReplica {
             is_done: match replica.capabilities.secure {
                 true => replica.secured_offset >= Some(offset),
-                false => replica.has_applied(offset),
+                false => replica.has_applied(before_request),
             },
             silent_for: replica.since_acknowledgement(now),
         })

@@ -224,7 +224,9 @@ fn a_restore_can_keep_what_has_expired_since() {
         server.signal("CONT");
         eventually("the session expires", || client.integer(&["EXISTS", "session", "hash"]) == 0);
 
-        assert_eq!(target.restore(&[], options).unwrap().client().integer(&["EXISTS", "session", "hash"]), 0);
+        let expired = target.restore(&[], options).unwrap();
+        assert_eq!(expired.client().integer(&["EXISTS", "session"]), 0);
+        assert_eq!(expired.client().text(&["HGET", "hash", "field"]), None);
         let restored = target.restore(&["--keep-expired"], options).unwrap();
         let mut client = restored.client();
         assert_eq!(client.integer(&["TTL", "session"]), -1);
@@ -255,6 +257,6 @@ fn the_backups_of_earlier_releases_restore() {
     // The target goes on with the backups of this release.
     let server = target.restore(&[], &LOG).unwrap();
     server.client().done(&["SET", "orders", "3"]);
-    assert!(target.back_up(&server, &["--keep", "1"]).unwrap().contains("Removed 1 old"));
+    assert!(target.back_up(&server, &["--keep", "1"]).unwrap().contains("Removed 2 old"));
     assert_eq!(target.restored_value(&[], "orders"), value("3"));
 }

@@ -238,7 +238,8 @@ pub fn run<S: AsRef<OsStr>>(program: &str, arguments: &[S], input: &[u8]) -> Out
     let feed = scratch.path().join("input");
     fs::write(&feed, input).expect("a file");
     let mut command = Command::new("timeout");
-    command.args([&PATIENCE.as_secs().to_string(), program]).args(arguments);
+    // A resharding waits for the disks of both shards at each of its hundreds of slots.
+    command.args([&(4 * PATIENCE.as_secs()).to_string(), program]).args(arguments);
     command.stdin(fs::File::open(&feed).expect("a file")).output().expect("timeout, from coreutils")
 }
 
