@@ -131,11 +131,14 @@ fn candidates<'a>(
             if !found.is_empty() {
                 return Ok(found);
             }
+            let covering = || catalog.summaries().filter(|(_, it)| ancestry.covers(it, *second));
+            // The time of a backup stands for its name, even if one that overlapped it has a higher number.
+            let mut last = leading(covering().filter(|(_, it)| it.made == *second)).pop();
             // The backup of a cluster has no log, so it stands for the time up to the next one.
-            let is_wanted = |it: &Summary| it.made == *second || is_for_cluster && it.made < *second;
-            let made = catalog.summaries().filter(|(_, it)| is_wanted(it) && ancestry.covers(it, *second));
-            let last = leading(made).pop().map(|(name, _)| whole(name));
-            last.ok_or_else(|| refusal(catalog, &ancestry, *second))
+            if last.is_none() && is_for_cluster {
+                last = leading(covering().filter(|(_, it)| it.made < *second)).pop();
+            }
+            last.map(|(name, _)| whole(name)).ok_or_else(|| refusal(catalog, &ancestry, *second))
         }
     }
 }

@@ -19,6 +19,8 @@ use crate::source::{Source, SourceFiles, read_small_file};
 
 /// The file in a restored directory that holds its [`Branch`].
 pub const BRANCH_FILE: &str = "restored-from";
+/// A backup opens its files within this time after it has drawn its number, even if the store is slow.
+const OVERLAP_SECONDS_MAX: u64 = 3_600;
 
 /// Empty in the backups of earlier releases.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -40,6 +42,18 @@ pub struct Standing {
     pub is_blank: bool,
     /// Its state is that of this second or a later one, by the clock of its server.
     pub written: u64,
+    /// In the backup of a whole cluster, how far each shard was.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<ShardPosition>,
+}
+
+/// The place of a shard's snapshot in its replication history.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ShardPosition {
+    pub id: String,
+    pub offset: u64,
+    /// The replication id that its primary had before its last promotion.
+    pub earlier_id: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,6 +74,13 @@ pub struct Branch {
     pub began: u64,
     /// The replication ids of the restored backup. A server that still has one of them is not on the new timeline.
     pub inherited_ids: Vec<String>,
+}
+
+impl ShardPosition {
+    /// Whether `other` is a later state of the same shard.
+    fn precedes(&self, other: &ShardPosition) -> bool {
+        if self.id == other.id { self.offset < other.offset } else { self.id == other.earlier_id }
+    }
 }
 
 impl Default for Timeline {
@@ -109,6 +130,7 @@ impl Standing {
             is_primary: log.is_primary,
             is_live_primary: is_live && log.is_primary == Some(true),
             written: header.created.max(log.newest),
+            shards: Vec::new(),
         }
     }
 
@@ -174,6 +196,11 @@ pub fn is_behind(later: &Summary, newest: &Summary) -> bool {
     if own.is_blank {
         return !newest.origin.dataset_ids.is_empty();
     }
+    // Two backups of a cluster that overlap may be numbered in either order. Each has all shards at one moment, so a single
+    // shard that has gone on between them tells which one is older.
+    if !own.shards.is_empty() {
+        return own.shards.iter().any(|shard| other.shards.iter().any(|its| shard.precedes(its)));
+    }
     let positions = own.position.as_ref().zip(other.position.as_ref());
     if let Some(((id, offset), (other_id, other_offset))) = positions
         && id == other_id
@@ -181,10 +208,13 @@ pub fn is_behind(later: &Summary, newest: &Summary) -> bool {
         return offset < other_offset;
     }
     if own.server == other.server {
-        // Two backups of one server at a time may be numbered in either order.
-        return later.base_mark == newest.base_mark
-            && later.commands < newest.commands
-            && later.made <= newest.made;
+        // Two backups of one server at a time may be numbered in either order. A shorter log does not prove that alone,
+        // because a loss of power shortens the log, too, and the clock may have been set back since. Then the server has
+        // begun a new replication history, or the two times are too far apart.
+        let is_new_history = positions.is_some_and(|((id, _), _)| !other.earlier_ids.contains(id));
+        let may_overlap = newest.made.checked_sub(later.made).is_some_and(|gap| gap <= OVERLAP_SECONDS_MAX);
+        let has_shorter_log = later.base_mark == newest.base_mark && later.commands < newest.commands;
+        return has_shorter_log && may_overlap && !is_new_history;
     }
     // After a failover, the offset of the new primary may be lower than that of the old one.
     if own.is_live_primary {

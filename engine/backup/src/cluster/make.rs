@@ -26,6 +26,7 @@ use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::HEADER_BYTES;
+use crate::standing::ShardPosition;
 use crate::target::Target;
 use crate::upload::{Uploader, Uploads};
 
@@ -50,11 +51,18 @@ struct Node<S> {
 struct Download<S> {
     link: Link<S>,
     shard: Shard,
+    position: ShardPosition,
     /// Unknown until the node has written it.
     left_bytes: Option<usize>,
     check: Box<FileCheck>,
     /// The places of its pieces among all uploads.
     uploads: Vec<usize>,
+}
+
+/// What an attempt has learnt from a node whose snapshot has begun.
+struct Begun {
+    view: View,
+    position: ShardPosition,
 }
 
 /// Why an attempt has failed that another one may not.
@@ -76,6 +84,7 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
         let downloads = begin(host, dialer).await?;
         let origin = Origin { shards: downloads.len(), ..Origin::default() };
         let mut backup = Backup::new(host.now().unix_seconds(), origin, repository.key.is_some());
+        backup.standing.shards = downloads.iter().map(|download| download.position.clone()).collect();
         // While the target stalls, nothing is read from the nodes, and they close their links after `repl-timeout`.
         if let Err(broken) = receive(downloads, &mut backup, &uploader, pace).await? {
             failure = broken;
@@ -180,19 +189,19 @@ async fn attempt<H: Host, D: Dialer>(
         return Ok(Err(obstacle));
     }
     let end = host.now().mono + ATTEMPT_MAX;
-    let views = match select(Box::pin(pause_and_begin(&mut nodes)), Box::pin(host.sleep_until(end))).await {
-        Either::Left((views, _)) if host.now().mono < end => views,
+    let begun = match select(Box::pin(pause_and_begin(&mut nodes)), Box::pin(host.sleep_until(end))).await {
+        Either::Left((begun, _)) if host.now().mono < end => begun,
         _ => Ok(Err("a primary has not begun its snapshot in time".to_owned())),
     };
     // A node that does not get this goes on by itself. Replies to earlier requests may still be under way.
     join_all(nodes.values_mut().map(|node| node.control.ask(&["CLIENT", "UNPAUSE"]))).await;
-    let views = match views? {
-        Ok(views) => views,
+    let begun = match begun? {
+        Ok(begun) => begun,
         Err(obstacle) => return Ok(Err(obstacle)),
     };
-    let download = |((id, node), view): ((String, Node<_>), &View)| {
+    let download = |((id, node), Begun { view, position }): ((String, Node<_>), &Begun)| {
         // A target may have forgotten that it imports a slot, and still have its keys.
-        let sent = views.iter().flat_map(|view| &view.targets).filter(|(_, target)| *target == id);
+        let sent = begun.iter().flat_map(|it| &it.view.targets).filter(|(_, target)| *target == id);
         let importing: BTreeSet<u16> = sent.map(|(slot, _)| slot).chain(&view.importing).copied().collect();
         let shard = Shard {
             slots: view.primaries[&id].slots.clone(),
@@ -202,9 +211,10 @@ async fn attempt<H: Host, D: Dialer>(
             pieces: Vec::new(),
         };
         let check = Box::new(FileCheck::begin(FileKind::Rdb));
-        Download { link: node.snapshot, shard, left_bytes: None, check, uploads: Vec::new() }
+        let position = position.clone();
+        Download { link: node.snapshot, shard, position, left_bytes: None, check, uploads: Vec::new() }
     };
-    Ok(Ok(nodes.into_iter().zip(&views).map(download).collect()))
+    Ok(Ok(nodes.into_iter().zip(&begun).map(download).collect()))
 }
 
 /// The owners of slots and the nodes to which they move keys, by id.
@@ -255,10 +265,10 @@ impl<S> Node<S> {
     }
 }
 
-/// Returns what each node sees.
+/// Returns an entry for each node, in the order of `nodes`.
 async fn pause_and_begin<S: Socket>(
     nodes: &mut BTreeMap<String, Node<S>>,
-) -> Result<std::result::Result<Vec<View>, Obstacle>> {
+) -> Result<std::result::Result<Vec<Begun>, Obstacle>> {
     let pause = ["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"];
     try_join_all(nodes.values_mut().map(|node| node.control.ask(&pause))).await?;
     let before = try_join_all(nodes.values_mut().map(|node| View::of(&mut node.control))).await?;
@@ -281,16 +291,27 @@ async fn pause_and_begin<S: Socket>(
     if !is_stable(&before, nodes) {
         return unstable();
     }
-    try_join_all(nodes.values_mut().map(|node| begin_snapshot(&mut node.snapshot))).await?;
+    let positions = try_join_all(nodes.values_mut().map(begin_snapshot)).await?;
     let after = try_join_all(nodes.values_mut().map(|node| View::of(&mut node.control))).await?;
-    if is_stable(&after, nodes) { Ok(Ok(after)) } else { unstable() }
+    if !is_stable(&after, nodes) {
+        return unstable();
+    }
+    Ok(Ok(after.into_iter().zip(positions).map(|(view, position)| Begun { view, position }).collect()))
 }
 
 /// Asks as a replica that needs the length first. Unlike the others, such a one waits for no further replicas.
-async fn begin_snapshot<S: Socket>(link: &mut Link<S>) -> Result<()> {
+async fn begin_snapshot<S: Socket>(node: &mut Node<S>) -> Result<ShardPosition> {
+    let link = &mut node.snapshot;
     link.send(&["PSYNC", "?", "-1"]).await?;
     let line = next_line(link).await?;
-    if line.starts_with("+FULLRESYNC") { Ok(()) } else { Err(link.failed(&format!("PSYNC: {line}"))) }
+    let refused = || link.failed(&format!("PSYNC: {line}"));
+    let words: Vec<&str> = line.split(' ').collect();
+    let ["+FULLRESYNC", id, offset, ..] = words[..] else { return Err(refused()) };
+    Ok(ShardPosition {
+        id: id.to_owned(),
+        offset: offset.parse().map_err(|_| refused())?,
+        earlier_id: node.info.get("master_replid2").to_owned(),
+    })
 }
 
 /// The next line that is not empty.
