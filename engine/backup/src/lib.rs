@@ -64,7 +64,7 @@ pub use make::{Made, back_up};
 pub use object_store;
 pub use pace::{Pace, Progress};
 pub use repository::Repository;
-pub use restore::{LeftOut, NOTE as RESTORE_NOTE, Restored, restore};
+pub use restore::{LeftOut, NOTE as RESTORE_NOTE, Restored, restore, unfinished_restore};
 pub use retention::{Keep, Removed, remove_old};
 pub use source::{Source, note_whether_log_is_used};
 #[cfg(feature = "object-store")]

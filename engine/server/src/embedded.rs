@@ -79,6 +79,9 @@ impl Embedded {
     fn spawn(config: Config, directory: TempDir) -> io::Result<Embedded> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, config.port));
         let ((stop, stopped), (report, reported)) = (oneshot::channel(), mpsc::channel());
+        if let Some(complaint) = squall_backup::unfinished_restore(config.dir.as_ref()) {
+            return Err(io::Error::other(complaint));
+        }
         let lock = shard_directory::lock(&config).map_err(io::Error::other)?;
         let thread = thread::Builder::new()
             .name(format!("squall-{}", config.port))

@@ -193,13 +193,14 @@ pub fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) 
     };
     let Restored { backup, timeline, left_out, .. } = restored;
     say(&format!("Restored {what} from backup {backup}, on timeline {timeline}: {}.", size(restored.bytes)));
+    let noun = if left_out.commands == 1 { "write" } else { "writes" };
     if left_out.commands == 0 {
         say("Left out: nothing of this backup.");
     } else if left_out.newest == 0 {
-        say(&format!("Left out: {} later writes of this backup.", left_out.commands));
+        say(&format!("Left out: {} later {noun} of this backup.", left_out.commands));
     } else {
         say(&format!(
-            "Left out: {} later writes of this backup, up to {}.",
+            "Left out: {} later {noun} of this backup, up to {}.",
             left_out.commands,
             text(left_out.newest)
         ));

@@ -325,3 +325,15 @@ async fn interrupted<D: Disk>(disk: &D, directory: &str, request: &RestoreReques
 fn json(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).expect("these types have a form in JSON").into()
 }
+
+/// Why no server may start in this directory, if a restore into it is not finished. The server would start empty, and its
+/// own files would later hide or replace the restored ones.
+#[allow(clippy::disallowed_methods, reason = "a process asks this before it has a host")]
+pub fn unfinished_restore(directory: &std::path::Path) -> Option<String> {
+    directory.join(NOTE).exists().then(|| {
+        format!(
+            "a restore into '{}' is not finished. Run it again, or empty the directory",
+            directory.display()
+        )
+    })
+}

@@ -41,6 +41,9 @@ fn a_server_that_cannot_start_says_why() {
     assert!(error(&["--maxmemory", "much"]).contains("maxmemory"));
     assert!(error(&["redis.conf"]).contains("no option"));
     assert!(error(&["--dir", "/no/such/folder"]).contains("/no/such/folder"));
+    let half_restored = tempfile::tempdir().unwrap();
+    std::fs::write(half_restored.path().join(squall_backup::RESTORE_NOTE), "{}").unwrap();
+    assert!(error(&["--dir", half_restored.path().to_str().unwrap()]).contains("is not finished"));
     let first = Embedded::start().unwrap();
     let port = first.address().port().to_string();
     let taken = error(&["--port", &port]);

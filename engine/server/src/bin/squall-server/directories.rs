@@ -11,12 +11,8 @@ use crate::command_line;
 
 /// What prevents the server from keeping its data. Paths are relative to `base`.
 pub fn faults(config: &Config, base: &Path) -> Vec<String> {
-    // The server would start empty, and its own files would later hide or replace the restored ones.
-    if base.join(squall_backup::RESTORE_NOTE).exists() {
-        return vec![format!(
-            "a restore into '{}' is not finished. Run it again, or empty the directory",
-            base.display()
-        )];
+    if let Some(complaint) = squall_backup::unfinished_restore(base) {
+        return vec![complaint];
     }
     if config.save.is_empty()
         && !config.appendonly
