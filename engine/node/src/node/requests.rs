@@ -393,10 +393,10 @@ impl Subsystems {
 
     /// Closes clients whose writes cannot be logged. An error would claim that nothing has happened, but the command
     /// has been executed and may still be logged.
-    pub fn close_unlogged_clients(&mut self) {
+    pub fn close_unlogged_clients(&mut self, engine: &mut Engine) {
         if self.persistence.log.has_given_up() {
             let unlogged = self.effects.gate.log.take_clients();
-            self.effects.extend(unlogged.map(Effect::CloseClient));
+            unlogged.for_each(|id| self.effects.close_client(engine, id));
         }
     }
 }

@@ -21,7 +21,7 @@ use squall_replication::{SecuringReplica, ToSecure};
 
 use super::subsystems::Subsystems;
 use super::turn::Phase;
-use crate::effect::{Effect, LinkId};
+use crate::effect::LinkId;
 use crate::persistence::DiskGoal;
 
 /// A replica that has connected since the last request has not read it, so it is repeated.
@@ -202,8 +202,7 @@ impl Subsystems {
         for id in clients {
             if let Some(client) = engine.clients.get_mut(id) {
                 client.output.clear();
-                client.session.close_after_reply = true;
-                self.effects.push(Effect::CloseClient(id));
+                self.effects.close_client(engine, id);
             }
         }
     }

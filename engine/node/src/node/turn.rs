@@ -252,7 +252,7 @@ impl Subsystems {
         }
         self.answer_for_log(engine);
         self.persistence.answer_for_backup(engine, &mut self.effects);
-        self.close_unlogged_clients();
+        self.close_unlogged_clients(engine);
         if self.persistence.wants_base(engine) {
             self.queue_for_cursor(CursorUser::Base);
         }
