@@ -408,7 +408,7 @@ impl Group {
             || self.failover.is_some()
             || self.primary_has_other_dataset()
             || (has_restarted && !self.settings.is_redis_compatible);
-        for server in self.servers.values_mut() {
+        for (address, server) in &mut self.servers {
             if !server.commands.is_open() {
                 if self.settings.is_redis_compatible {
                     // Silence counts from the loss of the connection instead of the last reply.
@@ -418,7 +418,13 @@ impl Group {
             }
             // A replica that has no link will have one soon, or its data gets old.
             let is_unlinked = server.reported == Role::Replica && !server.info.is_linked;
-            let info_period = match is_urgent || is_unlinked || server.has_returned_empty(&self.dataset) {
+            // A former primary that has returned acknowledges writes which are lost. Only a reply to INFO leads to the order
+            // that ends this, so that order must not wait for a whole period.
+            let is_second_primary = server.reported == Role::Primary
+                && *address != self.primary
+                && !self.settings.is_redis_compatible;
+            let is_watched = is_unlinked || is_second_primary || server.has_returned_empty(&self.dataset);
+            let info_period = match is_urgent || is_watched {
                 true => core.timings.ping_period().min(core.timings.info_period()),
                 false => core.timings.info_period(),
             };
