@@ -25,6 +25,24 @@ pub(crate) struct Layout<'v> {
     pub lacks_process: Option<Vec<usize>>,
     /// For each shard: whether the plan has a step for it.
     has_step: Vec<bool>,
+    fair_share: FairShare,
+}
+
+/// The means of the shards that have slots.
+struct FairShare {
+    slots: u64,
+    weight: u64,
+}
+
+impl FairShare {
+    fn of(view: &View) -> FairShare {
+        let serving = || view.shards.iter().filter(|shard| !shard.slots.is_empty());
+        let count = serving().count().max(1) as u64;
+        FairShare {
+            slots: serving().map(|shard| shard.slots.len() as u64).sum::<u64>() / count,
+            weight: serving().map(|shard| shard.weight() / count).sum(),
+        }
+    }
 }
 
 impl<'v> Layout<'v> {
@@ -41,6 +59,7 @@ impl<'v> Layout<'v> {
             free,
             lacks_process: None,
             has_step: vec![false; view.shards.len()],
+            fair_share: FairShare::of(view),
         };
         layout.choose_shards();
         layout
@@ -112,12 +131,26 @@ impl<'v> Layout<'v> {
     }
 
     /// How well the shard is suited to stay, with those of its members that count.
-    fn rank(&self, shard: usize, counts: fn(&Node) -> bool) -> (bool, usize, usize) {
+    fn rank(&self, shard: usize, counts: fn(&Node) -> bool) -> (bool, bool, usize, usize) {
         let living = || self.members(shard).filter(|(_, node)| counts(node));
         let (staying, copies) = (living().filter(|(_, node)| node.stays()).count(), self.view.policy.copies);
         let is_first = self.has_slots(shard) && staying > 0
             || self.members(shard).any(|(node, _)| Some(node) == self.view.founder);
-        (is_first, staying.min(copies), living().count().min(copies))
+        (is_first, !self.is_partly_emptied(shard), staying.min(copies), living().count().min(copies))
+    }
+
+    /// Whether the shard lacks over a quarter of its share of the slots, while it has some. It has begun to leave, or is
+    /// still being filled, so it leaves before any other. Otherwise slots would move twice:
+    ///
+    /// 1. A drain makes shard A give slots to shard B.
+    /// 2. That drain is cancelled, and a node of B is drained in its place.
+    /// 3. B leaves, and passes on the slots that it has just got.
+    fn is_partly_emptied(&self, shard: usize) -> bool {
+        let own = &self.view.shards[shard];
+        // A shard with large keys has few slots, and one beside a giant key has little weight. Neither is leaving.
+        let has_few_slots = (own.slots.len() as u64) < self.fair_share.slots * 3 / 4;
+        let is_light = own.weight() < self.fair_share.weight / 4 * 3;
+        self.has_slots(shard) && has_few_slots && is_light
     }
 
     /// A shard that would leave in place of another one, if its silent nodes never returned.

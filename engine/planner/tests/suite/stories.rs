@@ -65,6 +65,26 @@ fn lost_slots_are_served_again_only_in_a_cache() {
     assert_eq!(model.serving().map(|shard| shard.slots.len()).collect::<Vec<_>>(), [80, 80, 80]);
 }
 
+/// The first drain has moved a third of a shard's slots when it is cancelled. The second one is at the shard that has got them.
+#[test]
+fn a_shard_that_has_begun_to_leave_goes_on_for_another_drain() {
+    let mut model = Model::formed(2, "aabbccdd");
+    let serving: Vec<usize> =
+        (0..model.view.shards.len()).filter(|shard| !model.view.shards[*shard].slots.is_empty()).collect();
+    let given = model.view.shards[serving[0]].slots.split_off(40);
+    let taker = &mut model.view.shards[serving[1]];
+    taker.slots.extend(given);
+    taker.slots.sort_unstable();
+    let drained = taker.members[1];
+    model.view.nodes[drained].is_draining = true;
+    let givers: Vec<usize> = (plan(&model.view).steps.iter())
+        .filter_map(|step| if let Step::Move { from, .. } = step { Some(*from) } else { None })
+        .collect();
+    assert!(!givers.is_empty() && givers.iter().all(|giver| *giver == serving[0]), "{givers:?}");
+    model.settle();
+    assert_eq!((model.serving().count(), model.view.nodes.len()), (3, 7));
+}
+
 #[test]
 fn a_drain_stops_where_the_others_have_no_room() {
     let mut model = Model::formed(1, "abcd");
