@@ -299,7 +299,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "managed-swarm",
         title: "Each seed generates a cluster that runs itself, nodes that come and go, clients and faults",
         is_clustered: true,
-        draw: managed_swarm::draw,
+        draw: |seed| loss_age::bounded(managed_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: "power-cut-swarm",
@@ -323,7 +323,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "proxy-swarm",
         title: "Each seed generates a group, a cluster or a primary with sentinels, and plain clients at proxy-port",
         is_clustered: true,
-        draw: proxy_swarm::draw,
+        draw: |seed| loss_age::bounded(proxy_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: "shard-swarm",

@@ -311,7 +311,7 @@ impl Checker<'_> {
         // Without a log, a server may have restarted empty.
         let may_be_new = !backups.scenario.server.contains_key("appendonly");
         let made = match backups.scenario.cluster {
-            Some(_) => backups.back_up_cluster(self.host, primary, None).await,
+            Some(_) => backups.back_up_cluster(self.host, primary, None, Nanos::ZERO).await,
             None => backups.back_up(primary, &backups.store.client(None, None), None, may_be_new).await,
         };
         let made = match made {
@@ -409,8 +409,8 @@ impl Checker<'_> {
         if self.backups.scenario.cluster.is_some() {
             let server =
                 SpareServer::start(world, *spare, &Files::default()).await.map_err(Failure::Unloadable)?;
-            let dialer =
-                SimDialer { host: self.host.clone(), named: world.address_of(&world.machine_name(*spare)) };
+            let named = world.address_of(&world.machine_name(*spare));
+            let dialer = SimDialer { host: self.host.clone(), named, delay: Nanos::ZERO };
             let restored =
                 restore_cluster(&repository, &dialer, &request, &pace).await.map_err(Failure::Refused)?;
             return Ok(Outcome {

@@ -19,7 +19,7 @@ use super::Backups;
 use super::network::SimDialer;
 use super::spare_server::Files;
 use super::store::{FrozenStore, StoreClient};
-use crate::format::backups::BackupJob;
+use crate::format::backups::{BackupJob, StoreRequest};
 
 /// A service manager starts a continuous backup again after this time.
 const RESTART_DELAY: Nanos = Nanos::from_secs(1);
@@ -83,7 +83,10 @@ impl Backups {
                 self.on_machine_of(node, &client, self.follow(node, &client, keep)).await;
                 self.world.sleep(RESTART_DELAY).await;
             },
-            BackupJob::BackUpCluster { node, .. } => drop(self.back_up_cluster(host, node, keep).await),
+            BackupJob::BackUpCluster { node, delay, .. } => {
+                let delay = delay.map_or(Nanos::ZERO, |delay| delay.0);
+                drop(self.back_up_cluster(host, node, keep, delay).await);
+            }
             BackupJob::BackupCommand { node } => drop(self.seal_backup(host, node).await),
             BackupJob::Restore { node, back, rots } => {
                 self.world
@@ -92,7 +95,7 @@ impl Backups {
                 self.restore(host, node, &format!("restore-{number}"), second).await;
                 self.world.set_disk_fault(self.machine, DiskFault::default());
             }
-            BackupJob::Verify => self.verify(host).await,
+            BackupJob::Verify { stalls_at } => self.verify(host, *stalls_at).await,
             BackupJob::SlowStore { latency, lasting } => self.store.slow_down(latency.0, lasting.0),
             BackupJob::FailingStore { share, lasting } => self.store.fail(*share, lasting.0),
             BackupJob::Rot => self.store.rot(),
@@ -165,10 +168,11 @@ impl Backups {
         host: &SimHost,
         node: &str,
         keep: Option<Keep>,
+        delay: Nanos,
     ) -> Result<Made, BackupError> {
         let client = self.store.client(None, None);
         let repository = self.repository(host, &client);
-        let dialer = SimDialer { host: host.clone(), named: self.world.address_of(node) };
+        let dialer = SimDialer { host: host.clone(), named: self.world.address_of(node), delay };
         let began = self.world.now();
         let made = back_up_cluster(&repository, &dialer, false, &Pace::new(host, None, &|_| ())).await;
         let made = made.inspect_err(|error| self.say(format_args!("of the cluster fails: {error}")))?;
@@ -232,8 +236,8 @@ impl Backups {
         own.disk().sync_dir(".").await.expect("a new disk has no faults");
     }
 
-    async fn verify(&self, host: &SimHost) {
-        let client = self.store.client(None, None);
+    async fn verify(&self, host: &SimHost, stalls_at: Option<StoreRequest>) {
+        let client = self.store.client(None, stalls_at);
         let Ok(verified) = verify(&self.repository(host, &client), &Pace::new(host, None, &|_| ())).await
         else {
             return;

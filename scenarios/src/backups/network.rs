@@ -15,11 +15,14 @@ pub(super) struct SimDialer {
     pub(super) host: SimHost,
     /// The node that the operator has named.
     pub(super) named: Address,
+    /// Requests to that node are late by this time.
+    pub(super) delay: Nanos,
 }
 
 pub(super) struct SimSocket {
     host: SimHost,
     stream: <SimHost as Host>::Stream,
+    delay: Nanos,
 }
 
 impl Dialer for SimDialer {
@@ -27,12 +30,16 @@ impl Dialer for SimDialer {
 
     async fn dial(&self, to: Option<&Address>) -> io::Result<SimSocket> {
         let stream = in_time(&self.host, self.host.connect_unlimited(to.unwrap_or(&self.named))).await?;
-        Ok(SimSocket { host: self.host.clone(), stream })
+        let delay = if to.is_none() { self.delay } else { Nanos::ZERO };
+        Ok(SimSocket { host: self.host.clone(), stream, delay })
     }
 }
 
 impl Socket for SimSocket {
     async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.delay > Nanos::ZERO {
+            self.host.sleep_until(self.host.now().mono + self.delay).await;
+        }
         in_time(&self.host, self.stream.write_all(bytes)).await
     }
 

@@ -227,8 +227,9 @@ impl Target for StoreClient {
     }
 
     async fn get(&self, name: &str, bytes_max: u64) -> io::Result<Bytes> {
+        let kind = name.starts_with("pieces/").then_some(StoreRequest::PieceRead);
         let name = name.to_owned();
-        self.request(None, move |objects| get(objects, &name, bytes_max)).await
+        self.request(kind, move |objects| get(objects, &name, bytes_max)).await
     }
 
     async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {

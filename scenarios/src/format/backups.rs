@@ -41,6 +41,8 @@ pub enum BackupJob {
         node: String,
         /// `--keep`, as for `back-up`.
         keep: Option<String>,
+        /// Its requests take this much longer to reach that node than to reach the others.
+        delay: Option<Span>,
     },
     /// The server's own backup: `BACKUP START`, and `BACKUP SEAL` half a second later.
     BackupCommand {
@@ -58,7 +60,10 @@ pub enum BackupJob {
         rots: String,
     },
     /// `--verify-backups`.
-    Verify,
+    Verify {
+        /// Its first request of this kind takes two seconds to arrive.
+        stalls_at: Option<StoreRequest>,
+    },
     /// Each request to the store takes up to this time.
     SlowStore {
         /// The longest time.
@@ -95,6 +100,8 @@ pub enum StoreRequest {
     Announcement,
     /// Removes a piece.
     PieceRemoval,
+    /// Reads a piece.
+    PieceRead,
 }
 
 impl BackupJob {
@@ -106,7 +113,7 @@ impl BackupJob {
             | BackupJob::BackUpCluster { node, .. }
             | BackupJob::BackupCommand { node }
             | BackupJob::Restore { node, .. } => Some(node),
-            BackupJob::Verify
+            BackupJob::Verify { .. }
             | BackupJob::SlowStore { .. }
             | BackupJob::FailingStore { .. }
             | BackupJob::Rot

@@ -72,7 +72,7 @@ pub fn draw(seed: u64) -> Scenario {
     };
     let has_log = setup == Group || chance(family, 0.9);
     let server = configuration(family, setup, has_log);
-    let clients = clients(family, &names);
+    let clients = clients(family, setup, &names);
     let encrypted_backups = chance(family, 0.3);
 
     let mut rng = seeded_rng(seed, "backup swarm course", 0);
@@ -141,8 +141,10 @@ fn configuration(rng: &mut ChaCha8Rng, setup: Setup, has_log: bool) -> BTreeMap<
 }
 
 /// Each append leads to data that no server has had before. With the low rate, some seconds have no write.
-fn clients(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
-    let rate = *pick(rng, &[0.7, 4.0, 12.0]);
+fn clients(rng: &mut ChaCha8Rng, setup: Setup, names: &[String]) -> Vec<ClientGroup> {
+    // In a cluster, writes have to fall between the moments at which a backup reaches the shards.
+    let rates = if setup == Setup::Cluster { [4.0, 25.0, 25.0] } else { [0.7, 4.0, 12.0] };
+    let rate = *pick(rng, &rates);
     let group = |name: &str, kind| {
         let work = Workload {
             rate,
@@ -160,6 +162,11 @@ fn clients(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
     groups
 }
 
+/// A backup that is neither killed nor stalled.
+fn plain_backup(node: &str, keep: Option<String>) -> BackupJob {
+    BackupJob::BackUp { node: node.to_owned(), keep, killed_at: None, stalls_at: None }
+}
+
 impl Course {
     fn draw(&mut self) {
         for _ in 0..2 + below(&mut self.rng, 5) {
@@ -167,7 +174,7 @@ impl Course {
         }
         let is_replicated = self.setup == Setup::Replicas;
         let is_cluster = self.setup == Setup::Cluster;
-        let parts: [(f64, Part); 14] = [
+        let parts: [(f64, Part); 16] = [
             (if is_cluster || !self.has_log { 0.0 } else { 0.35 }, Course::followers),
             (if is_cluster { 0.0 } else { 0.25 }, Course::race_with_retention),
             (if is_replicated { 0.35 } else { 0.0 }, Course::stale_replica),
@@ -184,7 +191,9 @@ impl Course {
             (0.4, Course::bad_store),
             (0.15, Course::rot),
             (0.3, |course| course.job_sometime(BackupJob::ForeignObjects)),
-            (0.3, |course| course.job_sometime(BackupJob::Verify)),
+            (0.3, |course| course.job_sometime(BackupJob::Verify { stalls_at: None })),
+            (if is_cluster || !self.has_log { 0.0 } else { 0.15 }, Course::log_is_cut_after_a_backup),
+            (if is_cluster { 0.0 } else { 0.1 }, Course::retention_during_a_verification),
         ];
         for (probability, part) in parts {
             if chance(&mut self.rng, probability) {
@@ -205,7 +214,11 @@ impl Course {
             let killed_at = chance(&mut self.rng, 0.15).then(|| *pick(&mut self.rng, &REQUESTS));
             let stalls_at = chance(&mut self.rng, 0.15).then(|| *pick(&mut self.rng, &REQUESTS));
             let job = match self.setup {
-                Setup::Cluster => BackupJob::BackUpCluster { node, keep },
+                Setup::Cluster => {
+                    // Without a pause, the shards would begin their snapshots this far apart.
+                    let delay = chance(&mut self.rng, 0.5).then_some(Span::from_millis(120));
+                    BackupJob::BackUpCluster { node, keep, delay }
+                }
                 _ => BackupJob::BackUp { node, keep, killed_at, stalls_at },
             };
             let offset = below(&mut self.rng, 40);
@@ -239,7 +252,25 @@ impl Course {
         self.job(at, backup(&builder, None, false));
         self.job(builder_at, backup(&builder, None, is_builder_late));
         self.job(at + 600, backup(&remover, Some("1"), !is_builder_late));
-        self.job(at + 630, BackupJob::Verify);
+        self.job(at + 630, BackupJob::Verify { stalls_at: None });
+    }
+
+    /// A verification has read the index of a backup, which another job removes before the pieces are read.
+    fn retention_during_a_verification(&mut self) {
+        let at = self.time().min(self.lasting_ms - 1_500);
+        let node = self.node();
+        self.job(at, plain_backup(&node, None));
+        self.job(at + 200, BackupJob::Verify { stalls_at: Some(StoreRequest::PieceRead) });
+        self.job(at + 1_500, plain_backup(&node, Some("1".to_owned())));
+    }
+
+    /// A loss of power takes the end of a log that a backup has already copied. The server writes something else there.
+    fn log_is_cut_after_a_backup(&mut self) {
+        let at = self.lasting_ms / 2 + self.time() / 4;
+        let node = self.node();
+        self.job(at, plain_backup(&node, None));
+        self.job(at + 1_500, plain_backup(&node, None));
+        self.fault(at + 100, 100, Fault::PowerLoss { node, empty_disk: false });
     }
 
     /// A replica is cut off, and is backed up after its primary.
@@ -250,7 +281,7 @@ impl Course {
         self.fault(at, lasting, Fault::Isolate { nodes: vec![replica.clone()] });
         for (node, at) in [("a".to_owned(), self.lasting_ms), (replica, self.lasting_ms + 500)] {
             let keep = self.keep();
-            self.job(at, BackupJob::BackUp { node, keep, killed_at: None, stalls_at: None });
+            self.job(at, plain_backup(&node, keep));
         }
     }
 
@@ -274,16 +305,14 @@ impl Course {
 
     /// The first primary goes back to an earlier state, and is backed up again.
     fn restore(&mut self) {
-        let plain =
-            || BackupJob::BackUp { node: "a".to_owned(), keep: None, killed_at: None, stalls_at: None };
         for _ in 0..1 + below(&mut self.rng, 2) {
             let at = self.lasting_ms / 3 + self.time() * 2 / 3;
             let back = chance(&mut self.rng, 0.8).then(|| Span::from_secs(2 + below(&mut self.rng, 3)));
             let rots = *pick(&mut self.rng, &["", "", "", "", "base", "incr", "manifest"]);
-            self.job(at - 300, plain());
+            self.job(at - 300, plain_backup("a", None));
             self.job(at, BackupJob::Restore { node: "a".to_owned(), back, rots: rots.to_owned() });
             let later = at + 500 + below(&mut self.rng, 2_000);
-            self.job(later, plain());
+            self.job(later, plain_backup("a", None));
         }
     }
 
@@ -300,10 +329,7 @@ impl Course {
         let values = if self.has_log { ["no", "yes"] } else { ["yes", "no"] };
         for value in &values[..1 + below(&mut self.rng, 2) as usize] {
             self.order(at, &node, &["CONFIG", "SET", parameter, value]);
-            self.job(
-                at + 1_500,
-                BackupJob::BackUp { node: node.clone(), keep: None, killed_at: None, stalls_at: None },
-            );
+            self.job(at + 1_500, plain_backup(&node, None));
             at += 2_000;
         }
     }
@@ -362,7 +388,7 @@ impl Course {
         let at = self.time();
         self.job(at, BackupJob::Rot);
         if chance(&mut self.rng, 0.5) {
-            self.job(at + 100, BackupJob::Verify);
+            self.job(at + 100, BackupJob::Verify { stalls_at: None });
         }
     }
 

@@ -12,6 +12,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::cluster_swarm::scenario_of;
+use super::correlated::lost_window_limit;
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
@@ -25,6 +26,10 @@ const SAVED_MS: u64 = 5_000;
 const MOVED_MS: u64 = 6_000;
 /// How many of the first slots of the first shard an operator moves. Some writers have their keys there.
 const MOVED_SLOTS: u16 = 4;
+/// The primary to which an operator moves them.
+const NEW_OWNER: &str = "a2";
+/// A primary that is off for so long is replaced by a replica, which then has to have the moved keys on its own disk.
+const REPLACED_AFTER_MS: u64 = 6_000;
 
 /// How the nodes keep their data.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,39 +60,34 @@ enum Move {
     KeyByKey,
     /// All nodes of a shard leave a cluster that runs itself, and the others take its slots.
     DrainShard,
-    /// All nodes of a shard leave, and spares take their places.
+    /// The same in a cluster that has been given further nodes, so that slots and copies move at once.
+    DrainWithSpares,
+    /// All nodes of a shard leave, and new nodes take their places. These have never saved anything.
     ReplaceShard,
+}
+
+impl Move {
+    /// Whether the cluster's manager makes it, and not an operator.
+    fn is_managed(self) -> bool {
+        !matches!(self, Move::Atomic | Move::KeyByKey)
+    }
+}
+
+/// What the seeds of a family have in common.
+struct Shape {
+    persistence: Persistence,
+    how: Move,
+    spec: ClusterSpec,
 }
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
     use Persistence::{FrequentSnapshots, Log, ManualSnapshots, RareSnapshots};
     let family = &mut seeded_rng(family_of(seed), "power cut swarm shape", 0);
-    let persistence = *pick(
-        family,
-        &[
-            RareSnapshots,
-            RareSnapshots,
-            ManualSnapshots,
-            FrequentSnapshots,
-            Log("everysec"),
-            Log("no"),
-            Log("always"),
-        ],
-    );
-    let moves =
-        [Move::Atomic, Move::Atomic, Move::KeyByKey, Move::KeyByKey, Move::DrainShard, Move::ReplaceShard];
-    let (how, groups) = (*pick(family, &moves), chance(family, 0.25));
-    let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1]) };
-    let is_managed = matches!(how, Move::DrainShard | Move::ReplaceShard);
-    let spec = ClusterSpec {
-        // Plain replicas need three primaries to elect them.
-        primaries: if groups { 2 } else { 3 + u16::from(how == Move::DrainShard) },
-        replicas,
-        spares: if how == Move::ReplaceShard { replicas + 1 } else { 0 },
-        formed: if is_managed && groups { ClusterFormation::ByItself } else { ClusterFormation::FromFiles },
-        groups,
-    };
+    let Shape { persistence, how, spec } = shape(family);
+    let ClusterSpec { replicas, groups, .. } = spec;
+    let has_new_nodes = how == Move::ReplaceShard;
+    let is_managed = how.is_managed();
     let mut links = links(family);
     // The simulated bus delivers whole messages only, and a report of many slots may be long.
     links.window = links.window.max(Size(64 << 10));
@@ -101,15 +101,25 @@ pub fn draw(seed: u64) -> Scenario {
     let course = &mut seeded_rng(seed, "power cut swarm course", 0);
     let spares = (1..=spec.spares).map(|number| format!("x{number}"));
     let nodes: Vec<String> = spec.member_names().into_iter().chain(spares).collect();
+    let new_count = if has_new_nodes { usize::from(spec.spares) } else { 0 };
+    let (old_nodes, new_nodes) = nodes.split_at(nodes.len() - new_count);
     let save = |node: &String| Some(send(delay + SAVED_MS, node, &[persistence.saving_command()?]));
-    let mut operator: Vec<OperatorStep> = nodes.iter().filter_map(save).collect();
+    let mut operator: Vec<OperatorStep> = old_nodes.iter().filter_map(save).collect();
     operator.extend(orders(course, how, spec, delay + MOVED_MS));
     // An operator's move takes milliseconds, and a drain seconds. Either may be long over.
     let windows: &[u64] = if is_managed { &[500, 2_000, 6_000] } else { &[15, 60, 250, 1_500] };
     let within = *pick(course, windows);
-    let cut = delay + MOVED_MS + below(course, within);
-    let mut faults = power_cuts(course, cut, &nodes);
-    let lasting = faults.iter().map(|step| step.at.0.as_millis()).max().unwrap_or(cut) + 2_000;
+    let arrival = delay + MOVED_MS + 100;
+    let cut = if has_new_nodes { arrival + 1 } else { delay + MOVED_MS } + below(course, within);
+    let is_owner_replaced = replicas > 0 && chance(course, 0.3);
+    let mut faults = if is_owner_replaced {
+        power_cut_with_a_late_owner(course, cut, &nodes)
+    } else {
+        power_cuts(course, cut, &nodes, !has_new_nodes)
+    };
+    faults.extend(new_nodes.iter().map(|node| absence(node, arrival)));
+    let last_cut = faults.iter().map(|step| step.at.0.as_millis()).max().unwrap_or(cut);
+    let lasting = last_cut + if is_owner_replaced { REPLACED_AFTER_MS } else { 2_000 };
     let limit_ms = match persistence {
         RareSnapshots | ManualSnapshots | Log("no") => cut - delay - SAVED_MS + 100,
         FrequentSnapshots | Log("everysec") => EVERY_SECOND_MS,
@@ -118,6 +128,11 @@ pub fn draw(seed: u64) -> Scenario {
     };
     let mut expectations = vec![oldest_lost_write(limit_ms)];
     expectations.extend((groups && persistence == Log("always")).then(|| expect_zero("lost-writes")));
+    if has_new_nodes {
+        // The absence of the new nodes is a fault, and a write during a fault has no age. But there is only one cut, so
+        // all lost writes have to lie just before it.
+        expectations.push(lost_window_limit(&format!("{limit_ms}ms")));
+    }
     faults.sort_by_key(|step| step.at);
     let draft = ClusterDraft {
         spec,
@@ -133,6 +148,46 @@ pub fn draw(seed: u64) -> Scenario {
     let mut scenario = scenario_of(seed, draft);
     scenario.recovery.within = Span::from_secs(60);
     scenario
+}
+
+fn shape(family: &mut ChaCha8Rng) -> Shape {
+    use Persistence::{FrequentSnapshots, Log, ManualSnapshots, RareSnapshots};
+    let persistence = *pick(
+        family,
+        &[
+            RareSnapshots,
+            RareSnapshots,
+            ManualSnapshots,
+            FrequentSnapshots,
+            Log("everysec"),
+            Log("no"),
+            Log("always"),
+        ],
+    );
+    let moves = [
+        Move::Atomic,
+        Move::Atomic,
+        Move::KeyByKey,
+        Move::KeyByKey,
+        Move::DrainShard,
+        Move::DrainWithSpares,
+        Move::ReplaceShard,
+    ];
+    let how = *pick(family, &moves);
+    let has_new_nodes = how == Move::ReplaceShard;
+    let groups = chance(family, 0.25) && !has_new_nodes;
+    let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1]) };
+    // New nodes have to stay away from the start, and only a cluster that founds itself begins without them.
+    let founds_itself = has_new_nodes || how.is_managed() && groups;
+    let spec = ClusterSpec {
+        // Plain replicas need three primaries to elect them.
+        primaries: if groups { 2 } else { 3 + u16::from(how == Move::DrainShard) },
+        replicas,
+        spares: if has_new_nodes || how == Move::DrainWithSpares { replicas + 1 } else { 0 },
+        formed: if founds_itself { ClusterFormation::ByItself } else { ClusterFormation::FromFiles },
+        groups,
+    };
+    Shape { persistence, how, spec }
 }
 
 /// `managed_replicas`: the replicas of each shard, in a cluster that runs itself.
@@ -204,7 +259,12 @@ fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec
                 order: Order::Reshard { from: from.to_owned(), to: to.to_owned(), slots },
             }]
         }
-        Move::DrainShard | Move::ReplaceShard => {
+        Move::ReplaceShard => {
+            // The writers of the group `m` have their keys in this shard.
+            let drained = [from, "replica of shard 1"].into_iter().take(1 + usize::from(spec.replicas));
+            drained.map(|node| send(at_ms, node, &["CLUSTER", "DRAIN"])).collect()
+        }
+        Move::DrainShard | Move::DrainWithSpares => {
             // The nodes of the last shard. In a cluster that has founded itself, they may be of any shard.
             let shards = usize::from(spec.primaries);
             let drained = spec.member_names().into_iter().skip(shards - 1).step_by(shards);
@@ -215,10 +275,19 @@ fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec
     steps
 }
 
+/// A node that starts for the first time at `until_ms`.
+fn absence(node: &str, until_ms: u64) -> FaultStep {
+    FaultStep {
+        at: Span::from_millis(0),
+        lasting: Some(Span::from_millis(until_ms)),
+        fault: Fault::Crash { node: node.to_owned() },
+    }
+}
+
 /// All nodes lose their power at once, and return in any order. Sometimes that happens again while they recover.
-fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String]) -> Vec<FaultStep> {
+fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String], may_repeat: bool) -> Vec<FaultStep> {
     let downtime_max = *pick(rng, &[10, 1_000, 4_000]);
-    let again = chance(rng, 0.2).then(|| at_ms + downtime_max + 1 + below(rng, 4_000));
+    let again = (may_repeat && chance(rng, 0.2)).then(|| at_ms + downtime_max + 1 + below(rng, 4_000));
     let mut steps = Vec::new();
     for at in [at_ms].into_iter().chain(again) {
         steps.extend(nodes.iter().map(|node| FaultStep {
@@ -228,4 +297,17 @@ fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String]) -> Vec<FaultSt
         }));
     }
     steps
+}
+
+/// All nodes lose their power at once. The new owner of the slots returns long after the others.
+fn power_cut_with_a_late_owner(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String]) -> Vec<FaultStep> {
+    let step = |node: &String| {
+        let downtime_ms = if node == NEW_OWNER { REPLACED_AFTER_MS } else { 1 + below(rng, 1_000) };
+        FaultStep {
+            at: Span::from_millis(at_ms),
+            lasting: Some(Span::from_millis(downtime_ms)),
+            fault: Fault::PowerLoss { node: node.clone(), empty_disk: false },
+        }
+    };
+    nodes.iter().map(step).collect()
 }
