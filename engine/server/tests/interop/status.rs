@@ -51,6 +51,30 @@ fn a_server_with_tls_only_is_reached_by_its_configuration() {
 }
 
 #[test]
+fn a_wrong_line_in_the_file_of_a_running_server_fails_no_check() {
+    let server = Server::squall(&[]);
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = path_text(directory.path());
+    let file = format!("{path}/squall.conf");
+    let text =
+        format!("maxmemory-polcy allkeys-lru\nmasterauth-file {path}/missing\nport {}\n", server.port());
+    fs::write(&file, text).expect("written");
+    for check in ["--health-check", "--ready-check", "status", "--pre-stop 0"] {
+        let output = squall(&format!("{check} {file}"));
+        assert!(output.status.success(), "{check}: {}", said(&output));
+        assert!(said(&output).contains("maxmemory-polcy"), "{check}: {}", said(&output));
+
+        let with_wrong_argument = squall(&format!("{check} {file} --prot 7000"));
+        assert!(!with_wrong_argument.status.success(), "{check}");
+        assert!(said(&with_wrong_argument).contains("prot 7000"), "{check}: {}", said(&with_wrong_argument));
+
+        let without_file = squall(&format!("{check} {path}/missing.conf"));
+        assert!(!without_file.status.success(), "{check}");
+        assert!(said(&without_file).contains("no such file"), "{check}: {}", said(&without_file));
+    }
+}
+
+#[test]
 fn status_says_what_is_wrong() {
     let server = Server::squall(&["--requirepass", "secret", "--maxmemory", "100mb"]);
     let ask = |more: &str| squall(&format!("status 127.0.0.1:{} {more}", server.port()));

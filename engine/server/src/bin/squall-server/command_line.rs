@@ -14,7 +14,7 @@ use crate::check::Task;
 use crate::health::Expected;
 use crate::relaunch::Launch;
 use crate::server_address::{self, ServerAddress};
-use crate::{help, sentinel};
+use crate::{help, log, sentinel};
 
 /// Set in the container image, so that a server there behaves as one of the official image, whatever starts it.
 const IN_CONTAINER: &str = "SQUALL_CONTAINER";
@@ -152,8 +152,25 @@ pub fn configuration_of_server(arguments: &[String]) -> Result<Config, String> {
             let text = std::fs::read(file).map_err(|error| format!("can't read '{file}': {error}"))?;
             parse_sentinel_file(file, &text, options).map(|(config, _)| config)
         }
-        _ => configuration(&arguments, &mut None),
+        _ => configuration_of_running_server(&arguments),
     }
+}
+
+/// Reads the configuration of a server that runs already. Its files may have been edited since it started, and a wrong
+/// line there does the server no harm, so such lines are only reported. A wrong argument is still an error.
+pub fn configuration_of_running_server(arguments: &[String]) -> Result<Config, String> {
+    let mut standard_input = None;
+    let mut files = |path: &str| configuration_files(path, &mut standard_input);
+    let (config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
+    for error in errors {
+        if !error.file.is_empty() {
+            log::complain(&format!("skipped: {error}"));
+        } else if !error.line.is_empty() {
+            return Err(format!("{error}\nTry --help."));
+        }
+        // Any other error is a conflict between parameters, which a skipped line can cause.
+    }
+    Ok(config)
 }
 
 /// Reads a configuration. `standard_input` is its text, if it has been read already.

@@ -41,7 +41,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
   --ready-check [HOST:PORT]
                        whether it serves requests and, as a replica, could take over; needs no password
   --pre-stop SECONDS FILE
-                       for a pod's preStop hook: waits so long, and drains the node if its StatefulSet shrinks
+                       for a pod's preStop hook: waits so long, and drains a cluster's node if its StatefulSet shrinks,
+                       for at most SQUALL_DRAIN_TIMEOUT seconds (3600)
   --container ...      for the entry point of a container image: passes over a first word 'redis-server', and
                        serves other machines without a password unless the configuration says otherwise
 

@@ -72,7 +72,7 @@ pub fn read(words: &[String]) -> Result<ServerAddress, String> {
     };
     let config = match configuration {
         [] => of_container().unwrap_or_default(),
-        words => command_line::configuration(words, &mut None)?,
+        words => command_line::configuration_of_running_server(words)?,
     };
     // Whoever names an address names another server than that of the container.
     let config = if configuration.is_empty() && named.is_some() { Config::default() } else { config };
