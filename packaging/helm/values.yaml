@@ -5,6 +5,13 @@ image:
   tag: ""
   pullSecrets: []
 
+# Choose it before the first start.
+#   server:  one server with a disk.
+#   group:   three servers that elect their primary, and lose no acknowledged write.
+#   cluster: shards with replicas, for more data than one machine holds.
+mode: cluster
+
+# The values from here to `drainTimeoutSeconds` are for a cluster only.
 # Pods. Each shard takes `replicas` + 1 of them, and a failover needs three shards or `groups`. Lower it to shrink.
 nodes: 6
 replicas: 1
@@ -14,7 +21,10 @@ groups: false
 wholeDatabases: []
 # How long a failed pod keeps its place. Longer than a restart takes.
 replaceAfter: 10m
-# How long a pod goes on serving before it stops, so that Services have taken it out.
+# How long a pod may drain when the cluster shrinks. Then it ends, and its volume keeps the keys that it still has.
+drainTimeoutSeconds: 3600
+
+# How long a pod of a group or a cluster goes on serving before it stops, so that Services have taken it out.
 stopPauseSeconds: 10
 
 auth:
@@ -30,14 +40,14 @@ tls:
   # Clients need a certificate of that authority, too.
   clientCertificates: false
 
-# Only the cluster's own pods reach its bus.
+# Other pods reach only the ports for clients and metrics, and so not the bus of a cluster.
 networkPolicy:
   disabled: false
   # Who reaches the other ports, as in `from` of a NetworkPolicy. Empty: everybody.
   clients: []
 
-# The copies of a shard lie on different machines (`machine`), or in different zones (`zone`). For `zone`, pods need the
-# label topology.kubernetes.io/zone, which Kubernetes gives them with its feature PodTopologyLabelsAdmission.
+# The copies of the data lie on different machines (`machine`), or in different zones (`zone`). For `zone`, a cluster's pods need
+# the label topology.kubernetes.io/zone, which Kubernetes gives them with its feature PodTopologyLabelsAdmission.
 failureDomain: machine
 
 # `maxmemory` of each pod, in MiB. The container gets 2.25 times as much, plus 50 MiB.
@@ -48,12 +58,37 @@ storage:
   className: ""
 
 # Further parameters, by name, except those that the chart sets. A change restarts the pods one after the other.
+# Whoever may see the pods can read them.
 config: {}
 
 # The type of the clients' Service, which leads to ready pods only: `ClusterIP`, `LoadBalancer`, or "" for none.
 clientService: ClusterIP
+clientServiceAnnotations: {}
+
+# Serves Prometheus metrics at port 9121.
 metrics: false
+# For the Prometheus Operator. It needs `metrics`.
+serviceMonitor:
+  enabled: false
+  # Those by which your Prometheus selects ServiceMonitors.
+  labels: {}
+  # Default: that of Prometheus.
+  interval: ""
+
+# The resources have the name of the release. `nameOverride` is appended to it, and `fullnameOverride` replaces it. Set one of
+# them where this chart is a dependency, and before the first start: other names mean other volumes.
+nameOverride: ""
+fullnameOverride: ""
+# For all resources and pods.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
+podAnnotations: {}
 
 nodeSelector: {}
 tolerations: []
-podAnnotations: {}
+affinity: {}
+# These replace the chart's own, which spread the pods over zones and machines. The default `labelSelector` is that of the pods.
+topologySpreadConstraints: []
+# Overrides fields of the pods' security context, such as `runAsUser` and `fsGroup`. Any user id but 0 will do.
+podSecurityContext: {}

@@ -28,10 +28,12 @@ spec:
     metadata: { labels: { app: squall-cluster } }
     spec:
       terminationGracePeriodSeconds: 600
-      securityContext: { runAsNonRoot: true, runAsUser: 999, fsGroup: 999 }
+      # On OpenShift, remove `fsGroup`.
+      securityContext: { runAsNonRoot: true, fsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: squall
           image: your-registry/squall:0.2.0
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -74,9 +76,12 @@ spec:
   template:
     spec:
       restartPolicy: OnFailure
+      # This image would run as root. On OpenShift, remove `runAsUser`.
+      securityContext: { runAsNonRoot: true, runAsUser: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: create
           image: docker.io/library/redis:8.2
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           command:
             - sh
             - -c

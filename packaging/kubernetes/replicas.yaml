@@ -17,10 +17,12 @@ spec:
   template:
     metadata: { labels: { app: squall-replica } }
     spec:
-      securityContext: { runAsNonRoot: true, runAsUser: 999, fsGroup: 999 }
+      # On OpenShift, remove `fsGroup`.
+      securityContext: { runAsNonRoot: true, fsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: squall
           image: your-registry/squall:0.2.0
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           # Without `replica-serve-stale-data`, a replica that has lost its primary refuses requests, and the probe.
           args: [--replicaof, squall, "6379", --save, "", --replica-serve-stale-data, "no"]
           ports: [{ name: redis, containerPort: 6379 }]

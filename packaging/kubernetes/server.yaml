@@ -18,10 +18,12 @@ spec:
     spec:
       # SIGTERM saves the dataset.
       terminationGracePeriodSeconds: 600
-      securityContext: { runAsNonRoot: true, runAsUser: 999, fsGroup: 999 }
+      # On OpenShift, remove `fsGroup`.
+      securityContext: { runAsNonRoot: true, fsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: squall
           image: your-registry/squall:0.2.0
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           args: [--appendonly, "yes", --maxmemory, 1gb, --metrics-port, "9121", --metrics-bind, 0.0.0.0]
           ports: [{ name: redis, containerPort: 6379 }, { name: metrics, containerPort: 9121 }]
           # 2.25 times maxmemory plus 50 MB: see "Sizing a container" in docs/operations.md.

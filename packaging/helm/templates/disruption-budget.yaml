@@ -1,9 +1,9 @@
+{{- if ne (include "squall.mode" .) "server" }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "squall.labels" . | nindent 4 }}
+metadata: {{- include "squall.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "squall.selector" . | nindent 6 }}
+{{- end }}

@@ -1,21 +1,21 @@
 {{- if not (.Values.networkPolicy).disabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "squall.labels" . | nindent 4 }}
+metadata: {{- include "squall.metadata" (dict "root" .) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "squall.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # The bus has no password.
+    # The bus of a cluster has no password.
     - from:
         - podSelector:
             matchLabels: {{- include "squall.selector" . | nindent 14 }}
     - from: {{ (.Values.networkPolicy).clients | default list | toJson }}
       ports:
+        {{- if ne (include "squall.mode" .) "server" }}
         - port: 6380
+        {{- end }}
         - port: 6379
         {{- range $name := list "memcached-port" "tls-memcached-port" }}
         {{- with get $.Values.config $name }}

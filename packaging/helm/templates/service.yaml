@@ -1,29 +1,22 @@
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "squall.labels" . | nindent 4 }}
+metadata: {{- include "squall.metadata" (dict "root" .) | nindent 2 }}
 spec:
   clusterIP: None
-  # The pods find each other by this name, and none is ready before they have formed a cluster.
+  # The pods find each other by this name, and none is ready before they have formed a group or a cluster.
   publishNotReadyAddresses: true
   selector: {{- include "squall.selector" . | nindent 4 }}
-  ports:
-    - { name: proxy, port: 6380 }
-    - { name: redis, port: 6379 }
-    - { name: bus, port: 16379 }
-    {{- if .Values.metrics }}
-    - { name: metrics, port: 9121 }
-    {{- end }}
-{{- with .Values.clientService }}
+  ports: {{- include "squall.ports" . | trim | nindent 4 }}
+{{- if .Values.clientService }}
 ---
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $.Release.Name }}-client
-  labels: {{- include "squall.labels" $ | nindent 4 }}
+metadata: {{- include "squall.metadata" (dict "root" . "suffix" "-client" "annotations" .Values.clientServiceAnnotations) | nindent 2 }}
 spec:
-  type: {{ . }}
-  selector: {{- include "squall.selector" $ | nindent 4 }}
-  ports: [{ name: proxy, port: 6380 }]
+  type: {{ .Values.clientService }}
+  selector: {{- include "squall.selector" . | nindent 4 }}
+  ports:
+    - name: {{ eq (include "squall.mode" .) "cluster" | ternary "proxy" "redis" }}
+      port: {{ include "squall.servicePort" . }}
+      targetPort: {{ include "squall.podPort" . }}
 {{- end }}

@@ -1,0 +1,3 @@
+image: { repository: example.com/squall }
+auth: { secret: squall }
+mode: server

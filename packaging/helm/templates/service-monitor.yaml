@@ -1,0 +1,14 @@
+{{- if (.Values.serviceMonitor).enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata: {{- include "squall.metadata" (dict "root" . "labels" .Values.serviceMonitor.labels) | nindent 2 }}
+spec:
+  # Only the headless Service has this port, so each pod is scraped once, also while it is not ready.
+  selector:
+    matchLabels: {{- include "squall.selector" . | nindent 6 }}
+  endpoints:
+    - port: metrics
+      {{- with .Values.serviceMonitor.interval }}
+      interval: {{ . }}
+      {{- end }}
+{{- end }}
