@@ -18,7 +18,7 @@ jobs:
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
-        # `.ci/upgrades` builds the previous release.
+        # `.ci/upgrades` builds the previous release, and `.ci/kubernetes` installs its chart.
         with: { fetch-depth: 0 }
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
