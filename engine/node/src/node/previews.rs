@@ -18,9 +18,6 @@ pub struct Preview {
 }
 
 impl Preview {
-    /// A node cannot tell what has started it, so the program announces this preview itself.
-    pub const HELM_CHART: Preview = Preview::new("the Helm chart", |_| false);
-
     pub const ALL: &[Preview] = &[
         Preview::new("queries over several shards", |node| {
             // The node that asks and the nodes that answer all take part.
@@ -49,7 +46,6 @@ impl Preview {
             has_run(node, |row| row.command.since == "8.12.0" && row.command.group != Group::String)
                 || any_database(node, |db| db.held_kinds().expiring_members || db.blessed_len() > 0)
         }),
-        Preview::HELM_CHART,
     ];
 
     const fn new(name: &'static str, applies_to: fn(&Node) -> bool) -> Preview {

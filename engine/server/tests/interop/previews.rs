@@ -3,16 +3,11 @@
 //! A server looks for previews once a second, and once more when it ends. Most cases therefore shut their server down
 //! and read its whole log, which takes no waiting and also shows what the log does not say.
 
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
-
 use squall_node::Preview;
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually, free_port, path_text};
-
-const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
+use crate::harness::{Program, Server, eventually, free_port};
 
 /// Makes a test of each case, so that the cases run in parallel, and lists the previews that have one.
 macro_rules! cases {
@@ -42,7 +37,6 @@ cases! {
     module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
     newest_commands: "the commands of Redis 8.12",
-    helm_chart: "the Helm chart",
 }
 
 #[test]
@@ -224,34 +218,6 @@ fn newest_commands(name: &str) {
         eventually("the key has arrived", || replica.client().ask(&["EXISTS", "set"]) == Value::Integer(1));
         assert_eq!(previews_at_exit(replica), [name], "{write}");
     }
-}
-
-fn helm_chart(name: &str) {
-    let notes = include_str!("../../../../packaging/helm/templates/NOTES.txt");
-    assert_eq!(previews_in(notes), [name]);
-    let pod = include_str!("../../../../packaging/helm/templates/statefulset.yaml");
-    assert!(pod.contains("- { name: SQUALL_HELM_CHART, value: \"1\" }"));
-
-    let directory = tempfile::tempdir().expect("a directory");
-    let mut server = Command::new(SQUALL)
-        .args([
-            "--bind",
-            "127.0.0.1",
-            "--port",
-            &free_port().to_string(),
-            "--dir",
-            path_text(directory.path()),
-        ])
-        .env("SQUALL_HELM_CHART", "1")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the server runs");
-    let lines = BufReader::new(server.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
-    let log_of_start: Vec<String> = lines.take_while(|line| !line.contains("Ready to accept")).collect();
-    server.kill().expect("a child");
-    server.wait().expect("a child");
-    assert_eq!(previews_in(&log_of_start.join("\n")), [name]);
 }
 
 #[test]

@@ -28,7 +28,7 @@ use std::process::ExitCode;
 use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
-use squall_node::{Config, LogLevel, Preview, Restart};
+use squall_node::{Config, LogLevel, Restart};
 use squall_server::{Launcher, RunningServer, ServerOptions, previews, shard_directory, start_shards};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -41,10 +41,6 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How often INFO's figures about the process are updated, and the service manager is told of changes.
 const OBSERVATION_PERIOD: Nanos = Nanos::from_millis(100);
-
-/// The Helm chart sets this variable in its pods. An image of an earlier release ignores it, whereas it would refuse a
-/// parameter that it does not know.
-const IN_HELM_CHART: &str = "SQUALL_HELM_CHART";
 
 fn main() -> ExitCode {
     end_at_a_panic();
@@ -128,9 +124,6 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     enter_directory(config)?;
     log::open(config)?;
     log::say(LogLevel::Notice, &format!("Squall is starting: {}", command_line::version()));
-    if std::env::var_os(IN_HELM_CHART).is_some() && config.loglevel <= LogLevel::Warning {
-        log::say(LogLevel::Warning, &Preview::HELM_CHART.notice());
-    }
     let faults = directories::faults(config, Path::new(&config.dir));
     if !faults.is_empty() {
         faults.iter().for_each(|fault| log::say(LogLevel::Warning, fault));
