@@ -9,7 +9,7 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos, Now};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::{Address, CertifiedNames, Endpoint, TlsSettings};
+use crate::{Address, CertificateExpiry, CertifiedNames, Endpoint, TlsSettings};
 
 /// One machine, as the server sees it. A clone is another handle to the same machine.
 pub trait Host: Clone + 'static {
@@ -52,6 +52,11 @@ pub trait Host: Clone + 'static {
     /// without TLS returns an error.
     fn configure_tls(&self, _settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
         std::future::ready(Err(tls_unsupported()))
+    }
+
+    /// When the certificates of the last successful `configure_tls` expire, if the host knows it.
+    fn certificate_expiry(&self) -> Option<CertificateExpiry> {
+        None
     }
 
     /// Like `connect`, over TLS. Completes after the handshake.

@@ -33,4 +33,4 @@ pub use address::{Address, Endpoint};
 pub use host::{DetachedStream, Disk, DiskFile, Host, Listener, OpenMode, RawWriter, Stream};
 #[allow(deprecated, reason = "the old name is offered on purpose")]
 pub use old_names::Voice;
-pub use tls::{CertifiedNames, ClientCertificates, Identity, SessionCache, TlsSettings};
+pub use tls::{CertificateExpiry, CertifiedNames, ClientCertificates, Identity, SessionCache, TlsSettings};

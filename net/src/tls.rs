@@ -32,6 +32,25 @@ pub struct CertifiedNames {
     pub uris: Vec<String>,
 }
 
+/// When the certificates in use expire, in seconds since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct CertificateExpiry {
+    /// The host's certificate.
+    pub server: i64,
+    /// The certificate for outgoing connections, if there is one.
+    pub client: Option<i64>,
+    /// The first to expire among the issuers of these two. Other CA certificates do not count.
+    pub authority: Option<i64>,
+}
+
+impl CertificateExpiry {
+    /// For a host that knows only its own certificate.
+    pub fn new(server: i64) -> CertificateExpiry {
+        CertificateExpiry { server, client: None, authority: None }
+    }
+}
+
 /// Limits of the session cache, which shortens the handshakes of returning clients.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SessionCache {
@@ -58,7 +77,7 @@ pub struct TlsSettings {
     pub dials: bool,
     /// `TLSv1.2`, `TLSv1.3` or both, separated by spaces; empty: both.
     pub protocols: String,
-    /// TLS 1.2 suites by their OpenSSL names, separated by colons; empty: all.
+    /// TLS 1.2 suites as a cipher list of OpenSSL; empty: all.
     pub ciphers: String,
     /// TLS 1.3 suites in the same form.
     pub cipher_suites: String,

@@ -88,3 +88,26 @@ tests:
           - exp_labels: { severity: critical, instance: s }
             exp_annotations:
               summary: s may have lost writes between sites; its log says which site has the losing values
+  - interval: 1m
+    input_series:
+      - { series: 'squall_tls_certificate_expires_in_seconds{instance="a", certificate="server"}', values: "86400x20" }
+      - { series: 'squall_tls_certificate_expires_in_seconds{instance="a", certificate="ca"}', values: "8640000x20" }
+      - { series: 'squall_tls_certificate_expires_in_seconds{instance="b", certificate="client"}', values: "120-60x20" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SquallCertificateExpired
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: SquallCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, certificate: server }
+            exp_annotations:
+              summary: The server certificate of a expires in 1d 0h 0m 0s
+              description: "Replace its files, and CONFIG SET any tls- parameter."
+      - eval_time: 10m
+        alertname: SquallCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: b, certificate: client }
+            exp_annotations:
+              summary: The client certificate of b has expired
+              description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter."

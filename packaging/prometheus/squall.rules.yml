@@ -136,3 +136,16 @@ groups:
         annotations:
           summary: "The continuous backup of {{ $labels.instance }} is {{ humanizeDuration $value }} behind"
           description: "See whether `--backup --follow` is running, and what it prints."
+      - alert: SquallCertificateExpires
+        expr: squall_tls_certificate_expires_in_seconds > 0 < 7 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ humanizeDuration $value }}"
+          description: "Replace its files, and CONFIG SET any tls- parameter."
+      - alert: SquallCertificateExpired
+        expr: squall_tls_certificate_expires_in_seconds <= 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired"
+          description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter."

@@ -112,6 +112,8 @@ pub struct Engine {
     pub latency_monitor: LatencyMonitor,
     /// Facts about the process, for INFO.
     pub process_info: ProcessInfo,
+    /// For INFO: the roles of the certificates in use, and when each expires, in seconds since 1970.
+    pub certificate_expiry: Vec<(&'static str, i64)>,
     pub defrag_progress: crate::DefragProgress,
     /// When the node started, and its run id of 40 hexadecimal digits.
     pub started: Now,
@@ -186,6 +188,7 @@ impl Engine {
             command_log: CommandLog::default(),
             latency_monitor: LatencyMonitor::default(),
             process_info: ProcessInfo::default(),
+            certificate_expiry: Vec::new(),
             defrag_progress: Default::default(),
             stopwatch: Stopwatch::default(),
             started: now,

@@ -2,13 +2,13 @@
 //! inline commands. `#` begins a comment line. `include` reads other files at its position; its path may
 //! contain `*` and `?`. Command-line options (`command_line.rs`) are applied after the file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::directives::{Unsupported, unsupported};
 use crate::encoding::decoded;
 use crate::words::{split_words, user_words, words_of};
-use crate::{Config, Parameter, command_line, modules};
+use crate::{Config, Parameter, command_line, compression, modules, password_files, rewrite};
 
 /// The value of a `save` directive without arguments.
 const NOTHING: &[&[u8]] = &[b""];
@@ -79,6 +79,7 @@ impl ConfigReader {
     pub fn check_command_line(self, args: &[String], read: ReadFiles<'_>) -> (Config, Vec<ConfigError>) {
         let mut loader = Loader { commands: self.commands, ignored: Some(Vec::new()), ..Loader::default() };
         let last = loader.read_command_line(args, read).err();
+        loader.replace_copied_passwords();
         let mut errors = loader.ignored.take().unwrap_or_default();
         errors.extend(last);
         errors.extend(loader.config.conflicts().into_iter().map(ConfigError::conflict));
@@ -146,10 +147,15 @@ struct Loader {
     set_by_directives: BTreeSet<&'static str>,
     /// Errors of lines that were ignored. None if the first error ends the reading.
     ignored: Option<Vec<ConfigError>>,
+    /// Whether the current line stands below the heading of CONFIG REWRITE in its file.
+    is_generated: bool,
+    /// The passwords in such lines, by their parameter.
+    generated_passwords: BTreeMap<&'static str, Vec<u8>>,
 }
 
 impl Loader {
-    fn finish(self) -> Result<Config, ConfigError> {
+    fn finish(mut self) -> Result<Config, ConfigError> {
+        self.replace_copied_passwords();
         match self.config.conflicts().into_iter().next() {
             None => Ok(self.config),
             Some(message) => Err(ConfigError::conflict(message)),
@@ -221,12 +227,16 @@ impl Loader {
         read: ReadFiles<'_>,
         depth: usize,
     ) -> Result<(), ConfigError> {
+        let mut is_below_heading = false;
         for (index, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
             let line = line.trim_ascii();
+            is_below_heading |= line == rewrite::HEADING.as_bytes();
             if line.is_empty() || line[0] == b'#' {
                 continue;
             }
+            self.is_generated = is_below_heading;
             let read = self.read_line(&LineLocation { file, line_number: index + 1, line }, read, depth);
+            self.is_generated = false;
             self.ignore_or_fail(read)?;
         }
         Ok(())
@@ -272,22 +282,24 @@ impl Loader {
                 }
             }
             b"user" => return self.add_user(words, read).map_err(|message| location.error(message)),
-            b"requirepass-file" | b"masterauth-file" => {
-                let [path] = words else { return Err(location.error("wrong number of arguments")) };
-                let password = read_password(path, read).map_err(|message| location.error(message))?;
-                return self.apply_line(
-                    &lower[..lower.len() - "-file".len()],
-                    &[&password],
-                    read,
-                    depth,
-                    location,
-                );
-            }
             _ => {}
+        }
+        let with_file =
+            password_files::DIRECTIVES.iter().find(|(_, directive)| directive.as_bytes() == lower);
+        if let Some((parameter, _)) = with_file {
+            return self.read_password_of(parameter, words, read).map_err(|message| location.error(message));
         }
         let Some(parameter) = Parameter::by_name(name) else {
             return self.ignore_or_refuse(&lower, words, location);
         };
+        if self.is_copied_password(parameter, words) {
+            return Ok(());
+        }
+        self.config.set_password_file(parameter.name, None);
+        if parameter.name == "rdbcompression" && compression::is_stream_codec(words) {
+            let line = format!("rdbcompression {}", String::from_utf8_lossy(words[0]));
+            self.note_ignored(&line, compression::ONLY_LZF);
+        }
         self.set_by_directives.insert(parameter.name);
         // `save ""` removes all save points.
         let is_save = parameter.name == "save";
@@ -303,15 +315,49 @@ impl Loader {
         result.map_err(|message| location.error(message))
     }
 
+    /// `requirepass-file` or `masterauth-file`.
+    fn read_password_of(&mut self, name: &str, words: &[&[u8]], read: ReadFiles<'_>) -> Result<(), String> {
+        let [path] = words else { return Err("wrong number of arguments".into()) };
+        let parameter = Parameter::by_name(name.as_bytes()).expect("the directive belongs to a parameter");
+        parameter.set_value(&mut self.config, &read_password(path, read)?)?;
+        self.config.set_password_file(name, Some(path));
+        Ok(())
+    }
+
+    /// CONFIG REWRITE of earlier releases appended the password from a file to the configuration. Such a line must
+    /// not override the file, which may have a newer password.
+    fn is_copied_password(&mut self, parameter: &Parameter, words: &[&[u8]]) -> bool {
+        let [password] = words else { return false };
+        if !self.is_generated || password_files::directive_of(parameter.name).is_none() {
+            return false;
+        }
+        // The file may also be named later, as on the command line.
+        self.generated_passwords.insert(parameter.name, password.to_vec());
+        self.config.password_file(parameter.name).is_some()
+    }
+
+    /// When all lines are read, it is known which of the generated passwords are copies.
+    fn replace_copied_passwords(&mut self) {
+        for (parameter, copy) in std::mem::take(&mut self.generated_passwords) {
+            let Some(path) = self.config.password_file(parameter) else { continue };
+            let why = format!(
+                "the password is read from '{path}'. An earlier CONFIG REWRITE has written this line, and the next one \
+                 removes it"
+            );
+            self.note_ignored(parameter, &why);
+            self.config.replace_copy_in_users(parameter, &copy);
+        }
+    }
+
     fn add_user(&mut self, words: &[&[u8]], read: ReadFiles<'_>) -> Result<(), String> {
         let mut words = user_words(words.iter().copied());
-        for rule in words.iter_mut().skip(1) {
-            if let Some(path) = rule.strip_prefix(b"password-file=") {
-                *rule = [&b">"[..], &read_password(path, read)?].concat();
+        let (name, rules) = words.split_first_mut().ok_or("a user needs a name")?;
+        for rule in rules {
+            if let Some(path) = rule.strip_prefix(password_files::RULE_PREFIX) {
+                *rule = self.config.add_password_file(name, &read_password(path, read)?, path);
             }
         }
-        let name = words.first().ok_or("a user needs a name")?;
-        if self.config.users.iter().any(|earlier| earlier.first() == Some(name)) {
+        if self.config.users.iter().any(|earlier| earlier.first() == Some(&*name)) {
             let line = format!("user {}", String::from_utf8_lossy(name));
             self.note_ignored(&line, "a later line for this user replaces it");
         }

@@ -1,7 +1,8 @@
 //! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` and `later.rs`
 //! for those with an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
-//! - `kinds`, `choices`, `values`, `series`, `sites`: types of values;
+//! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`: types of values;
+//! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
 //! - `tls`: groups of parameters that are applied together; `shards`: several nodes in one server;
 //! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
@@ -10,14 +11,17 @@
 
 pub mod choices;
 mod command_line;
+mod compression;
 pub mod directives;
 pub mod encoding;
 mod events;
 pub mod file;
 pub mod kinds;
 mod later;
+mod memory_limit;
 pub mod modules;
 mod parameters;
+mod password_files;
 pub mod rewrite;
 mod series;
 mod shards;
@@ -113,7 +117,15 @@ pub struct Parameter {
 impl Parameter {
     /// All parameters: first those with an effect, then the others.
     pub fn all() -> &'static [Parameter] {
-        static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| [PARAMETERS, LATER, STORED].concat());
+        static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
+            let mut all = [PARAMETERS, LATER, STORED].concat();
+            // A row of the table sets one field, which cannot hold a percentage.
+            for parameter in all.iter_mut().filter(|parameter| parameter.name == "maxmemory") {
+                parameter.set = memory_limit::set_maxmemory;
+                parameter.show = memory_limit::show_maxmemory;
+            }
+            all
+        });
         &ALL
     }
 
@@ -331,6 +343,9 @@ impl Config {
         if let Some(reason) = changed.conflicts().into_iter().next() {
             let name = changed_parameters.first().map_or_else(String::new, |parameter| parameter.name.into());
             return Err(SetError::Refused { name, reason });
+        }
+        if let Some(reason) = changed.maxmemory_fault() {
+            return Err(SetError::Refused { name: "maxmemory".into(), reason: reason.into() });
         }
         changed_parameters.retain(|parameter| parameter.show(&changed) != parameter.show(self));
         *self = changed;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_store::time_series::DuplicatePolicy;
 
 use crate::choices::*;
+use crate::compression::SnapshotCompression;
 use crate::events::*;
 use crate::kinds::*;
 use crate::series::*;
@@ -248,7 +249,7 @@ parameters! {
     hz: u32 = 10, "hz", COUNT.clamped(1, 500);
     /// Classes of keyspace notifications to publish, one letter each; empty for none.
     notify_keyspace_events: EventClasses = EventClasses::default(), "notify-keyspace-events", EventLetters;
-    /// Bytes of data from which `maxmemory-policy` applies; 0 for no limit.
+    /// Bytes of data from which `maxmemory-policy` applies, or a percentage of the memory limit, such as `40%`; 0 for no limit.
     maxmemory_bytes: u64 = 0, "maxmemory", Memory::any();
     /// Which keys are evicted at `maxmemory`. With `noeviction`, writes that need memory are refused.
     maxmemory_policy: EvictionPolicy = EvictionPolicy::NoEviction, "maxmemory-policy", OneOf;
@@ -319,8 +320,8 @@ parameters! {
     save: Vec<SavePoint> = DEFAULT_SAVE_POINTS.to_vec(), "save", SavePoints;
     /// Refuse writes while the last snapshot has failed and `save` is set.
     stop_writes_on_bgsave_error: bool = true, "stop-writes-on-bgsave-error", YesNo;
-    /// Compress strings in snapshots with LZF.
-    rdbcompression: bool = true, "rdbcompression", YesNo;
+    /// Compress strings in snapshots with LZF. Valkey's `lzf`, `lz4` and `zstd` count as `yes`.
+    rdbcompression: bool = true, "rdbcompression", SnapshotCompression;
     /// Write a CRC-64 at the end of snapshots, and verify it when loading.
     rdbchecksum: bool = true, "rdbchecksum", YesNo, Immutable;
     /// Sync a snapshot repeatedly while it is written, not only at its end.
@@ -622,7 +623,7 @@ parameters! {
     tls_cluster: bool = false, "tls-cluster", YesNo;
     /// Allowed versions, of `TLSv1.2` and `TLSv1.3`; empty for both.
     tls_protocols: String = String::new(), "tls-protocols", Text;
-    /// Allowed cipher suites of TLS 1.2, by OpenSSL's names; empty for all supported ones.
+    /// Allowed cipher suites of TLS 1.2, as a cipher list of OpenSSL; empty for all supported ones.
     tls_ciphers: String = String::new(), "tls-ciphers", Text;
     /// Allowed cipher suites of TLS 1.3; empty for all supported ones.
     tls_ciphersuites: String = String::new(), "tls-ciphersuites", Text;

@@ -2,6 +2,7 @@
 //! stored and shown, so that existing configuration files and tools work.
 
 use crate::choices::*;
+use crate::compression::StreamCompression;
 use crate::kinds::*;
 use crate::parameters::{BYTES, COUNT, LONG, POSITIVE, U32_MAX, has_several_words};
 use crate::values::*;
@@ -105,6 +106,9 @@ stored_parameters! {
         "replica-full-sync-buffer-limit": u64 = 0, BYTES;
         "repl-rdb-channel": bool = false, YesNo;
         "dual-channel-replication-enabled": bool = false, YesNo;
+    }
+    "the replication stream is not compressed" {
+        "repl-compression": String = "no".into(), StreamCompression;
     }
     "a write that cannot be applied or logged is never ignored" {
         "replica-ignore-disk-write-errors": bool = false, YesNo;

@@ -10,6 +10,11 @@ use crate::driver::Driver;
 
 pub(crate) async fn load_certificates<H: Host>(driver: Rc<Driver<H>>, config: Box<Config>) {
     let outcome = driver.host.configure_tls(tls_settings(&config)).await.map_err(|error| error.to_string());
+    if let Some(expiry) = driver.host.certificate_expiry() {
+        let roles = [("server", Some(expiry.server)), ("client", expiry.client), ("ca", expiry.authority)];
+        let known = roles.into_iter().filter_map(|(role, at)| Some((role, at?))).collect();
+        driver.turn_after_pause(|node, now| node.report_certificate_expiry(known, now)).await;
+    }
     driver.turn_after_pause(|node, now| node.certificates_loaded(outcome, now)).await;
 }
 

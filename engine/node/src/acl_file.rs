@@ -60,7 +60,7 @@ impl AclFile {
                 FileWork::Reading(FileRead::begin(effects, DiskOwner::AclFile, DiskQueue::Meta, path))
             }
             AclRequest::Save => {
-                let text = Bytes::from(engine.acl.file_text());
+                let text = Bytes::from(engine.acl.saved_text(&engine.config));
                 let write = AtomicWrite::begin(effects, DiskOwner::AclFile, path.clone(), text);
                 FileWork::Replacing(write.or_in_place())
             }

@@ -26,6 +26,12 @@ impl ConfigRewrite {
         if path.is_empty() {
             return Err(CommandError::line("ERR The server is running without a config file"));
         }
+        if engine.config.has_password_files() {
+            // The client may have changed one by CONFIG SET, and may expect that to last.
+            effects.notice(
+                "CONFIG REWRITE leaves out the passwords that have a file. A start reads the files again",
+            );
+        }
         let work = FileWork::Reading(FileRead::begin(effects, DiskOwner::ConfigFile, DiskQueue::Meta, &path));
         Ok(ConfigRewrite { requester, path, work })
     }

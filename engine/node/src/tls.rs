@@ -71,3 +71,13 @@ impl Certificates {
         self.reload.take()
     }
 }
+
+/// Keeps the times for INFO, and warns of a certificate that has expired when it comes into use.
+pub(crate) fn note_expiry(engine: &mut Engine, effects: &mut Effects, expiry: Vec<(&'static str, i64)>) {
+    let now = i64::try_from(engine.data.now.unix_seconds()).unwrap_or(i64::MAX);
+    let news = expiry.iter().filter(|entry| !engine.certificate_expiry.contains(entry));
+    for (role, _) in news.filter(|(_, at)| *at < now) {
+        effects.warning(format!("The {role} certificate has expired, so peers that check it will refuse it"));
+    }
+    engine.certificate_expiry = expiry;
+}

@@ -10,11 +10,11 @@ use std::thread::{self, JoinHandle};
 use squall_clock::Nanos;
 use squall_driver::{CONFIG_READER, Config, Launcher, LogLevel, ProcessInfo, ServerOptions, start_shards};
 use squall_net::Host;
-use squall_net::real::RealHost;
+use squall_net::real::{RealHost, platform};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use crate::{previews, shard_directory};
+use crate::{leftovers, previews, shard_directory};
 
 /// Another process may take a free port before the server has it.
 const PORT_ATTEMPTS: usize = 5;
@@ -83,6 +83,7 @@ impl Embedded {
             return Err(io::Error::other(complaint));
         }
         let lock = shard_directory::lock(&config).map_err(io::Error::other)?;
+        leftovers::remove(&config).iter().for_each(|line| tracing::info!("{line}"));
         let thread = thread::Builder::new()
             .name(format!("squall-{}", config.port))
             .stack_size(8 << 20)
@@ -127,6 +128,9 @@ fn configure(options: &[String], port: u16, directory: &TempDir) -> io::Result<C
         .map_err(|error| invalid(format!("--dir {}: {error}", config.dir)))?
         .to_string_lossy()
         .into_owned();
+    if let Some(limit) = platform::memory_limit_bytes() {
+        config.set_memory_limit(limit);
+    }
     Ok(config)
 }
 

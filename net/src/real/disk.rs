@@ -4,15 +4,18 @@
 //!
 //! A file that replaces another one gets its permissions. While it is written under a temporary name, only its owner can
 //! read it, because it may hold passwords.
+//! It is also locked for as long as it has that name, so that a server which starts in the same directory can tell it from
+//! the files of a killed one.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::future::Future;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use rustix::fd::OwnedFd;
@@ -33,6 +36,25 @@ const NEW_FILE_MODE: u32 = 0o666;
 #[derive(Clone)]
 pub struct RealDisk {
     directory: Arc<PathBuf>,
+    temporaries: TemporaryFiles,
+}
+
+/// The temporary files by their paths. They are kept open, since a lock ends when its file is closed.
+#[derive(Clone, Default)]
+struct TemporaryFiles(Arc<Mutex<BTreeMap<PathBuf, Arc<File>>>>);
+
+impl TemporaryFiles {
+    fn lock(&self, path: PathBuf, file: &Arc<File>) {
+        // Some file systems have no locks. Then no other server gets one either, and it removes nothing.
+        if file.try_lock_shared().is_ok() {
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(path, Arc::clone(file));
+        }
+    }
+
+    /// The lock lasts until the result is dropped.
+    fn take(&self, path: &Path) -> Option<Arc<File>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(path)
+    }
 }
 
 /// An open file.
@@ -43,7 +65,7 @@ pub struct RealFile {
 
 impl RealDisk {
     pub(super) fn new(directory: PathBuf) -> RealDisk {
-        RealDisk { directory: Arc::new(directory) }
+        RealDisk { directory: Arc::new(directory), temporaries: TemporaryFiles::default() }
     }
 
     /// Runs `work` on a blocking thread, with the host's directory as its argument.
@@ -66,26 +88,33 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &str, mode: OpenMode) -> impl Future<Output = io::Result<RealFile>> + 'static {
         let path = self.resolve(path);
+        let temporaries = self.temporaries.clone();
         blocking(move || {
+            let is_new_temporary = mode == OpenMode::Truncate && is_temporary(&path);
             let mut options = OpenOptions::new();
             options.read(true);
             if mode != OpenMode::Read {
                 options.append(true).create(true);
             }
-            if mode == OpenMode::Truncate && is_temporary(&path) {
+            if is_new_temporary {
                 options.mode(PRIVATE_MODE);
             }
-            let file = options.open(path)?;
+            let file = Arc::new(options.open(&path)?);
+            if is_new_temporary {
+                temporaries.lock(path, &file);
+            }
             if mode == OpenMode::Truncate {
                 file.set_len(0)?;
             }
-            Ok(RealFile { file: Arc::new(file) })
+            Ok(RealFile { file })
         })
     }
 
     fn rename(&self, from: &str, to: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let (from, to) = (self.resolve(from), self.resolve(to));
+        let temporaries = self.temporaries.clone();
         blocking(move || {
+            let _lock = temporaries.take(&from);
             let replaced = keep_open(&to);
             if is_temporary(&from) {
                 // Some network file systems do not allow it. The file then stays its owner's.
@@ -99,9 +128,12 @@ impl Disk for RealDisk {
 
     fn remove(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let path = self.resolve(path);
+        let temporaries = self.temporaries.clone();
         blocking(move || {
+            let lock = temporaries.take(&path);
             let removed = keep_open(&path);
             fs::remove_file(path)?;
+            drop(lock);
             drop_page_cache(removed);
             Ok(())
         })

@@ -29,7 +29,7 @@ pub use stream::RealStream;
 #[doc(hidden)]
 pub use tls::{certified_names, tls_server_config};
 
-use crate::{Address, DetachedStream, Endpoint, Host, TlsSettings};
+use crate::{Address, CertificateExpiry, DetachedStream, Endpoint, Host, TlsSettings};
 use tls::{SharedTlsConfigs, TlsConfigs};
 
 /// Threads that wait for the disk and for name resolution, or compute. A server has only a few disk queues, and as many
@@ -148,9 +148,13 @@ impl Host for RealHost {
         let (encryption, disk) = (self.shared.tls.clone(), self.shared.disk.clone());
         async move {
             let prepared = disk.run_blocking(move |directory| TlsConfigs::load(directory, &settings)).await?;
-            encryption.replace(prepared);
-            Ok(())
+            let now = i64::try_from(wall_us() / 1_000_000).unwrap_or(i64::MAX);
+            encryption.replace(prepared, now)
         }
+    }
+
+    fn certificate_expiry(&self) -> Option<CertificateExpiry> {
+        self.shared.tls.expiry()
     }
 
     fn connect_tls(

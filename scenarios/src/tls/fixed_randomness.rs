@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use pkcs8::der::Encode;
-use pkcs8::{PrivateKeyInfo, SubjectPublicKeyInfoRef};
+use pkcs8::der::asn1::OctetStringRef;
+use pkcs8::{PrivateKeyInfoRef, SubjectPublicKeyInfoRef};
 use ring::agreement::{self, EphemeralPrivateKey, PublicKey, UnparsedPublicKey};
 use ring::signature::{self, EcdsaKeyPair, RsaEncoding, RsaKeyPair};
 use ring::test::rand::FixedByteRandom;
@@ -108,7 +109,8 @@ fn ecdsa_pair(key: &dyn SigningKey, der: &PrivateKeyDer<'_>) -> Option<EcdsaKeyP
     if matches!(der, PrivateKeyDer::Sec1(_)) {
         let public = key.public_key()?;
         let algorithm = SubjectPublicKeyInfoRef::try_from(public.as_ref()).ok()?.algorithm;
-        document = PrivateKeyInfo::new(algorithm, der.secret_der()).to_der().ok()?;
+        let private = OctetStringRef::new(der.secret_der()).ok()?;
+        document = PrivateKeyInfoRef::new(algorithm, private).to_der().ok()?;
     }
     let curves = [&signature::ECDSA_P256_SHA256_ASN1_SIGNING, &signature::ECDSA_P384_SHA384_ASN1_SIGNING];
     curves.into_iter().find_map(|curve| EcdsaKeyPair::from_pkcs8(curve, &document, &RANDOM).ok())

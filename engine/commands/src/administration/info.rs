@@ -162,6 +162,12 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
     if let Some(deadline) = engine.data.write_holds.by_shutdown {
         InfoFields(text).add("shutdown_in_milliseconds", deadline.since(engine.data.now.mono).as_millis());
     }
+    if config.uses_tls() {
+        for (role, expiry) in &engine.certificate_expiry {
+            let seconds = expiry.saturating_sub_unsigned(engine.data.now.unix_seconds());
+            let _ = write!(text, "tls_{role}_cert_expires_in_seconds:{seconds}\r\n");
+        }
+    }
     listeners(config, text);
 }
 

@@ -72,7 +72,7 @@ impl Engine {
     /// may no longer access their channels.
     pub fn load_users(&mut self, path: &str, text: &[u8]) -> Result<Vec<ClientId>, String> {
         self.acl.read_file(path, text, &self.config)?;
-        self.shared.restore_users(&mut self.acl);
+        self.shared.restore_users(&mut self.acl, &self.config);
         Ok(self.acl.clients_without_rights(&self.clients, &self.subscriptions))
     }
 

@@ -26,6 +26,7 @@ const OF_FIRST: &[&str] = &[
     "search_gc_scan_",
     "search_fields_",
     "squall_last_backup_time",
+    "squall_memory_limit",
     "total_system_memory",
     "used_memory_peak_time",
     "used_memory_rss",

@@ -109,7 +109,7 @@ pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> Command
     }
     check_room(context)?;
     run_and_share(context, run, |context| {
-        let rules = context.engine.acl.user(&name.1).map(|user| user.describe());
+        let rules = context.engine.acl.shared_rules(&name.1, &context.engine.config);
         rules.map(|rules| (name, Content::Set(rules))).into_iter().collect()
     })
 }
@@ -246,7 +246,7 @@ impl Engine {
                     .apply(self, node)?,
             },
             (Kind::User, content) => {
-                content.apply_to_user(&mut self.acl, name).map_err(CommandError::line)?;
+                content.apply_to_user(&mut self.acl, name, &self.config).map_err(CommandError::line)?;
                 let denied = self.acl.clients_without_rights(&self.clients, &self.subscriptions);
                 denied.into_iter().for_each(|id| node.close_client(self, id));
             }

@@ -215,6 +215,7 @@ pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, figures: &Figur
     if !engine.config.site_id.is_empty() {
         expose_sites(&info, &mut page);
     }
+    expose_certificates(&info, &mut page);
     expose_databases(&info, &mut page);
     expose_primary(&info, &mut page);
     expose_replicas(&info, &mut page);
@@ -307,6 +308,19 @@ fn expose_instance(engine: &Engine, logs: LogSummary, info: &Info<'_>, page: &mu
     );
     let took = last.map_or(0.0, |(_, usec)| usec as f64 / 1e6);
     gauge("redis_last_slow_execution_duration_seconds", "How long the last slow command took.", took);
+}
+
+fn expose_certificates(info: &Info<'_>, page: &mut Exposition) {
+    let seconds_of = |role| Some((role, info.number(&format!("tls_{role}_cert_expires_in_seconds"))?));
+    let known: Vec<(&str, f64)> = ["server", "client", "ca"].into_iter().filter_map(seconds_of).collect();
+    if known.is_empty() {
+        return;
+    }
+    let help = "Seconds until a certificate in use expires; negative if it has.";
+    let mut family = page.family("squall_tls_certificate_expires_in_seconds", Kind::Gauge, help);
+    for (role, seconds) in known {
+        family.sample(&[("certificate", role)], seconds);
+    }
 }
 
 /// Length and memory of the three command logs.

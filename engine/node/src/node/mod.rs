@@ -120,6 +120,14 @@ impl Node {
         self.input(now, |engine, subsystems| subsystems.certificates_loaded(engine, outcome));
     }
 
+    /// Updates when the certificates in use expire: `server`, `client` or `ca`, each with its seconds since 1970.
+    #[doc(hidden)]
+    pub fn report_certificate_expiry(&mut self, expiry: Vec<(&'static str, i64)>, now: Now) {
+        self.input(now, |engine, subsystems| {
+            crate::tls::note_expiry(engine, &mut subsystems.effects, expiry)
+        });
+    }
+
     /// The addresses that the name of `Effect::Resolve` stands for; none if it has none.
     pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
         self.input(now, |engine, subsystems| {

@@ -144,6 +144,10 @@ impl Subsystems {
         for line in &engine.config.ignored_lines {
             self.effects.notice(line.as_str());
         }
+        if let Some(reason) = engine.config.maxmemory_fault() {
+            self.effects.warning(format!("Aborting startup: {reason}"));
+            return self.effects.push(Effect::Exit { status: 1 });
+        }
         if let Err(reason) = Acl::from_config(engine.table, &engine.config) {
             self.effects.warning(format!("Aborting startup because of ACL errors: {reason}"));
             return self.effects.push(Effect::Exit { status: 1 });

@@ -122,8 +122,12 @@ impl Server {
         let log = directory.path().join(format!("{port}.log"));
         let output = fs::File::create(&log).expect("a log file");
         let io_threads = std::env::var("SQUALL_IO_THREADS").unwrap_or_else(|_| "1".to_owned());
+        // A configuration file has to be the first argument.
+        let has_file = options.first().is_some_and(|first| !first.starts_with("--"));
+        let (file, options) = options.split_at(usize::from(has_file));
         // There are no automatic saves unless a test sets `--save`, and full synchronisations start at once.
         let process = Command::new(program.path())
+            .args(file)
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""])
             .args(["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"])
             .args(["--io-threads", &io_threads])

@@ -98,7 +98,7 @@ fn keys_in_other_forms_are_read_or_explained() {
     let directory = made(&[
         ONE_FOR_ALL,
         "pkcs8 -topk8 -v2 des3 -in one.key -out des3.key -passout pass:word",
-        "ecparam -name secp521r1 -genkey -noout -out curve.key",
+        "ecparam -name secp256k1 -genkey -noout -out curve.key",
         "req -x509 -new -key curve.key -out curve.crt -days 9 -subj /CN=curve",
     ]);
     let port = free_port();
@@ -109,5 +109,5 @@ fn keys_in_other_forms_are_read_or_explained() {
         ["curve.crt", "curve.key"].map(|name| path_text(&directory.path().join(name)).to_owned());
     let words = ["CONFIG", "SET", "tls-cert-file", &certificate, "tls-key-file", &key];
     let Value::Error(error) = server.client().ask(&words) else { panic!("the curve is not supported") };
-    assert!(error.contains("curve.key") && error.contains("P-521"), "{error}");
+    assert!(error.contains("curve.key") && error.contains("not supported"), "{error}");
 }

@@ -252,13 +252,27 @@ fn the_service_manager_learns_when_it_is_ready_and_when_it_stops() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("notify");
     let manager = UnixDatagram::bind(&path).expect("a socket");
+    supervise(&manager, path_text(&path));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_socket_of_the_service_manager_may_be_abstract() {
+    let name = format!("squall-test-{}", std::process::id());
+    let address = squall_net::real::platform::abstract_socket_address(name.as_bytes()).expect("a name");
+    let manager = UnixDatagram::bind_addr(&address).expect("a socket");
+    supervise(&manager, &format!("@{name}"));
+}
+
+fn supervise(manager: &UnixDatagram, socket: &str) {
+    let directory = tempfile::tempdir().expect("a directory");
     manager.set_read_timeout(Some(PATIENCE)).expect("set");
     let mut server = Command::new(SQUALL)
         .args(["--port", &free_port().to_string(), "--save", "", "--supervised", "systemd"])
         // In the background the service manager would think that the server has ended.
         .args(["--daemonize", "yes", "--dir"])
         .arg(directory.path())
-        .env("NOTIFY_SOCKET", &path)
+        .env("NOTIFY_SOCKET", socket)
         .stdout(std::process::Stdio::null())
         .spawn()
         .expect("it starts");

@@ -5,6 +5,8 @@ use std::fs;
 use std::io::{self, PipeWriter, Write};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -14,7 +16,7 @@ use rustix::io::Errno;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
-use super::portable;
+use super::{cgroup, portable};
 
 pub const MULTIPLEXING_API: &str = "epoll";
 pub const SYSLOG_SOCKET: &str = "/dev/log";
@@ -27,6 +29,17 @@ pub fn boot_id() -> Option<String> {
 
 pub fn total_memory_bytes() -> Option<u64> {
     Some(rustix::system::sysinfo().totalram)
+}
+
+/// The memory that this process may use: the limit of its control group, or the machine's memory if that is less.
+pub fn memory_limit_bytes() -> Option<u64> {
+    let of_group = cgroup::memory_limit_bytes(|path| fs::read_to_string(path).ok());
+    of_group.into_iter().chain(total_memory_bytes()).min()
+}
+
+/// The address of a Unix socket that has a name and no file.
+pub fn abstract_socket_address(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
 }
 
 /// The second number of `/proc/self/statm`, in pages.
@@ -58,9 +71,19 @@ pub fn command_line_of_init() -> Option<Vec<u8>> {
 /// The id of a process that has a file of this folder open.
 pub fn process_with_file_in(folder: &Path) -> Option<u32> {
     let folder = fs::canonicalize(folder).ok()?;
+    process_with(|path| path.parent() == Some(&folder))
+}
+
+/// The id of a process that has this file open.
+pub fn process_with_file(file: &Path) -> Option<u32> {
+    let file = fs::canonicalize(file).ok()?;
+    process_with(|path| path == file)
+}
+
+fn process_with(is_wanted: impl Fn(&Path) -> bool) -> Option<u32> {
     let has_file = |process: &fs::DirEntry| {
         let mut files = fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten();
-        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path.parent() == Some(&folder)))
+        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| is_wanted(&path)))
     };
     let mut processes = fs::read_dir("/proc").ok()?.flatten().filter(has_file);
     processes.find_map(|process| process.file_name().to_str()?.parse().ok())

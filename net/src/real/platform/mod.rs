@@ -2,6 +2,8 @@
 //! of the target. Linux compiles the fallbacks too, so that they are tested there.
 
 #[cfg(target_os = "linux")]
+mod cgroup;
+#[cfg(target_os = "linux")]
 mod linux;
 pub mod portable;
 
@@ -24,6 +26,9 @@ mod tests {
     fn the_fallbacks_have_the_same_signatures_and_guess_nothing() {
         assert_eq!([portable::boot_id, boot_id][0](), None);
         assert_eq!([portable::total_memory_bytes, total_memory_bytes][0](), None);
+        assert_eq!([portable::memory_limit_bytes, memory_limit_bytes][0](), None);
+        assert_eq!([portable::process_with_file, process_with_file][0](".".as_ref()), None);
+        assert!([portable::abstract_socket_address, abstract_socket_address][0](b"name").is_err());
         assert_eq!([portable::resident_bytes, resident_bytes][0](), None);
         assert_eq!([portable::command_line_of_init, command_line_of_init][0](), None);
         assert_eq!([portable::process_with_file_in, process_with_file_in][0](".".as_ref()), None);

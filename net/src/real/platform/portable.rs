@@ -27,6 +27,14 @@ pub fn total_memory_bytes() -> Option<u64> {
     None
 }
 
+pub fn memory_limit_bytes() -> Option<u64> {
+    None
+}
+
+pub fn abstract_socket_address(_name: &[u8]) -> io::Result<std::os::unix::net::SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn resident_bytes() -> Option<u64> {
     None
 }
@@ -46,6 +54,10 @@ pub fn command_line_of_init() -> Option<Vec<u8>> {
 }
 
 pub fn process_with_file_in(_folder: &Path) -> Option<u32> {
+    None
+}
+
+pub fn process_with_file(_file: &Path) -> Option<u32> {
     None
 }
 

@@ -7,16 +7,18 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use pkcs8::EncryptedPrivateKeyInfo;
+use pkcs8::EncryptedPrivateKeyInfoRef;
 use pkcs8::der::{Document, SecretDocument};
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
-use tokio_rustls::rustls::{Error, InconsistentKeys, RootCertStore};
+use x509_parser::time::ASN1Time;
 
-use super::invalid_setting;
+use super::keys::{self, KeyError};
 use super::verifier::Authorities;
+use super::{chain, invalid_setting};
 use crate::{Identity, TlsSettings};
 
 /// For comparison: a bundle of all public CAs takes a quarter of a megabyte.
@@ -25,43 +27,77 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 /// [PEM](https://www.rfc-editor.org/rfc/rfc7468#section-11) label of a key that is encrypted with a password.
 const ENCRYPTED_KEY_LABEL: &str = "ENCRYPTED PRIVATE KEY";
 
-/// The object identifier of the curve secp521r1 (1.3.132.0.35), as keys encode it.
-const CURVE_P521: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23];
+/// Editors on Windows begin a file with it. Where files were joined, it also stands between them.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The keys that can sign, for messages.
+const OWN_KEYS: &str = "RSA of 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, and Ed25519";
+
+/// A certificate with its chain and its key.
+pub(super) struct LoadedIdentity {
+    pub certified: CertifiedKey,
+    pub certificate: OwnCertificate,
+}
+
+/// A certificate that this host shows. Times are seconds since 1970.
+#[derive(Clone)]
+pub(super) struct OwnCertificate {
+    file: PathBuf,
+    encoded: CertificateDer<'static>,
+    pub expiry: i64,
+    /// When the first of its issuers expires, as far as the files have them.
+    pub expiry_of_issuers: Option<i64>,
+}
+
+impl OwnCertificate {
+    /// Refuses a certificate that has expired, unless it is in use already: then it must not keep other settings from
+    /// changing.
+    pub fn check_replacement_of(&self, in_use: &[OwnCertificate], now: i64) -> io::Result<()> {
+        if now <= self.expiry || in_use.iter().any(|known| known.encoded == self.encoded) {
+            return Ok(());
+        }
+        let time = ASN1Time::from_timestamp(self.expiry).map_err(|error| file_error(&self.file, error))?;
+        Err(file_error(&self.file, format!("the certificate expired on {time}")))
+    }
+}
 
 pub(super) fn load_identity(
     directory: &Path,
     identity: &Identity,
-    provider: &Arc<CryptoProvider>,
-) -> io::Result<CertifiedKey> {
+    authorities: &Authorities,
+    provider: &CryptoProvider,
+) -> io::Result<LoadedIdentity> {
     if identity.certificate_file.is_empty() || identity.key_file.is_empty() {
         return Err(invalid_setting("a certificate and its private key are needed, as files in PEM format"));
     }
-    let certificate_file = directory.join(&identity.certificate_file);
-    let chain = read_certificates(&certificate_file)?;
-    if chain.is_empty() {
-        return Err(file_error(&certificate_file, "there is no certificate in it"));
-    }
+    let file = directory.join(&identity.certificate_file);
+    let mut shown = read_certificates(&file)?;
+    let encoded = shown.first().cloned();
+    let encoded = encoded.ok_or_else(|| file_error(&file, "there is no certificate in it, in PEM format"))?;
+    let parsed =
+        chain::parse(&encoded).ok_or_else(|| file_error(&file, "its first certificate is damaged"))?;
     let key_file = directory.join(&identity.key_file);
     let key = read_private_key(&key_file, &identity.key_password)?;
-    let key = {
-        let is_p521 = key.secret_der().windows(CURVE_P521.len()).any(|part| part == CURVE_P521);
-        provider.key_provider.load_private_key(key).map_err(|error| match is_p521 {
-            true => file_error(
-                &key_file,
-                "the key is on the curve P-521, which is not supported; P-256 and P-384 are",
-            ),
-            false => file_error(&key_file, error),
-        })?
-    };
-    let certified = CertifiedKey::new(chain, key);
-    match certified.keys_match() {
-        Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => Err(file_error(
-            &key_file,
-            format!("it is not the key of the certificate '{}'", certificate_file.display()),
-        )),
-        // rustls rejects this certificate as a peer's, but a peer with other rules may accept it.
-        _ => Ok(certified),
+    let key = keys::load(key, parsed.public_key(), provider).map_err(|error| match error {
+        KeyError::Unsupported => {
+            file_error(&key_file, format!("the key is not supported; supported are {OWN_KEYS}"))
+        }
+        KeyError::Mismatch => {
+            file_error(&key_file, format!("it is not the key of the certificate '{}'", file.display()))
+        }
+    })?;
+    let known: Vec<_> = shown[1..].iter().chain(&authorities.certificates).collect();
+    let issuers: Vec<_> = chain::issuers(&encoded, &known).into_iter().cloned().collect();
+    let expiry = parsed.validity().not_after.timestamp();
+    let expiry_of_issuers = issuers.iter().filter_map(chain::expiry).min();
+    // As in OpenSSL, a file with more than one certificate is the whole chain. Peers have the root themselves.
+    if shown.len() == 1 {
+        let is_root =
+            |issuer: &CertificateDer<'_>| chain::parse(issuer).is_some_and(|it| chain::is_self_issued(&it));
+        shown.extend(issuers.into_iter().filter(|issuer| !is_root(issuer)));
     }
+    let certificate = OwnCertificate { file, encoded: encoded.clone(), expiry, expiry_of_issuers };
+    Ok(LoadedIdentity { certified: CertifiedKey::new(shown, key), certificate })
 }
 
 pub(super) fn load_authorities(directory: &Path, settings: &TlsSettings) -> io::Result<Authorities> {
@@ -100,12 +136,13 @@ fn add_authorities(
 
 fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
     let text = read_file(file)?;
-    CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().map_err(|error| file_error(file, error))
+    CertificateDer::pem_slice_iter(text.as_bytes())
+        .collect::<Result<_, _>>()
+        .map_err(|error| file_error(file, error))
 }
 
 fn read_private_key(file: &Path, password: &str) -> io::Result<PrivateKeyDer<'static>> {
-    let text = read_file(file)?;
-    let pem = String::from_utf8_lossy(&text);
+    let pem = read_file(file)?;
     let begin = format!("-----BEGIN {ENCRYPTED_KEY_LABEL}-----");
     let Some(start) = pem.find(&begin) else {
         if pem.contains("Proc-Type: 4,ENCRYPTED") {
@@ -114,17 +151,22 @@ fn read_private_key(file: &Path, password: &str) -> io::Result<PrivateKeyDer<'st
                 "this old form of encryption is not read; 'openssl pkcs8 -topk8' makes a newer one",
             ));
         }
-        return PrivateKeyDer::from_pem_slice(&text).map_err(|error| file_error(file, error));
+        return PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| match error {
+            pem::Error::NoItemsFound => file_error(file, "there is no private key in it, in PEM format"),
+            error => file_error(file, error),
+        });
     };
     if password.is_empty() {
         return Err(file_error(file, "the key is encrypted, and no password is given"));
     }
-    let (_, encrypted) =
-        Document::from_pem(pem[start..].trim_end()).map_err(|error| file_error(file, error))?;
+    // A certificate may follow in the same file.
+    let end = format!("-----END {ENCRYPTED_KEY_LABEL}-----");
+    let section = pem[start..].split_inclusive(&end).next().unwrap_or_default();
+    let (_, encrypted) = Document::from_pem(section).map_err(|error| file_error(file, error))?;
     let unreadable =
         "the key's encryption is not supported; 'openssl pkcs8 -topk8 -v2 aes-256-cbc' makes another one";
-    let encrypted =
-        EncryptedPrivateKeyInfo::try_from(encrypted.as_bytes()).map_err(|_| file_error(file, unreadable))?;
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(encrypted.as_bytes())
+        .map_err(|_| file_error(file, unreadable))?;
     let key: SecretDocument = encrypted.decrypt(password).map_err(|error| match error {
         pkcs8::Error::EncryptedPrivateKey(pkcs8::pkcs5::Error::DecryptFailed) => {
             file_error(file, "the password does not open the key")
@@ -147,14 +189,14 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn read_file(file: &Path) -> io::Result<Vec<u8>> {
+fn read_file(file: &Path) -> io::Result<String> {
     let mut text = Vec::new();
     let opened = File::open(file).map_err(|error| file_error(file, error))?;
     opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut text).map_err(|error| file_error(file, error))?;
     if text.len() as u64 > FILE_BYTES_MAX {
         return Err(file_error(file, "it is too large for certificates or a key"));
     }
-    Ok(text)
+    Ok(String::from_utf8_lossy(&text).replace(BYTE_ORDER_MARK, ""))
 }
 
 /// Names the file by its full path: a relative one starts at the host's directory, where few look for it.

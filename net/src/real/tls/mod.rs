@@ -1,12 +1,17 @@
 //! TLS by rustls. [`SharedTlsConfigs`] holds the settings for new connections; [`files`] reads certificates and keys,
 //! [`suites`] parses the names of protocols and cipher suites, [`verifier`] decides which certificates are accepted,
-//! [`sessions`] stores sessions for resumption, and [`stream`] is a connection.
+//! [`sessions`] stores sessions for resumption, and [`stream`] is a connection. [`chain`], [`signatures`], [`keys`] and
+//! [`key_exchange`] add what OpenSSL has and rustls lacks.
 //!
 //! As in Redis, a server's name is not compared with its certificate: servers are reached at addresses that change.
 //! The certificate must come from a configured CA.
 
+mod chain;
 mod files;
+mod key_exchange;
+mod keys;
 mod sessions;
+mod signatures;
 mod stream;
 mod suites;
 mod verifier;
@@ -25,8 +30,9 @@ use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::{ClientCertificates, TlsSettings};
+use crate::{CertificateExpiry, ClientCertificates, TlsSettings};
 
+use files::OwnCertificate;
 pub(super) use stream::TlsSocket;
 pub use verifier::certified_names;
 use verifier::{Authorities, CertificateVerifier, ClientVerifier, ServerVerifier};
@@ -44,6 +50,8 @@ pub(super) struct TlsConfigs {
     client: Arc<ClientConfig>,
     /// How long the handshake of an accepted connection may take.
     accept_timeout: Duration,
+    /// The server's certificate, and that for outgoing connections if it is another.
+    certificates: Vec<OwnCertificate>,
 }
 
 /// Who connects to a listener.
@@ -56,8 +64,27 @@ pub(super) enum Accepts {
 }
 
 impl SharedTlsConfigs {
-    pub fn replace(&self, prepared: TlsConfigs) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(prepared);
+    /// An expired certificate does not replace another one. The first settings may have one, because a server that
+    /// does not start would also be lost to its clients without TLS. `now` is in seconds since 1970.
+    pub fn replace(&self, prepared: TlsConfigs, now: i64) -> io::Result<()> {
+        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(in_use) = current.as_ref() {
+            for certificate in &prepared.certificates {
+                certificate.check_replacement_of(&in_use.certificates, now)?;
+            }
+        }
+        *current = Some(prepared);
+        Ok(())
+    }
+
+    pub fn expiry(&self) -> Option<CertificateExpiry> {
+        let current = self.current();
+        let certificates = &current.as_ref()?.certificates;
+        Some(CertificateExpiry {
+            server: certificates.first()?.expiry,
+            client: certificates.get(1).map(|certificate| certificate.expiry),
+            authority: certificates.iter().filter_map(|certificate| certificate.expiry_of_issuers).min(),
+        })
     }
 
     /// Changes the timeout of the current settings, if there are any.
@@ -96,7 +123,9 @@ impl SharedTlsConfigs {
 impl TlsConfigs {
     /// Reads all files that `settings` name; relative paths start at `directory`. Blocks on the disk.
     pub fn load(directory: &Path, settings: &TlsSettings) -> io::Result<TlsConfigs> {
-        TlsConfigs::load_with(tokio_rustls::rustls::crypto::ring::default_provider(), directory, settings)
+        let mut provider = tokio_rustls::rustls::crypto::ring::default_provider();
+        provider.kx_groups.push(&key_exchange::P521);
+        TlsConfigs::load_with(provider, directory, settings)
     }
 
     fn load_with(
@@ -104,11 +133,13 @@ impl TlsConfigs {
         directory: &Path,
         settings: &TlsSettings,
     ) -> io::Result<TlsConfigs> {
-        suites::select_suites(&mut provider, settings)?;
         let versions = suites::parse_versions(settings)?;
+        suites::select_suites(&mut provider, settings, &versions)?;
         let provider = Arc::new(provider);
         let authorities = Arc::new(files::load_authorities(directory, settings)?);
-        let identity = files::load_identity(directory, &settings.identity, &provider)?;
+        let loaded = files::load_identity(directory, &settings.identity, &authorities, &provider)?;
+        let identity = loaded.certified;
+        let mut certificates = vec![loaded.certificate];
         // Without a CA, the only server that can be recognised is this one.
         let own = authorities.roots.is_empty().then(|| identity.cert[0].clone());
         if own.is_some() && settings.dials {
@@ -126,7 +157,9 @@ impl TlsConfigs {
         let server = accepting(settings.client_certificates)?;
         let shown = match settings.client_identity.as_ref().filter(|_| own.is_none()) {
             Some(other) => {
-                Arc::new(SingleCertAndKey::from(files::load_identity(directory, other, &provider)?))
+                let loaded = files::load_identity(directory, other, &authorities, &provider)?;
+                certificates.push(loaded.certificate);
+                Arc::new(SingleCertAndKey::from(loaded.certified))
             }
             None => identity.clone(),
         };
@@ -136,6 +169,7 @@ impl TlsConfigs {
             mutual,
             client: Arc::new(client),
             accept_timeout: stream::HANDSHAKE_TIMEOUT,
+            certificates,
         })
     }
 }

@@ -1,9 +1,8 @@
 //! Decides which certificates are accepted: those that a configured CA has signed, whatever name or address the
 //! server is reached by.
 //!
-//! Some certificates that rustls's verifier rejects and OpenSSL accepts get a second check
-//! ([`CertificateVerifier::check`]): the CA's own certificate, and certificates of version 1 or with CA extensions
-//! that a CA has signed. `openssl req -x509` and `openssl x509 -req` without extensions create such certificates.
+//! rustls checks first. What it rejects gets a second check, which knows more of what OpenSSL accepts: [`chain`] for
+//! certificates, and [`signatures`] for the handshake.
 
 use std::sync::Arc;
 
@@ -11,9 +10,8 @@ use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVe
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-    verify_tls13_signature_with_raw_key,
 };
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
@@ -22,8 +20,9 @@ use tokio_rustls::rustls::{
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
-use x509_parser::x509::X509Version;
 
+use super::chain::{self, Purpose};
+use super::signatures::{self, Algorithm, KeyType};
 use crate::CertifiedNames;
 
 /// The configured CA certificates.
@@ -31,13 +30,6 @@ use crate::CertifiedNames;
 pub(super) struct Authorities {
     pub roots: Arc<RootCertStore>,
     pub certificates: Vec<CertificateDer<'static>>,
-}
-
-/// The role in which a certificate is used.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
-    Client,
-    Server,
 }
 
 #[derive(Clone, Debug)]
@@ -56,62 +48,35 @@ impl CertificateVerifier {
         &self,
         error: Error,
         certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), Error> {
-        match (self.check(certificate, now, purpose), error) {
-            (Ok(()), _) => Ok(()),
-            // rustls has no words for what only the second check can judge.
-            (Err(reason), Error::InvalidCertificate(CertificateError::Other(_))) => Err(reason.into()),
-            (Err(_), error) => Err(error),
-        }
+        let Err(reason) =
+            chain::check(certificate, intermediates, &self.authorities.certificates, now, purpose)
+        else {
+            return Ok(());
+        };
+        // Of a time or a purpose, rustls tells the details. Otherwise it may only have lacked an algorithm.
+        let has_details = matches!(
+            error,
+            Error::InvalidCertificate(
+                CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYetContext { .. }
+                    | CertificateError::InvalidPurposeContext { .. }
+            )
+        );
+        Err(if has_details { error } else { reason.into() })
     }
 
-    /// The second check: the certificate is a CA's own or signed by a CA, and its extensions allow this purpose.
-    fn check(
-        &self,
-        certificate: &CertificateDer<'_>,
-        now: UnixTime,
-        purpose: Purpose,
-    ) -> Result<(), CertificateError> {
-        let (_, parsed) =
-            X509Certificate::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?;
-        let now = i64::try_from(now.as_secs()).map_err(|_| CertificateError::Expired)?;
-        if now < parsed.validity().not_before.timestamp() {
-            return Err(CertificateError::NotValidYet);
-        }
-        if now > parsed.validity().not_after.timestamp() {
-            return Err(CertificateError::Expired);
-        }
-        if !allows(&parsed, purpose) {
-            return Err(CertificateError::InvalidPurpose);
-        }
-        let is_known = self.authorities.certificates.iter().any(|authority| {
-            let is_itself = authority.as_ref() == certificate.as_ref() && parsed.subject() == parsed.issuer();
-            is_itself || has_signed(authority, &parsed)
-        });
-        if is_known { Ok(()) } else { Err(CertificateError::UnknownIssuer) }
-    }
-
-    /// rustls does not parse certificates of version 1, so the signature is verified with the bare public key.
     fn verify_tls12(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = public_key_of_v1(certificate) else {
-            return verify_tls12_signature(message, certificate, signature, &self.algorithms);
-        };
-        let of_scheme = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
-        let algorithms = of_scheme.map(|(_, algorithms)| *algorithms).unwrap_or_default();
-        let is_right = algorithms
-            .iter()
-            .any(|algorithm| algorithm.verify_signature(&key.bits, message, signature.signature()).is_ok());
-        match is_right {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+            .or_else(|_| verify_handshake(message, certificate, signature, Algorithm::of_tls12))
     }
 
     fn verify_tls13(
@@ -120,38 +85,29 @@ impl CertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match public_key_of_v1(certificate) {
-            None => verify_tls13_signature(message, certificate, signature, &self.algorithms),
-            Some(key) => {
-                let key = SubjectPublicKeyInfoDer::from(key.info);
-                verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
-            }
-        }
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+            .or_else(|_| verify_handshake(message, certificate, signature, Algorithm::of_tls13))
+    }
+
+    fn schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes().into_iter().chain(signatures::further_schemes()).collect()
     }
 }
 
-/// Whether the certificate's extensions allow the purpose and all critical ones are known.
-fn allows(certificate: &X509Certificate<'_>, purpose: Purpose) -> bool {
-    use x509_parser::extensions::ParsedExtension::{
-        BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName,
-    };
-    certificate.extensions().iter().all(|extension| match extension.parsed_extension() {
-        ExtendedKeyUsage(usage) => match purpose {
-            Purpose::Client => usage.any || usage.client_auth,
-            Purpose::Server => usage.any || usage.server_auth,
-        },
-        BasicConstraints(_) | KeyUsage(_) | SubjectAlternativeName(_) => true,
-        _ => !extension.critical,
-    })
-}
-
-/// Whether the CA has signed the certificate.
-fn has_signed(authority: &CertificateDer<'_>, certificate: &X509Certificate<'_>) -> bool {
-    let Ok((_, authority)) = X509Certificate::from_der(authority) else { return false };
-    let is_authority = authority.version() == X509Version::V1 || authority.is_ca();
-    is_authority
-        && authority.subject() == certificate.issuer()
-        && certificate.verify_signature(Some(authority.public_key())).is_ok()
+/// The second check of a handshake's signature.
+fn verify_handshake(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signature: &DigitallySignedStruct,
+    algorithm_of: fn(SignatureScheme, KeyType) -> Option<Algorithm>,
+) -> Result<HandshakeSignatureValid, Error> {
+    let certificate = chain::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+    let key_type = chain::key_type(&certificate)?;
+    let algorithm = algorithm_of(signature.scheme, key_type).ok_or(CertificateError::BadSignature)?;
+    if !signatures::verify(certificate.public_key(), algorithm, message, signature.signature()) {
+        return Err(CertificateError::BadSignature.into());
+    }
+    Ok(HandshakeSignatureValid::assertion())
 }
 
 /// The names in a certificate.
@@ -165,19 +121,6 @@ pub fn certified_names(certificate: &CertificateDer<'_>) -> Option<CertifiedName
             _ => None,
         });
     Some(CertifiedNames { common_name: common_name.map(str::to_owned), uris: uris.collect() })
-}
-
-/// A public key: the encoded structure from the certificate, and its key bits.
-struct V1PublicKey {
-    info: Vec<u8>,
-    bits: Vec<u8>,
-}
-
-fn public_key_of_v1(certificate: &CertificateDer<'_>) -> Option<V1PublicKey> {
-    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    let key = parsed.public_key();
-    (parsed.version() == X509Version::V1)
-        .then(|| V1PublicKey { info: key.raw.to_vec(), bits: key.subject_public_key.data.to_vec() })
 }
 
 /// Verifies servers that this host connects to.
@@ -206,7 +149,7 @@ impl ServerCertVerifier for ServerVerifier {
             verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, algorithms.all)
         });
         verified
-            .or_else(|error| self.verifier.reconsider(error, end_entity, now, Purpose::Server))
+            .or_else(|error| self.verifier.reconsider(error, end_entity, intermediates, now, Purpose::Server))
             .map(|()| ServerCertVerified::assertion())
     }
 
@@ -229,7 +172,7 @@ impl ServerCertVerifier for ServerVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.algorithms.supported_schemes()
+        self.verifier.schemes()
     }
 }
 
@@ -260,7 +203,7 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.webpki.verify_client_cert(end_entity, intermediates, now).or_else(|error| {
-            self.fallback.reconsider(error, end_entity, now, Purpose::Client)?;
+            self.fallback.reconsider(error, end_entity, intermediates, now, Purpose::Client)?;
             Ok(ClientCertVerified::assertion())
         })
     }
@@ -284,6 +227,6 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.fallback.schemes()
     }
 }

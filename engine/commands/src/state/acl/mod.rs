@@ -1,13 +1,14 @@
 //! Access control: users, their passwords and permissions, and the log of denied requests.
 //!
 //! - `user`: a user and its permission checks; `rules`: parses and formats rules;
-//! - `log`: ACL LOG.
+//! - `log`: ACL LOG; `password_files`: how passwords from files are stored.
 //!
 //! Permissions derive from the command table: its rows, their categories, and the keys that the row's specs
 //! find. With an unrestricted default user as the only user, no permission is ever checked.
 
 mod absent;
 pub(crate) mod log;
+mod password_files;
 pub(crate) mod rules;
 pub(crate) mod user;
 
@@ -86,11 +87,18 @@ impl Acl {
         self.add_user(name, rules.iter().map(Vec::as_slice), all_channels)
     }
 
-    /// Replaces a user by one with these rules of ACL LIST, or deletes it.
-    pub(crate) fn replace_user(&mut self, name: &[u8], rules: Option<&[u8]>) -> Result<(), String> {
+    /// Replaces a user by one with these stored rules, or deletes it.
+    pub(crate) fn replace_user(
+        &mut self,
+        name: &[u8],
+        rules: Option<&[u8]>,
+        config: &Config,
+    ) -> Result<(), String> {
         match rules {
             Some(rules) => {
-                self.add_user(name, rules.split(|byte| *byte == b' ').filter(|word| !word.is_empty()), false)?
+                let rules = rules.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
+                let rules = password_files::resolved(name, rules, config);
+                self.add_user(name, rules.iter().map(Vec::as_slice), false)?
             }
             None if name == DEFAULT_USER => return Err("The 'default' user cannot be removed".to_owned()),
             None => _ = self.remove_user(name),
@@ -162,7 +170,7 @@ impl Acl {
         self.users.iter().map(|(name, user)| [name.as_slice(), b" ", &user.describe()].concat()).collect()
     }
 
-    /// The content of the ACL file.
+    /// The users in the form of an ACL file, with the hashes of all passwords.
     pub fn file_text(&self) -> Vec<u8> {
         let lines = self.user_lines();
         lines.iter().flat_map(|line| [b"user ", line.as_slice(), b"\n"].concat()).collect()
@@ -185,7 +193,14 @@ impl Acl {
             if let Some(name) = words.first().filter(|name| read.users.contains_key(*name)) {
                 return Err(wrong(&format!("Duplicate user '{}' found", String::from_utf8_lossy(name))));
             }
-            read.add_line(&words, all_channels).map_err(|reason| wrong(&reason))?;
+            let (name, rules) = words.split_first().ok_or_else(|| wrong("a user needs a name"))?;
+            let names_file = rules.iter().any(|rule| rule == Config::PASSWORD_FILE_RULE);
+            if names_file && config.password_rules_from_files(name).is_empty() {
+                return Err(wrong("'password-file' is for the user default, and needs 'requirepass-file'"));
+            }
+            let rules = password_files::resolved(name, rules.iter().map(Vec::as_slice), config);
+            let added = read.add_user(name, rules.iter().map(Vec::as_slice), all_channels);
+            added.map_err(|reason| wrong(&reason))?;
         }
         let names_default = read.users.contains_key(DEFAULT_USER);
         read.users.entry(DEFAULT_USER.to_vec()).or_insert_with(|| User::unrestricted(self.table));

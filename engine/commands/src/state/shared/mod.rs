@@ -117,10 +117,10 @@ impl SharedSettings {
     }
 
     /// The users of a file have replaced all others.
-    pub(crate) fn restore_users(&self, acl: &mut Acl) {
+    pub(crate) fn restore_users(&self, acl: &mut Acl, config: &Config) {
         for ((_, name), entry) in self.settings.entries.iter().filter(|(name, _)| name.0 == Kind::User) {
             // The log has told of a user that is not valid here.
-            let _ = entry.content.apply_to_user(acl, name);
+            let _ = entry.content.apply_to_user(acl, name, config);
         }
     }
 
@@ -135,10 +135,10 @@ impl SharedSettings {
 }
 
 impl Content {
-    pub fn apply_to_user(&self, acl: &mut Acl, name: &[u8]) -> Result<(), String> {
+    pub fn apply_to_user(&self, acl: &mut Acl, name: &[u8], config: &Config) -> Result<(), String> {
         match self {
-            Content::Set(rules) => acl.replace_user(name, Some(rules)),
-            Content::Deleted => acl.replace_user(name, None),
+            Content::Set(rules) => acl.replace_user(name, Some(rules), config),
+            Content::Deleted => acl.replace_user(name, None, config),
             Content::Forgotten => Ok(()),
         }
     }

@@ -11,6 +11,7 @@ use squall_resp::{Value, decode, encode_command};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixStream;
 
+use crate::login;
 use crate::server_address::{self, Route, ServerAddress};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -45,16 +46,10 @@ impl Client {
         Ok(Client { socket, received: BytesMut::new() })
     }
 
-    /// Connects, and authenticates if there is a password.
+    /// Connects, and logs in.
     pub async fn open(host: &RealHost, server: &ServerAddress) -> io::Result<Client> {
         let mut client = Client::connect(host, server).await?;
-        if !server.password.is_empty()
-            && let Value::Error(refusal) = client.ask(&["AUTH", &server.password]).await?
-            // A server without a password does not mind.
-            && !refusal.contains("without any password")
-        {
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, refusal));
-        }
+        login::log_in(&mut client, &server.logins).await?;
         Ok(client)
     }
 
@@ -87,7 +82,7 @@ pub struct Nodes {
 
 impl Nodes {
     pub fn named(host: &RealHost, words: &[String]) -> Result<Nodes, String> {
-        Ok(Nodes { host: host.clone(), named: server_address::read(words)?.or_password_of_environment() })
+        Ok(Nodes { host: host.clone(), named: server_address::read(words)? })
     }
 }
 

@@ -3,9 +3,11 @@
 
 use std::fs::OpenOptions;
 use std::io::{self, Read, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
 
-use sd_notify::NotifyState;
+use squall_net::real::platform;
 use squall_node::config::choices::Supervision;
 use squall_node::{Config, LogLevel};
 
@@ -122,17 +124,16 @@ impl Supervisor {
         if !self.supervised || self.told == Some(state) {
             return;
         }
-        let first_ready = state == State::Ready && self.told != Some(State::Ready);
-        let text = match state {
-            State::Loading => "Loading the dataset",
-            State::Ready => "Ready to accept connections",
+        let message = match state {
+            State::Loading => "STATUS=Loading the dataset\n",
+            State::Ready => "STATUS=Ready to accept connections\nREADY=1\n",
         };
-        let mut states = vec![NotifyState::Status(text)];
-        if first_ready {
-            states.push(NotifyState::Ready);
+        if let Err(error) = notify(message) {
+            log::say(
+                LogLevel::Warning,
+                &format!("The service manager cannot be reached at NOTIFY_SOCKET: {error}"),
+            );
         }
-        // It is no error if the manager does not listen.
-        let _ = sd_notify::notify(&states);
         self.told = Some(state);
     }
 }
@@ -140,7 +141,18 @@ impl Supervisor {
 impl Drop for Supervisor {
     fn drop(&mut self) {
         if self.supervised {
-            let _ = sd_notify::notify(&[NotifyState::Stopping]);
+            let _ = notify("STOPPING=1\n");
         }
     }
+}
+
+/// Sends a message of [systemd's protocol](https://www.freedesktop.org/software/systemd/man/latest/sd_notify.html).
+fn notify(message: &str) -> io::Result<()> {
+    let socket = std::env::var_os("NOTIFY_SOCKET").unwrap_or_default();
+    let address = match socket.as_bytes().strip_prefix(b"@") {
+        Some(name) => platform::abstract_socket_address(name)?,
+        None => SocketAddr::from_pathname(&socket)?,
+    };
+    UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address)?;
+    Ok(())
 }

@@ -65,15 +65,18 @@ are set, then ends; Ctrl-C twice ends at once.";
 pub const STATUS: &str = "\
 How a running server is, and what is wrong with it.
 
-Usage: squall-server status [HOST:PORT] [FILE] [--PARAMETER VALUE ...]
+Usage: squall-server status [HOST:PORT] [FILE] [--user NAME] [--PARAMETER VALUE ...]
 
   HOST:PORT            the server to ask, by default 127.0.0.1:6379, or the one of this container
-  FILE, --PARAMETER    the configuration of the server: its port, certificates and password are used
+  FILE, --PARAMETER    the configuration of the server: its port and certificates are used, and to log in,
+                       requirepass, or else masteruser and masterauth
+  --user NAME          the user to log in as
   REDISCLI_AUTH        the password, in an environment variable
 
 It shows the role and the lag of replicas, the group or cluster, memory, the last save and the last backup.
 In a cluster it asks all nodes, and shows what differs between them and what CLUSTER PLAN says.
 At the end it says in words what is wrong, if anything: refused or paused writes, failed nodes, open slots and more.
+It warns of a certificate that expires within a week, and of a maxmemory that does not fit into the memory limit.
 
 Exit status: 0 if all is well, 1 if something is wrong, 2 if no server answers or it wants a password.
 

@@ -14,6 +14,7 @@ mod environment;
 mod health;
 mod help;
 mod log;
+mod login;
 mod open_files;
 mod pre_stop;
 mod relaunch;
@@ -27,9 +28,11 @@ use std::process::ExitCode;
 
 use squall_clock::Nanos;
 use squall_net::Host;
-use squall_net::real::RealHost;
+use squall_net::real::{RealHost, platform};
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{Launcher, RunningServer, ServerOptions, previews, shard_directory, start_shards};
+use squall_server::{
+    Launcher, RunningServer, ServerOptions, leftovers, previews, shard_directory, start_shards,
+};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -138,6 +141,10 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     let _lock = cluster_lock::take(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     let _shards_lock =
         shard_directory::lock(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
+    leftovers::remove(config).iter().for_each(|line| log::say(LogLevel::Notice, line));
+    if let Some(limit) = platform::memory_limit_bytes() {
+        config.set_memory_limit(limit);
+    }
     let _pidfile = daemon::write_pidfile(config);
     loop {
         let ended = RealHost::run(".", async |host| run(host, config.clone(), launch).await)

@@ -188,17 +188,14 @@ async fn drain(host: &RealHost, config: &Config) -> Outcome<()> {
 
 /// Logs in as the nodes do, since the clients' password may have changed.
 async fn drain_member(host: &RealHost, config: &Config) -> Outcome<()> {
-    let mut client = Client::connect(host, &server_address::of_config(config, None)).await?;
+    let server = server_address::of_config(config, None).with_login_of_nodes_first();
+    let mut client = Client::open(host, &server).await?;
     let mut ask = async |words: &[&str]| -> Outcome<Value> {
         match client.ask(words).await? {
             Value::Error(error) => Err(error.into()),
             reply => Ok(reply),
         }
     };
-    if !config.masterauth.is_empty() {
-        let user = if config.masteruser.is_empty() { "default" } else { &config.masteruser };
-        ask(&["AUTH", user, &config.masterauth]).await?;
-    }
     ask(&["CLUSTER", "DRAIN"]).await?;
     match ask(&["CLUSTER", "PLAN"]).await? {
         Value::Array(lines) if matches!(&lines[..], [Value::Bulk(line), ..] if line.starts_with(b"drained")) => {

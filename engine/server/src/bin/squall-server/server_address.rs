@@ -1,6 +1,5 @@
 //! Which server a command is about. It is named by an address, or by the configuration that it uses: a file, parameters,
-//! or those of process 1, which is the server in a container. Ports, certificates and the password come from there.
-#![allow(clippy::disallowed_methods, reason = "the password may come from the environment")]
+//! or those of process 1, which is the server in a container. Ports, certificates and logins come from there.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,16 +7,16 @@ use std::path::PathBuf;
 use squall_net::real::platform;
 use squall_net::{Address, TlsSettings};
 use squall_node::Config;
-use squall_node::config::HIDDEN;
 
 use crate::command_line;
+use crate::login::{self, Login};
 
 /// Where a server is asked.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ServerAddress {
     pub route: Route,
-    /// Empty if there is none.
-    pub password: String,
+    /// They are tried in this order.
+    pub logins: Vec<Login>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,21 +27,19 @@ pub enum Route {
 }
 
 impl ServerAddress {
-    /// redis-cli reads its password there, too.
-    pub fn or_password_of_environment(mut self) -> ServerAddress {
-        if self.password.is_empty() {
-            self.password = std::env::var("REDISCLI_AUTH").unwrap_or_default();
-        }
+    /// For a tool that acts as a node, and may need the rights of the nodes' user.
+    pub fn with_login_of_nodes_first(mut self) -> ServerAddress {
+        self.logins.reverse();
         self
     }
 
-    /// Another server with the same password and certificates.
+    /// Another server with the same logins and certificates.
     pub fn beside(&self, address: Address) -> ServerAddress {
         let route = match &self.route {
             Route::Tls(_, settings) => Route::Tls(address, settings.clone()),
             Route::Tcp(_) | Route::Unix(_) => Route::Tcp(address),
         };
-        ServerAddress { route, password: self.password.clone() }
+        ServerAddress { route, logins: self.logins.clone() }
     }
 
     /// The same port, spoken to without encryption.
@@ -51,7 +48,7 @@ impl ServerAddress {
             Route::Tls(address, _) => Route::Tcp(address.clone()),
             route => route.clone(),
         };
-        ServerAddress { route, password: self.password.clone() }
+        ServerAddress { route, logins: self.logins.clone() }
     }
 }
 
@@ -64,11 +61,13 @@ impl fmt::Display for ServerAddress {
     }
 }
 
-/// `[HOST:PORT] [FILE] [--PARAMETER VALUE ...]`
+/// `[HOST:PORT] [FILE] [--user NAME] [--PARAMETER VALUE ...]`
 pub fn read(words: &[String]) -> Result<ServerAddress, String> {
+    let mut words = words.to_vec();
+    let user = login::take_user(&mut words);
     let (named, configuration) = match words.split_first() {
         Some((first, rest)) if !first.starts_with("--") && address(first).is_some() => (address(first), rest),
-        _ => (None, words),
+        _ => (None, &words[..]),
     };
     let config = match configuration {
         [] => of_container().unwrap_or_default(),
@@ -76,7 +75,11 @@ pub fn read(words: &[String]) -> Result<ServerAddress, String> {
     };
     // Whoever names an address names another server than that of the container.
     let config = if configuration.is_empty() && named.is_some() { Config::default() } else { config };
-    Ok(of_config(&config, named))
+    let mut server = of_config(&config, named);
+    if let Some(user) = user {
+        server.logins = vec![login::of_user(&user, &config)];
+    }
+    Ok(server)
 }
 
 /// How to reach the server that has this configuration, or the one at `named`.
@@ -90,8 +93,7 @@ pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
         None if config.tls_port != 0 => tls(here(config.tls_port)),
         None => Route::Unix(PathBuf::from(&config.unixsocket)),
     };
-    let password = if config.requirepass == HIDDEN { String::new() } else { config.requirepass.clone() };
-    ServerAddress { route, password }
+    ServerAddress { route, logins: login::of_config(config) }
 }
 
 /// None if it is no `HOST:PORT`.
@@ -165,7 +167,10 @@ mod tests {
         let far = Address { host: "far".to_owned(), port: 7000 };
         assert_eq!(read("far:7000").route, Route::Tcp(far.clone()));
         let with_password = read("far:7000 --requirepass secret");
-        assert_eq!((with_password.route, with_password.password.as_str()), (Route::Tcp(far), "secret"));
+        assert_eq!(
+            (with_password.route, with_password.logins[0].password.as_str()),
+            (Route::Tcp(far), "secret")
+        );
         assert!(matches!(read("far:7000 --tls-port 7000").route, Route::Tls(..)));
         assert_eq!(read("--port 7002").route, Route::Tcp(Address { host: "127.0.0.1".into(), port: 7002 }));
     }

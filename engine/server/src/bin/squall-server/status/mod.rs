@@ -2,6 +2,7 @@
 //! own replies, so it works for any address.
 
 mod cluster_nodes;
+mod outlook;
 mod whole_cluster;
 
 use std::fmt::Write;
@@ -41,6 +42,8 @@ struct Replies {
     plan: Vec<String>,
     /// `repl-ping-replica-period`, if the server tells it.
     heartbeat_seconds: Option<u64>,
+    /// Whether `save` is set.
+    has_save_points: bool,
     /// Why READY fails.
     not_ready: Option<String>,
     /// GROUP MEMBERS: the fields of each member; empty without a group.
@@ -49,14 +52,13 @@ struct Replies {
 
 /// Prints the page, and returns the exit status.
 pub fn run(server: &ServerAddress) -> ExitCode {
-    let server = server.clone().or_password_of_environment();
     let asked = RealHost::run(".", async |host| {
-        let mut client = Client::open(&host, &server).await?;
+        let mut client = Client::open(&host, server).await?;
         let mut replies = ask(&mut client).await?;
         if !replies.nodes.is_empty() {
             replies.plan = plan_in(client.ask(&["CLUSTER", "PLAN"]).await?);
         }
-        let surveys = whole_cluster::survey(&host, &server, &replies.nodes).await;
+        let surveys = whole_cluster::survey(&host, server, &replies.nodes).await;
         Ok((replies, surveys))
     });
     let (replies, surveys) = match asked.and_then(|replies| replies) {
@@ -75,6 +77,9 @@ pub fn run(server: &ServerAddress) -> ExitCode {
     page.whole_cluster(&surveys, now, &zone);
     replies.plan.iter().for_each(|line| page.line("plan", line));
     log::say_plainly(page.text.trim_end());
+    for warning in &page.warnings {
+        log::say_plainly(&format!("WARNING: {warning}"));
+    }
     for fault in &page.faults {
         log::say_plainly(&format!("WRONG: {fault}"));
     }
@@ -99,6 +104,8 @@ async fn ask(client: &mut Client) -> io::Result<Replies> {
     }
     let heartbeat = fields(client.ask(&["CONFIG", "GET", "repl-ping-replica-period"]).await?);
     replies.heartbeat_seconds = heartbeat.first().and_then(|(_, seconds)| seconds.parse().ok());
+    let save = fields(client.ask(&["CONFIG", "GET", "save"]).await?);
+    replies.has_save_points = save.iter().any(|(_, points)| !points.is_empty());
     if let Value::Error(error) = client.ask(&["READY"]).await? {
         replies.not_ready = error.strip_prefix("NOTREADY ").map(str::to_owned);
     }
@@ -133,7 +140,7 @@ fn explained(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => "no server listens there".to_owned(),
         ErrorKind::PermissionDenied if text.starts_with("NOAUTH") => {
-            "it asks for a password: name its configuration file, or set REDISCLI_AUTH".to_owned()
+            "it asks for a password: name its configuration file, or set REDISCLI_AUTH, with --user for a named user".to_owned()
         }
         ErrorKind::InvalidData | ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
             format!("{text}. If the port speaks TLS, name the configuration file of the server")
@@ -145,8 +152,11 @@ fn explained(error: &io::Error) -> String {
     }
 }
 
+#[derive(Default)]
 struct Page {
     text: String,
+    /// They do not change the exit status.
+    warnings: Vec<String>,
     faults: Vec<String>,
 }
 
@@ -177,7 +187,7 @@ fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
 
 impl Page {
     fn of(server: &str, replies: &Replies, now: i64, zone: &TimeZone) -> Page {
-        let mut page = Page { text: String::new(), faults: Vec::new() };
+        let mut page = Page::default();
         let info = Info(&replies.info);
         let version = match info.get("squall_version") {
             "" => format!("Redis {}", info.get("redis_version")),
@@ -197,6 +207,8 @@ impl Page {
         page.faults.extend(cluster_nodes::faults(&replies.nodes));
         page.group(&replies.members, info.get("group_awaited"));
         page.memory(info);
+        page.sizing(info, replies.has_save_points);
+        page.certificates(info);
         page.persistence(info, now, zone);
         page.writes(info);
         if let Some(reason) = replies.not_ready.as_ref().filter(|_| page.faults.is_empty()) {

@@ -1,0 +1,138 @@
+//! Passwords that were read from files. The configuration remembers where each came from, so that whatever the server
+//! writes names the file and not the password. A copy would reveal the password, and would stay valid when the file
+//! changes.
+//!
+//! `Config` can get no further field, so the paths are kept in `Config::stored`, under names that no parameter has.
+
+use sha2::{Digest, Sha256};
+
+use crate::Config;
+use crate::rewrite::quoted_rule;
+use crate::words::{split_words, words_of};
+
+/// The parameters that can be read from a file, each with the directive that does so.
+pub(crate) const DIRECTIVES: [(&str, &str); 2] =
+    [("requirepass", "requirepass-file"), ("masterauth", "masterauth-file")];
+
+/// What the rule of a `user` line begins with that names a file.
+pub(crate) const RULE_PREFIX: &[u8] = b"password-file=";
+
+/// The entry of `Config::stored` with a line for each [`UserPassword`].
+const OF_USERS: &str = "user password-file";
+
+const DEFAULT_USER: &[u8] = b"default";
+
+/// A password of a user, and its file.
+struct UserPassword {
+    user: Vec<u8>,
+    /// The ACL rule that adds the password by its hash.
+    hash_rule: Vec<u8>,
+    path: Vec<u8>,
+}
+
+impl Config {
+    /// The rule that stands for a user's passwords from files, in ACL files and in shared settings. It has no path: each
+    /// server takes the files that its own configuration names.
+    pub const PASSWORD_FILE_RULE: &[u8] = b"password-file";
+
+    /// Whether any password was read from a file.
+    pub fn has_password_files(&self) -> bool {
+        let has_parameter = DIRECTIVES.iter().any(|(_, directive)| self.stored.contains_key(directive));
+        has_parameter || self.stored.contains_key(OF_USERS)
+    }
+
+    /// The ACL rules that add the passwords which a user has from files, by their hashes.
+    pub fn password_rules_from_files(&self, user: &[u8]) -> Vec<Vec<u8>> {
+        self.passwords_of(user).into_iter().map(|password| password.hash_rule).collect()
+    }
+
+    /// The file that a parameter was read from.
+    pub(crate) fn password_file(&self, parameter: &str) -> Option<&str> {
+        self.stored.get(directive_of(parameter)?).map(String::as_str)
+    }
+
+    /// Notes the file that a parameter was read from, or that it has none.
+    pub(crate) fn set_password_file(&mut self, parameter: &str, path: Option<&[u8]>) {
+        let Some(directive) = directive_of(parameter) else { return };
+        match path {
+            Some(path) => self.stored.insert(directive, String::from_utf8_lossy(path).into_owned()),
+            None => self.stored.remove(directive),
+        };
+    }
+
+    /// Notes the file of a user's password. Returns the rule that adds the password.
+    pub(crate) fn add_password_file(&mut self, user: &[u8], password: &[u8], path: &[u8]) -> Vec<u8> {
+        let rule = hash_rule(password);
+        let line = [user, &rule, path].map(quoted_rule).join(" ");
+        let lines = self.stored.entry(OF_USERS).or_default();
+        if !lines.lines().any(|known| known == line) {
+            lines.push_str(&line);
+            lines.push('\n');
+        }
+        rule
+    }
+
+    /// The words of a `user` line, with files in place of the passwords that were read from them.
+    pub(crate) fn with_password_files(&self, words: &[Vec<u8>]) -> Vec<Vec<u8>> {
+        let Some((user, rules)) = words.split_first() else { return Vec::new() };
+        let passwords = self.passwords_of(user);
+        let mut written = vec![user.clone()];
+        for rule in rules {
+            match passwords.iter().find(|password| password.hash_rule == *rule) {
+                Some(password) => written.push([RULE_PREFIX, &password.path].concat()),
+                None => written.push(rule.clone()),
+            }
+        }
+        written
+    }
+
+    /// CONFIG REWRITE of earlier releases wrote `copy`, the value of a parameter that has a file, also into the line
+    /// of the user who has that password. That user gets the file's present password in its place.
+    pub(crate) fn replace_copy_in_users(&mut self, parameter: &str, copy: &[u8]) {
+        let Some(path) = self.password_file(parameter).map(str::to_owned) else { return };
+        let (user, password) = match parameter {
+            "requirepass" => (DEFAULT_USER.to_vec(), self.requirepass.clone()),
+            _ => (self.masteruser.clone().into_bytes(), self.masterauth.clone()),
+        };
+        let copies = [[b">", copy].concat(), hash_rule(copy)];
+        let mut lines = std::mem::take(&mut self.users);
+        for line in lines.iter_mut().filter(|line| line.first() == Some(&user)) {
+            for rule in line.iter_mut().skip(1).filter(|rule| copies.contains(rule)) {
+                *rule = self.add_password_file(&user, password.as_bytes(), path.as_bytes());
+            }
+        }
+        self.users = lines;
+    }
+
+    fn passwords_of(&self, user: &[u8]) -> Vec<UserPassword> {
+        let lines = self.stored.get(OF_USERS).map_or("", String::as_str).lines();
+        let mut passwords: Vec<UserPassword> = lines.filter_map(UserPassword::parse).collect();
+        if let Some(path) = self.password_file("requirepass")
+            && !self.requirepass.is_empty()
+        {
+            let hash_rule = hash_rule(self.requirepass.as_bytes());
+            passwords.push(UserPassword { user: DEFAULT_USER.to_vec(), hash_rule, path: path.into() });
+        }
+        passwords.retain(|password| password.user == user);
+        passwords
+    }
+}
+
+impl UserPassword {
+    fn parse(line: &str) -> Option<UserPassword> {
+        let (buffer, ranges) = split_words(line.as_bytes())?;
+        let [user, hash_rule, path] = words_of(&buffer, &ranges)[..] else { return None };
+        Some(UserPassword { user: user.to_vec(), hash_rule: hash_rule.to_vec(), path: path.to_vec() })
+    }
+}
+
+/// The directive that reads this parameter from a file, if there is one.
+pub(crate) fn directive_of(parameter: &str) -> Option<&'static str> {
+    DIRECTIVES.iter().find(|(name, _)| *name == parameter).map(|(_, directive)| *directive)
+}
+
+/// `#` and the password's SHA-256, as ACL LIST shows it.
+fn hash_rule(password: &[u8]) -> Vec<u8> {
+    let digits: String = Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("#{digits}").into_bytes()
+}
