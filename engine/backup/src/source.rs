@@ -151,8 +151,10 @@ impl Source {
         if self.has_log != Some(false) {
             return Ok(log);
         }
-        // The log may have been switched on by CONFIG SET, or be left over from a server that leaves no note.
+        // The log may have been switched on by CONFIG SET, or be left over from a server that leaves no note. In the first
+        // case a snapshot may be newer than the log's base, and still lack the writes since.
         match self.open_snapshot(host).await {
+            Ok(snapshot) if snapshot.header.is_beside_log => Ok(log),
             Ok(snapshot) if snapshot.header.created > log.header.created => Ok(snapshot),
             _ => Ok(log),
         }

@@ -9,6 +9,7 @@ use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{LoadOptions, Loader, Loading, NO_DATASET_ID};
 use squall_store::{Keyspace, Partitioning, Slot};
 
+use super::Mark;
 pub use super::aof::SILENCE_SECONDS_MAX;
 pub use super::aof::manifest::{LogFile, Manifest, ManifestError};
 pub use super::aof::reader::{
@@ -210,6 +211,8 @@ pub struct BaseHeader {
     pub created: u64,
     /// The replication id and offset.
     pub position: Option<(String, u64)>,
+    /// It is a snapshot of a server that also had an append-only file in use.
+    pub is_beside_log: bool,
 }
 
 impl BaseHeader {
@@ -228,6 +231,7 @@ impl BaseHeader {
             _ => loader.progress().aux.clone(),
         };
         BaseHeader {
+            is_beside_log: Mark::BesideLog.of(&aux).is_some(),
             created: aux.created_s,
             position: aux.replication.map(|position| (position.id, position.offset)),
             ..BaseHeader::of_dataset(aux.dataset_id.as_deref())

@@ -13,6 +13,8 @@ pub(crate) enum Mark {
     History,
     /// The server went on after the snapshot, so replicas may have later writes.
     Interim,
+    /// The server had an append-only file in use, which has all later writes, too.
+    BesideLog,
 }
 
 impl Mark {
@@ -21,6 +23,7 @@ impl Mark {
             Mark::ImportLog => "import-log",
             Mark::History => "history",
             Mark::Interim => "interim",
+            Mark::BesideLog => "beside-log",
         }
     }
 

@@ -194,6 +194,10 @@ impl Persistence {
         if !is_last && aux.replication.is_some() {
             Mark::Interim.put(&mut aux, "yes");
         }
+        // A log that still waits for its base has no manifest yet, or that of an abandoned log.
+        if engine.config.appendonly && self.log.durable().is_some() {
+            Mark::BesideLog.put(&mut aux, "yes");
+        }
         let target = SaveTarget {
             path: engine.config.dbfilename.clone(),
             as_commands: false,

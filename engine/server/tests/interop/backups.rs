@@ -181,6 +181,21 @@ fn a_backup_takes_the_files_that_the_server_uses() {
     }
 }
 
+#[test]
+fn a_log_that_was_switched_on_is_preferred_to_a_later_snapshot() {
+    let target = Target::folder();
+    // A base of commands has no time, so the snapshot counts as later without any waiting.
+    let server = Server::squall(&["--save", "", "--aof-use-rdb-preamble", "no"]);
+    let mut client = server.client();
+    client.done(&["SET", "orders", "1"]);
+    client.done(&["CONFIG", "SET", "appendonly", "yes"]);
+    client.done(&["WAITAOF", "1", "0", "0"]);
+    client.done(&["SAVE"]);
+    client.done(&["SET", "orders", "2"]);
+    target.back_up(&server, &["--appendonly", "no"]).expect("a backup");
+    assert_eq!(target.restored_value(&[], "orders"), value("2"));
+}
+
 /// It would start empty, and its own files would hide the restored ones.
 #[test]
 fn no_server_starts_where_a_restore_is_not_finished() {
