@@ -22,7 +22,7 @@ use crate::request::Request;
 use crate::state::field_sets::FieldSets;
 use crate::state::routing::SlotOwner;
 use crate::state::scripts::api::SPARE_BYTES_MAX;
-use crate::state::scripts::channel::{EngineResponse, ScriptCall, ScriptRequest, VmKind};
+use crate::state::scripts::channel::{EngineResponse, ScriptCall, ScriptRequest, StoredFunction, VmKind};
 use crate::state::scripts::coroutine::Step;
 use crate::state::scripts::flags::{self, ScriptFlags};
 use crate::state::scripts::{ActiveScript, SLICE};
@@ -45,7 +45,7 @@ pub(crate) struct ScriptSpec {
 
 impl ScriptSpec {
     /// Runs the script for a command, of whose arguments so many are keys.
-    pub fn run(self, context: &mut Context<'_>, function: mlua::Function, keys: usize) -> CommandResult {
+    pub fn run(self, context: &mut Context<'_>, function: StoredFunction, keys: usize) -> CommandResult {
         let Context { engine, session, reply, args, node } = context;
         let mut command = engine.scripts.spare_command.take().unwrap_or_default();
         Rc::make_mut(&mut command).copy_from(*args);

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use mlua::{Function, Lua};
+use mlua::{Function, Lua, RegistryKey};
 use squall_base::budget::Budget;
 use squall_lua::errors::{Failure, LuaError};
 use squall_lua::{KeptFunction, MEMORY_BYTES_MAX, ScopedFn, Stack, function};
@@ -32,15 +32,18 @@ pub(crate) type Ended = Result<(), Failure>;
 /// The command that has called a script, and how many of its arguments are keys.
 pub(crate) type Arguments = (Rc<OwnedArgs>, usize);
 
+/// A function in the registry of its VM. An [`mlua::Function`] would take a place on a stack of Lua, which has only 8,000.
+pub(crate) type StoredFunction = Rc<RegistryKey>;
+
 /// A function to call, and its arguments.
 pub(crate) struct Job {
-    pub(super) function: Function,
+    pub(super) function: StoredFunction,
     pub(super) arguments: Option<Arguments>,
     /// The protocol of the client that reads the reply.
     pub(super) client: Protocol,
 }
 
-pub(crate) struct LibraryFunction<Callback = Function> {
+pub(crate) struct LibraryFunction<Callback = StoredFunction> {
     pub callback: Callback,
     pub flags: ScriptFlags,
     pub description: Option<Vec<u8>>,

@@ -54,7 +54,7 @@ fn serve(yielder: &Yielder<(), ()>, lua: &Lua, channel: &ScriptChannel, run: &Fu
         suspend();
         let Some(function) = channel.job.borrow().as_ref().map(|job| job.function.clone()) else { return };
         channel.is_running.set(true);
-        let outcome = channel.suspender.lend(&suspend, || run.call::<Value>(function));
+        let outcome = channel.suspender.lend(&suspend, || run.call::<Value>(&*function));
         channel.is_running.set(false);
         channel.job.take();
         // A script that has not reached `finish` has failed.

@@ -2,9 +2,11 @@
 //! when it is loaded.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
-use squall_base::allocation::{Buffer, allocation_bytes, btree_bytes};
+use mlua::RegistryKey;
+use squall_base::allocation::{Buffer, allocation_bytes, arc_bytes, btree_bytes};
 use squall_base::budget::Budget;
 use squall_lua::MEMORY_BYTES_MAX;
 use squall_resp::{Protocol, split_line};
@@ -26,15 +28,6 @@ pub(crate) struct Library {
 const LOAD_SLICES_MAX: usize = 500;
 
 impl Library {
-    /// Finds a function, ignoring case.
-    pub(crate) fn function(&self, name: &[u8]) -> Option<&LibraryFunction> {
-        let exact = self.functions.get(name);
-        exact.or_else(|| {
-            let same = |known: &&Vec<u8>| known.eq_ignore_ascii_case(name);
-            self.functions.keys().find(same).map(|known| &self.functions[known])
-        })
-    }
-
     /// Parses the first line of `code`. Returns the library's name and the offset of the code after the
     /// header.
     pub fn parse_header(code: &[u8]) -> Result<(Vec<u8>, usize), CommandError> {
@@ -73,10 +66,12 @@ impl Library {
 
     /// Runs the code of a library, which registers its functions. `code_at` is the offset after the header.
     pub fn load(vm: &mut Vm, code: &Bytes, code_at: usize) -> Result<Library, CommandError> {
-        let main = vm.compile_library(&code[code_at..]).map_err(|message| {
+        let refusal = |message: Vec<u8>| {
             CommandError::Bytes([b"ERR Error compiling function: ", message.as_slice()].concat())
-        })?;
+        };
+        let main = vm.compile_library(&code[code_at..]).map_err(refusal)?;
         let code_bytes = allocation_bytes(code.len()) + compiled_bytes(&main);
+        let main = vm.store(main).map_err(refusal)?;
         *vm.channel.loading_library.borrow_mut() = Some(LoadingLibrary::new());
         vm.set_loading(true);
         let mut coroutine = vm.start(main, None, Protocol::Resp2);
@@ -102,7 +97,8 @@ impl Library {
         // All are taken from the VM, also those of a library that has failed.
         let functions: Vec<_> = (functions.into_iter())
             .map(|(name, LibraryFunction { callback, flags, description })| {
-                Ok((name, LibraryFunction { callback: callback.take(&vm.lua)?, flags, description }))
+                let callback = vm.store(callback.take(&vm.lua).ok()?).ok()?;
+                Some((name, LibraryFunction { callback, flags, description }))
             })
             .collect();
         if let Err(failure) = ended {
@@ -110,13 +106,17 @@ impl Library {
                 [b"ERR Error registering functions: ", failure.line.as_slice()].concat(),
             ));
         }
-        let functions: BTreeMap<_, _> = (functions.into_iter().collect::<mlua::Result<_>>())
-            .map_err(|_| CommandError::line("ERR Error registering functions: not enough memory"))?;
+        let functions: BTreeMap<_, _> = (functions.into_iter().collect::<Option<_>>())
+            .ok_or(CommandError::line("ERR Error registering functions: not enough memory"))?;
         if functions.is_empty() {
             return Err(CommandError::line("ERR No functions registered"));
         }
         let texts = functions.iter().flat_map(|(name, function)| function.description.iter().chain([name]));
+        // `Libraries::places` has two more copies of each name.
+        let place_bytes: usize = functions.keys().map(|name| 2 * allocation_bytes(name.len())).sum();
         let heap_bytes = code_bytes
+            + place_bytes
+            + functions.len() * arc_bytes(size_of::<RegistryKey>())
             + btree_bytes::<Vec<u8>, LibraryFunction>(functions.len())
             + texts.map(Buffer::buffer_bytes).sum::<usize>();
         Ok(Library { code: code.clone(), functions, heap_bytes })
@@ -128,8 +128,22 @@ impl Library {
 pub struct Libraries {
     vm: Option<Vm>,
     pub(crate) by_name: BTreeMap<Vec<u8>, Library>,
+    /// The functions of all libraries, by their names in lower case.
+    places: BTreeMap<Vec<u8>, FunctionPlace>,
     /// The memory of the libraries.
     library_bytes: usize,
+}
+
+/// Where a function is.
+struct FunctionPlace {
+    library: Rc<[u8]>,
+    /// As it was registered. A library may have several names that differ only in case; this is the first of them.
+    name: Vec<u8>,
+}
+
+/// The memory of the two copies of a library's name.
+fn name_bytes(name: &[u8]) -> usize {
+    allocation_bytes(name.len()) + arc_bytes(name.len())
 }
 
 impl Libraries {
@@ -155,31 +169,43 @@ impl Libraries {
 
     /// Finds a function, ignoring case. Function names are unique across libraries.
     pub(crate) fn function(&self, name: &[u8]) -> Option<&LibraryFunction> {
-        self.by_name.values().find_map(|library| library.function(name))
+        let place = self.places.get(&name.to_ascii_lowercase())?;
+        let functions = &self.by_name[&*place.library].functions;
+        functions.get(name).or_else(|| functions.get(&place.name))
     }
 
     #[inline]
     pub fn heap_bytes(&self) -> usize {
-        self.library_bytes + btree_bytes::<Vec<u8>, Library>(self.by_name.len())
+        self.library_bytes
+            + btree_bytes::<Vec<u8>, Library>(self.by_name.len())
+            + btree_bytes::<Vec<u8>, FunctionPlace>(self.places.len())
     }
 
     fn insert(&mut self, name: &[u8], library: Library) {
         self.remove(name);
-        self.library_bytes += allocation_bytes(name.len()) + library.heap_bytes;
+        // All its functions share one copy of the name, which may be long.
+        let shared_name: Rc<[u8]> = name.into();
+        for function in library.functions.keys() {
+            let place = || FunctionPlace { library: Rc::clone(&shared_name), name: function.clone() };
+            self.places.entry(function.to_ascii_lowercase()).or_insert_with(place);
+        }
+        self.library_bytes += name_bytes(name) + library.heap_bytes;
         self.by_name.insert(name.to_vec(), library);
     }
 
     pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         let Some(library) = self.by_name.remove(name) else { return false };
-        self.library_bytes -= allocation_bytes(name.len()) + library.heap_bytes;
+        self.library_bytes -= name_bytes(name) + library.heap_bytes;
+        for function in library.functions.into_keys() {
+            self.places.remove(&function.to_ascii_lowercase());
+        }
+        self.vm().release_dropped();
         true
     }
 
     /// Removes all libraries, and their VM.
     pub(crate) fn clear(&mut self) {
-        self.by_name.clear();
-        self.library_bytes = 0;
-        self.vm = None;
+        *self = Libraries::default();
     }
 
     /// The code of every library, for snapshots.
@@ -208,19 +234,24 @@ impl Libraries {
                 [b"ERR Library '", name.as_slice(), b"' already exists"].concat(),
             ));
         }
-        let library = Library::load(self.vm(), code, code_at)?;
-        self.refuse_known_functions(&name, &library)?;
-        self.insert(&name, library);
-        Ok(name)
+        let added = Library::load(self.vm(), code, code_at).and_then(|library| {
+            self.refuse_known_functions(&name, &library)?;
+            self.insert(&name, library);
+            Ok(name)
+        });
+        // The code that registers functions has run, and a refused library leaves its functions behind.
+        self.vm().release_dropped();
+        added
     }
 
     /// Fails if another library has a function with the same name.
     fn refuse_known_functions(&self, name: &[u8], library: &Library) -> CommandResult {
-        let others = self.by_name.iter().filter(|(other, _)| *other != name);
-        for (_, other) in others {
-            if let Some(known) = library.functions.keys().find(|known| other.function(known).is_some()) {
-                let line = [b"ERR Function ", known.as_slice(), b" already exists"].concat();
-                return Err(CommandError::Bytes(line));
+        for function in library.functions.keys() {
+            let place = self.places.get(&function.to_ascii_lowercase());
+            if place.is_some_and(|place| *place.library != *name) {
+                return Err(CommandError::Bytes(
+                    [b"ERR Function ", function.as_slice(), b" already exists"].concat(),
+                ));
             }
         }
         Ok(())

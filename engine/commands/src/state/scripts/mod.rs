@@ -24,14 +24,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::rc::Rc;
 
-use mlua::Function;
 use squall_base::allocation::{allocation_bytes, arc_bytes, btree_bytes};
 use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::propagation::PropagationMode;
 use squall_resp::{Args, OwnedArgs};
 use squall_store::Slot;
 
-use self::channel::VmKind;
+use self::channel::{StoredFunction, VmKind};
 use self::coroutine::ScriptCoroutine;
 use self::flags::{NO_WRITES, ScriptFlags, read_shebang};
 use self::library::Libraries;
@@ -79,7 +78,7 @@ pub(crate) struct Script {
     /// Its digest, as errors name it.
     pub(crate) name: Rc<str>,
     pub(crate) text: Vec<u8>,
-    pub(crate) function: Function,
+    pub(crate) function: StoredFunction,
     pub(crate) flags: ScriptFlags,
     pub(crate) one_line: bool,
     /// Added by SCRIPT LOAD and therefore kept until SCRIPT FLUSH.
@@ -168,12 +167,14 @@ impl Scripts {
             return Ok(digest);
         }
         let (flags, code) = flags::read_shebang(text)?;
-        let function = self.eval_vm().compile(&code, "@user_script").map_err(|message| {
+        let refusal = |message: Vec<u8>| {
             CommandError::Bytes([b"ERR Error compiling script (new function): ", message.as_slice()].concat())
-        })?;
+        };
+        let function = self.eval_vm().compile(&code, "@user_script").map_err(refusal)?;
         let one_line = !text.contains(&b'\n');
         let name: std::rc::Rc<str> = digest.to_string().into();
         let heap_bytes = arc_bytes(name.len()) + allocation_bytes(text.len()) + compiled_bytes(&function);
+        let function = self.eval_vm().store(function).map_err(refusal)?;
         self.cached_bytes += heap_bytes;
         self.cached.insert(
             digest,
@@ -185,6 +186,7 @@ impl Scripts {
         while self.eval_only.len() > EVALUATED_MAX {
             let oldest = self.eval_only.pop_front().expect("one at least");
             self.cached_bytes -= self.cached.remove(&oldest).map_or(0, |script| script.heap_bytes);
+            self.eval_vm().release_dropped();
             self.evicted += 1;
         }
         Ok(digest)

@@ -18,7 +18,9 @@ use squall_lua::{Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, p
 use squall_resp::Protocol;
 
 use super::api;
-use super::channel::{Arguments, Job, RELAXED_BYTES_MAX, ScriptChannel, VmKind, with_channel};
+use super::channel::{
+    Arguments, Job, RELAXED_BYTES_MAX, ScriptChannel, StoredFunction, VmKind, with_channel,
+};
 use super::coroutine::{IdleRunner, Runner, ScriptCoroutine, finish, push_arguments};
 use super::random::Rand48;
 
@@ -114,12 +116,13 @@ impl Vm {
 
     /// Compiles a script. Fails with the message of the compiler.
     pub fn compile(&self, code: &[u8], name: &str) -> Result<Function, Vec<u8>> {
-        self.lua
-            .load(code)
-            .set_name(name)
-            .set_mode(ChunkMode::Text)
-            .into_function()
-            .map_err(|error| errors::message(&error))
+        let compile = || self.lua.load(code).set_name(name).set_mode(ChunkMode::Text).into_function();
+        let compiled = match compile() {
+            // Lua fails at the limit without having looked for garbage, such as libraries that were deleted.
+            Err(mlua::Error::MemoryError(_)) => self.lua.gc_collect().and_then(|()| compile()),
+            compiled => compiled,
+        };
+        compiled.map_err(|error| errors::message(&error))
     }
 
     /// Compiles a library. While it is loaded it has separate globals.
@@ -128,6 +131,19 @@ impl Vm {
         let set = function.set_environment(self.library_globals.clone());
         set.map_err(|error| errors::message(&error))?;
         Ok(function)
+    }
+
+    /// Keeps a function for as long as the result lives. Fails at the memory limit.
+    pub fn store(&self, function: Function) -> Result<StoredFunction, Vec<u8>> {
+        self.lua.create_registry_value(function).map(Rc::new).map_err(|error| errors::message(&error))
+    }
+
+    /// Lets the garbage collector have the stored functions that were dropped.
+    pub fn release_dropped(&self) {
+        // The registry's list of free places may need memory, and nothing would catch an error here.
+        let limit = self.lua.set_memory_limit(0).expect("the VM has mlua's allocator");
+        self.lua.expire_registry_values();
+        self.lua.set_memory_limit(limit).expect("the VM has mlua's allocator");
     }
 
     /// Switches the globals of libraries between loading and running.
@@ -155,7 +171,7 @@ impl Vm {
     /// Prepares `function` to run. `client` is the protocol of the client that reads the reply.
     pub fn start(
         &mut self,
-        function: Function,
+        function: StoredFunction,
         arguments: Option<Arguments>,
         client: Protocol,
     ) -> ScriptCoroutine {
