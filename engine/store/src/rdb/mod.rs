@@ -54,8 +54,8 @@ pub use payload::{dump, dump_for, dump_functions, dump_value, restore, restore_f
 pub use read::{ElementReader, ReadError, Reader, ValueRead};
 pub(crate) use string_reader::StringReader;
 pub(crate) use write::{
-    has_to_be_sliced, magic, put_compressed_start, put_entry_head, put_file_end, put_file_start, put_piece,
-    put_plain_start, put_resize, put_select, put_value,
+    Progress, has_to_be_sliced, magic, put_compressed_start, put_entry_head, put_file_end, put_file_start,
+    put_piece, put_plain_start, put_resize, put_select, put_value,
 };
 #[doc(hidden)]
 pub use write::{put_length, put_string};

@@ -128,27 +128,35 @@ pub(crate) fn put_value(out: &mut BytesMut, entry: &Entry, compress_strings: boo
         (_, Some(string)) => put_string_value(out, string, compress_strings),
         (StoredValue::SmallHash(listpack), _) => put_string(out, listpack.as_listpack(), compress_strings),
         (StoredValue::Packed(packed), _) => {
-            put_piece(&packed.unpack(Vec::new()), 0, out, compress_strings, series);
+            put_piece(&packed.unpack(Vec::new()), &mut Progress::default(), out, compress_strings, series);
         }
         (StoredValue::Object(value), _) => {
-            let mut number = 0;
-            while put_piece(value, number, out, compress_strings, series) {
-                number += 1;
-            }
+            let mut progress = Progress::default();
+            while put_piece(value, &mut progress, out, compress_strings, series) {}
         }
         (StoredValue::Int(_) | StoredValue::Bytes(_), None) => unreachable!("these are strings"),
     }
 }
 
-/// Writes one piece of a value: all of a small value, or a few dozen KiB of a large one. Returns false after
+/// How much of a value has been written.
+#[derive(Default)]
+pub(crate) struct Progress {
+    pieces: usize,
+    /// A stream cannot find a piece by its number.
+    next_of_stream: stream::rdb::Piece,
+}
+
+/// Writes the next piece of a value: all of a small value, or a few dozen KiB of a large one. Returns false after
 /// the last piece.
 pub(crate) fn put_piece(
     value: &Value,
-    number: usize,
+    progress: &mut Progress,
     out: &mut BytesMut,
     compress_strings: bool,
     series: VersionSeries,
 ) -> bool {
+    let number = progress.pieces;
+    progress.pieces += 1;
     match value {
         Value::String(string) => {
             put_string_value(out, string.as_ref(), compress_strings);
@@ -157,7 +165,14 @@ pub(crate) fn put_piece(
         Value::List(list) => list::rdb::put_piece(list, number, out, compress_strings),
         Value::Set(set) => set::rdb::put_piece(set, number, out, compress_strings),
         Value::Hash(hash) => hash::rdb::put_piece(hash, number, out, compress_strings, series),
-        Value::Stream(stream) => stream::rdb::put_piece(stream, number, out, compress_strings),
+        Value::Stream(stream) => {
+            let piece = std::mem::take(&mut progress.next_of_stream);
+            let Some(next) = stream::rdb::put_piece(stream, piece, out, compress_strings) else {
+                return false;
+            };
+            progress.next_of_stream = next;
+            true
+        }
         Value::Module(value) => types::put_piece(&**value, number, out, compress_strings),
         Value::Array(array) => array::rdb::put_piece(array, number, out, compress_strings),
         Value::ZSet(zset) => zset::rdb::put_piece(zset, number, out, compress_strings),

@@ -23,7 +23,7 @@ use crate::db::Db;
 use crate::entry::Value;
 use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::{
-    Aux, Compressed, Fields, LongString, RDB_VERSION, VersionSeries, magic, put_compressed_start,
+    Aux, Compressed, Fields, LongString, Progress, RDB_VERSION, VersionSeries, magic, put_compressed_start,
     put_file_end, put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
 };
 use capture::{DeferredEntry, DeferredValue};
@@ -81,7 +81,7 @@ pub(crate) struct Snapshot {
     plain_rest: Option<(Loan, usize)>,
     graphs: crate::rdb::GraphWriter,
     /// The rest of a large collection, from this piece on.
-    collection_rest: Option<(Value, usize)>,
+    collection_rest: Option<(Value, Progress)>,
     /// Written collections, to be freed in steps.
     written_collections: LazyFreeQueue,
     /// The content of flushed databases.
@@ -176,8 +176,8 @@ impl Snapshot {
             self.compress(string);
             return SLICE_BYTES;
         }
-        if let Some((value, number)) = self.collection_rest.take() {
-            return self.put_piece(value, number);
+        if let Some((value, progress)) = self.collection_rest.take() {
+            return self.put_piece(value, progress);
         }
         if !self.written_collections.is_empty() {
             self.written_collections.free_step(FREED_ENTRIES_PER_STEP);
@@ -250,7 +250,7 @@ impl Snapshot {
                 self.long_string = Some(LongString::new(string))
             }
             DeferredValue::LongString(string) => self.begin_plain(string),
-            DeferredValue::Collection(value) => self.collection_rest = Some((value, 0)),
+            DeferredValue::Collection(value) => self.collection_rest = Some((value, Progress::default())),
         }
         head.len()
     }
@@ -273,13 +273,13 @@ impl Snapshot {
     }
 
     /// Writes a piece of a large collection; returns the number of bytes.
-    fn put_piece(&mut self, value: Value, number: usize) -> usize {
+    fn put_piece(&mut self, value: Value, mut progress: Progress) -> usize {
         let tail = self.stream.tail();
         let before = tail.len();
-        let more = put_piece(&value, number, tail, self.options.compress, self.options.series);
+        let more = put_piece(&value, &mut progress, tail, self.options.compress, self.options.series);
         let written = tail.len() - before;
         match more {
-            true => self.collection_rest = Some((value, number + 1)),
+            true => self.collection_rest = Some((value, progress)),
             false => self.written_collections.push(value),
         }
         if written == 0 { MEASURED_BYTES } else { written }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
+use std::ops::Bound;
 
 use bytes::Bytes;
 
@@ -107,6 +108,11 @@ impl Group {
     /// The consumers in the order of their names.
     pub fn consumers(&self) -> impl ExactSizeIterator<Item = (ConsumerId, &Consumer)> {
         self.by_name.values().map(|id| (*id, &self.consumers[id]))
+    }
+
+    /// The first name of a consumer from `start` on.
+    pub(super) fn first_consumer_name(&self, start: Bound<&[u8]>) -> Option<&Bytes> {
+        self.by_name.range::<[u8], _>((start, Bound::Unbounded)).next().map(|(name, _)| name)
     }
 
     pub fn pending_len(&self) -> usize {
@@ -281,11 +287,16 @@ impl Group {
         *self = renumbered;
     }
 
+    /// Frees a part of a group of a removed stream. Returns false if there was nothing left.
     pub(super) fn free_part(&mut self) -> bool {
         let mut freed = self.pending.drop_chunk() | self.released.free_part();
         freed |= self.by_delivery.as_mut().is_some_and(CowMap::drop_chunk);
-        for consumer in self.consumers.values_mut() {
-            freed |= consumer.pending.drop_chunk();
+        if let Some(mut last) = self.consumers.last_entry() {
+            if !last.get_mut().pending.drop_chunk() {
+                last.remove();
+                self.by_name.pop_last();
+            }
+            freed = true;
         }
         freed
     }

@@ -234,9 +234,10 @@ impl Stream {
     }
 
     pub fn remove_group(&mut self, name: &[u8]) -> bool {
-        let removed = self.groups.remove(name).is_some();
-        self.recount_group_bytes();
-        removed
+        let Some(group) = self.groups.remove(name) else { return false };
+        self.group_bytes -= group_bytes(name, &group);
+        self.released_entries -= group.released_len();
+        true
     }
 
     /// What the stream knows of its producers; `None`: nothing, and it has the default limits.
@@ -363,7 +364,15 @@ impl Stream {
 
     /// Frees a part of a removed stream; returns false when the rest can be dropped.
     pub(crate) fn free_part(&mut self) -> bool {
-        self.entries.free_part() || self.groups.values_mut().any(|group| Arc::make_mut(group).free_part())
+        if self.entries.free_part() {
+            return true;
+        }
+        let Some(mut last) = self.groups.last_entry() else { return false };
+        // A group that a snapshot shares is freed with that one's copy of the stream.
+        if !Arc::get_mut(last.get_mut()).is_some_and(Group::free_part) {
+            last.remove();
+        }
+        true
     }
 
     fn forget_references(&mut self, id: StreamId) {

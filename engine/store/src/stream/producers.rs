@@ -12,8 +12,6 @@ use super::StreamId;
 use crate::allocation::{Buffer, allocation_bytes, arc_bytes, btree_bytes};
 use crate::defrag::Defrag;
 
-const MESSAGES_PER_RUN: usize = 1000;
-
 /// For how long a stream knows messages, and how many of each producer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProducerLimits {
@@ -149,21 +147,6 @@ impl Producers {
         };
         let lens = self.by_name.values().map(|producer| producer.messages.len() - old(producer));
         lens.filter(|len| *len > 0).fold((0, 0), |(producers, messages), len| (producers + 1, messages + len))
-    }
-
-    /// The producers in the order of their names, in runs that have about as many messages as one step may write.
-    pub(super) fn runs(&self) -> impl Iterator<Item = Vec<(&Bytes, &Producer)>> {
-        let mut rest = self.by_name.iter().map(|(name, producer)| (name, &**producer));
-        std::iter::from_fn(move || {
-            let (mut run, mut messages) = (Vec::new(), 0);
-            while messages < MESSAGES_PER_RUN
-                && let Some((name, producer)) = rest.next()
-            {
-                messages += 1 + producer.messages.len();
-                run.push((name, producer));
-            }
-            (!run.is_empty()).then_some(run)
-        })
     }
 
     pub(super) fn heap_bytes(&self) -> usize {

@@ -15,11 +15,12 @@
 //! messages; type 27 if consumers have given entries back.
 
 use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, BytesMut};
 
 use super::producers::Producer;
-use super::{Consumer, ConsumerId, Group, Pending, ProducerLimits, Producers, Stream, StreamId};
+use super::{ConsumerId, Group, Pending, ProducerLimits, Producers, Stream, StreamId};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
@@ -34,6 +35,8 @@ const TYPE_FIFTH: u8 = 27;
 const MALFORMED: RdbErrorKind = RdbErrorKind::Malformed("stream");
 /// An unknown number of entries.
 const UNKNOWN: u64 = u64::MAX;
+/// About so many messages of producers are written in one step.
+const MESSAGES_PER_PIECE: usize = 1000;
 
 /// The forms in which streams are written. A later one can hold more.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -73,71 +76,53 @@ impl Form {
     }
 }
 
-/// What is written in one step.
-enum Piece<'a> {
+/// What is written in one step. A piece names its group, consumer or producer, so that it is found without passing those before it.
+#[derive(Default)]
+pub enum Piece {
+    #[default]
+    BlocksLen,
+    Blocks {
+        run: usize,
+    },
     Facts,
-    GroupHead(&'a [u8], &'a Group),
-    Pending(&'a Group, usize),
-    ConsumersLen(&'a Group),
-    ConsumerHead(&'a Consumer),
-    ConsumerPending(&'a Consumer, usize),
-    ReleasedLen(&'a Group),
-    Released(&'a Group, usize),
-    ProducersHead(ProducerLimits, usize),
-    Producers(Vec<(&'a Bytes, &'a Producer)>),
-    /// How many messages were added and sent again.
-    ProducersEnd(u64, u64),
+    Group {
+        name: Vec<u8>,
+        part: GroupPart,
+    },
+    ProducersHead,
+    Producers {
+        first: Vec<u8>,
+    },
+    ProducersEnd,
 }
 
-/// Writes one piece; returns false after the last one.
-pub fn put_piece(stream: &Stream, number: usize, out: &mut BytesMut, compressed: bool) -> bool {
-    if number == 0 {
-        put_length(out, stream.entries.blocks_len() as u64);
-        return true;
-    }
-    let runs = stream.entries.runs_len();
-    if number <= runs {
-        for (first, block) in stream.entries.run(number - 1) {
-            put_string(out, &first.to_be_bytes(), false);
-            put_string(out, block.as_listpack(), compressed);
-        }
-        return true;
-    }
-    let form = Form::of(stream);
-    let mut rest = pieces(stream, form).skip(number - runs - 1);
-    put(stream, form, rest.next().expect("the caller stops after the last piece"), out);
-    rest.next().is_some()
+/// A piece of a group.
+pub enum GroupPart {
+    Head,
+    Pending { run: usize },
+    ConsumersLen,
+    ConsumerHead { name: Vec<u8> },
+    ConsumerPending { consumer: ConsumerId, run: usize },
+    ReleasedLen,
+    Released { run: usize },
 }
 
-fn pieces(stream: &Stream, form: Form) -> impl Iterator<Item = Piece<'_>> {
-    let groups = stream.groups().flat_map(move |(name, group)| {
-        let pending = (0..group.pending_runs_len()).map(move |run| Piece::Pending(group, run));
-        let consumers = group.consumers().flat_map(|(_, consumer)| {
-            let pending = (0..consumer.pending_runs_len()).map(|run| Piece::ConsumerPending(consumer, run));
-            std::iter::once(Piece::ConsumerHead(consumer)).chain(pending)
-        });
-        let head = std::iter::once(Piece::GroupHead(name, group));
-        let released = (form == Form::WithReleased).then(|| {
-            let runs = (0..group.released().runs_len()).map(|run| Piece::Released(group, run));
-            std::iter::once(Piece::ReleasedLen(group)).chain(runs)
-        });
-        let members = [Piece::ConsumersLen(group)].into_iter().chain(consumers);
-        head.chain(pending).chain(members).chain(released.into_iter().flatten())
-    });
-    let producers = (form >= Form::WithProducers).then(|| producer_pieces(stream.producers()));
-    std::iter::once(Piece::Facts).chain(groups).chain(producers.into_iter().flatten())
-}
-
-fn producer_pieces(producers: Option<&Producers>) -> impl Iterator<Item = Piece<'_>> {
-    let limits = producers.map_or(ProducerLimits::DEFAULT, Producers::limits);
-    let head = Piece::ProducersHead(limits, producers.map_or(0, |producers| producers.by_name.len()));
-    let runs = producers.into_iter().flat_map(|producers| producers.runs().map(Piece::Producers));
-    let (added, repeated) = producers.map_or((0, 0), |producers| (producers.added, producers.repeated));
-    [head].into_iter().chain(runs).chain([Piece::ProducersEnd(added, repeated)])
-}
-
-fn put(stream: &Stream, form: Form, piece: Piece<'_>, out: &mut BytesMut) {
+/// Writes one piece, and returns the next one. The stream must not change between pieces.
+pub fn put_piece(stream: &Stream, piece: Piece, out: &mut BytesMut, compressed: bool) -> Option<Piece> {
+    let blocks_from =
+        |run| if run < stream.entries.runs_len() { Piece::Blocks { run } } else { Piece::Facts };
     match piece {
+        Piece::BlocksLen => {
+            put_length(out, stream.entries.blocks_len() as u64);
+            Some(blocks_from(0))
+        }
+        Piece::Blocks { run } => {
+            for (first, block) in stream.entries.run(run) {
+                put_string(out, &first.to_be_bytes(), false);
+                put_string(out, block.as_listpack(), compressed);
+            }
+            Some(blocks_from(run + 1))
+        }
         Piece::Facts => {
             put_length(out, stream.len());
             put_id(out, stream.last_id);
@@ -145,48 +130,124 @@ fn put(stream: &Stream, form: Form, piece: Piece<'_>, out: &mut BytesMut) {
             put_id(out, stream.max_deleted_id);
             put_length(out, stream.entries_added);
             put_length(out, stream.groups.len() as u64);
+            groups_from(stream, Unbounded)
         }
-        Piece::GroupHead(name, group) => {
+        Piece::Group { name, part } => {
+            let group = stream.group(&name).expect("the stream has not changed");
+            match put_group_part(&name, group, Form::of(stream), part, out) {
+                Some(part) => Some(Piece::Group { name, part }),
+                None => groups_from(stream, Excluded(&name)),
+            }
+        }
+        Piece::ProducersHead => {
+            let limits = stream.producers().map_or(ProducerLimits::DEFAULT, Producers::limits);
+            let len = stream.producers().map_or(0, |producers| producers.by_name.len());
+            put_length(out, limits.seconds);
+            put_length(out, limits.messages_max);
+            put_length(out, len as u64);
+            Some(if len > 0 { Piece::Producers { first: Vec::new() } } else { Piece::ProducersEnd })
+        }
+        Piece::Producers { first } => {
+            Some(put_producers(stream.producers().expect("the stream has not changed"), &first, out))
+        }
+        Piece::ProducersEnd => {
+            put_length(out, stream.producers().map_or(0, |producers| producers.added));
+            put_length(out, stream.producers().map_or(0, |producers| producers.repeated));
+            None
+        }
+    }
+}
+
+/// The first group from this name on, or what follows the groups.
+fn groups_from(stream: &Stream, start: Bound<&[u8]>) -> Option<Piece> {
+    match stream.groups.range::<[u8], _>((start, Unbounded)).next() {
+        Some((name, _)) => Some(Piece::Group { name: name.to_vec(), part: GroupPart::Head }),
+        None => (Form::of(stream) >= Form::WithProducers).then_some(Piece::ProducersHead),
+    }
+}
+
+/// Writes a part of a group, and returns the next one.
+fn put_group_part(
+    name: &[u8],
+    group: &Group,
+    form: Form,
+    part: GroupPart,
+    out: &mut BytesMut,
+) -> Option<GroupPart> {
+    let pending_from = |run| {
+        if run < group.pending_runs_len() { GroupPart::Pending { run } } else { GroupPart::ConsumersLen }
+    };
+    let consumers_from = |start: Bound<&[u8]>| match group.first_consumer_name(start) {
+        Some(name) => Some(GroupPart::ConsumerHead { name: name.to_vec() }),
+        None => (form == Form::WithReleased).then_some(GroupPart::ReleasedLen),
+    };
+    let consumer_pending_from = |id, run| {
+        let consumer = group.consumer(id);
+        if run < consumer.pending_runs_len() {
+            return Some(GroupPart::ConsumerPending { consumer: id, run });
+        }
+        consumers_from(Excluded(&consumer.name))
+    };
+    let released_from = |run| (run < group.released().runs_len()).then_some(GroupPart::Released { run });
+    match part {
+        GroupPart::Head => {
             put_string(out, name, false);
             put_id(out, group.last_id);
             put_length(out, group.entries_read.unwrap_or(UNKNOWN));
             put_length(out, group.pending_len() as u64);
+            Some(pending_from(0))
         }
-        Piece::Pending(group, run) => {
+        GroupPart::Pending { run } => {
             for (id, pending) in group.pending_run(run) {
                 out.put_slice(&id.to_be_bytes());
                 out.put_u64_le(pending.delivered_ms);
                 put_length(out, pending.deliveries);
             }
+            Some(pending_from(run + 1))
         }
-        Piece::ConsumersLen(group) => put_length(out, group.consumers().len() as u64),
-        Piece::ConsumerHead(consumer) => {
-            put_string(out, &consumer.name, false);
+        GroupPart::ConsumersLen => {
+            put_length(out, group.consumers().len() as u64);
+            consumers_from(Unbounded)
+        }
+        GroupPart::ConsumerHead { name } => {
+            let id = group.consumer_id(&name).expect("the stream has not changed");
+            let consumer = group.consumer(id);
+            put_string(out, &name, false);
             out.put_u64_le(consumer.seen_ms);
             if form > Form::Common {
                 out.put_i64_le(consumer.active_ms.map_or(-1, |active| active as i64));
             }
             put_length(out, consumer.pending_len() as u64);
+            consumer_pending_from(id, 0)
         }
-        Piece::ConsumerPending(consumer, run) => {
-            consumer.pending_run(run).iter().for_each(|(id, ())| out.put_slice(&id.to_be_bytes()));
+        GroupPart::ConsumerPending { consumer, run } => {
+            for (id, ()) in group.consumer(consumer).pending_run(run) {
+                out.put_slice(&id.to_be_bytes());
+            }
+            consumer_pending_from(consumer, run + 1)
         }
-        Piece::ReleasedLen(group) => put_length(out, group.released_len() as u64),
-        Piece::Released(group, run) => {
+        GroupPart::ReleasedLen => {
+            put_length(out, group.released_len() as u64);
+            released_from(0)
+        }
+        GroupPart::Released { run } => {
             group.released().run(run).for_each(|id| out.put_slice(&id.to_be_bytes()));
-        }
-        Piece::ProducersHead(limits, len) => {
-            let numbers = [limits.seconds, limits.messages_max, len as u64];
-            numbers.into_iter().for_each(|number| put_length(out, number));
-        }
-        Piece::Producers(run) => {
-            run.into_iter().for_each(|(name, producer)| put_producer(out, name, producer))
-        }
-        Piece::ProducersEnd(added, repeated) => {
-            put_length(out, added);
-            put_length(out, repeated);
+            released_from(run + 1)
         }
     }
+}
+
+/// Writes some producers from this name on, and returns the next piece.
+fn put_producers(producers: &Producers, first: &[u8], out: &mut BytesMut) -> Piece {
+    let mut messages = 0;
+    for (name, producer) in producers.by_name.range::<[u8], _>((Included(first), Unbounded)) {
+        if messages >= MESSAGES_PER_PIECE {
+            return Piece::Producers { first: name.to_vec() };
+        }
+        put_producer(out, name, producer);
+        messages += 1 + producer.messages.len();
+    }
+    Piece::ProducersEnd
 }
 
 fn put_producer(out: &mut BytesMut, name: &[u8], producer: &Producer) {

@@ -296,9 +296,11 @@ fn check_weight(stream: &Stream) -> Result<(), TestCaseError> {
 
 fn read_again(stream: &Stream, limits: &EncodingLimits) -> Stream {
     let mut bytes = BytesMut::new();
-    let mut number = 0;
-    while rdb::put_piece(stream, number, &mut bytes, number % 2 == 0) {
-        number += 1;
+    let mut piece = rdb::Piece::default();
+    let mut is_compressed = true;
+    while let Some(next) = rdb::put_piece(stream, piece, &mut bytes, is_compressed) {
+        piece = next;
+        is_compressed = !is_compressed;
     }
     // The bytes arrive in two parts, cut anywhere.
     let mut reader = Reader::of(&bytes);
@@ -366,9 +368,9 @@ proptest! {
         let (given_back, entry) = (Pending { consumer: None, delivered_ms: 0, deliveries: 3 }, StreamId { ms: 3, seq: 1 });
         stream.edit_group(&[1], |group| group.assign(entry, given_back));
         stream.edit_producers(|producers| producers.add(b"p", b"m", entry, 5));
-        let mut number = 0;
-        while rdb::put_piece(&stream, number, &mut good, false) {
-            number += 1;
+        let mut piece = rdb::Piece::default();
+        while let Some(next) = rdb::put_piece(&stream, piece, &mut good, false) {
+            piece = next;
         }
         let at = at.index(good.len());
         good[at] ^= flipped;
