@@ -48,7 +48,7 @@ fn arguments_of(args: squall_resp::Args<'_>) -> Vec<&[u8]> {
 /// FT._CREATEIFNX.
 pub(super) fn create_unless_there(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 5..)?;
-    if context.engine.data.indexes.names().any(|name| name == context.arg(1)) {
+    if context.engine.data.indexes.contains(context.arg(1)) {
         check_named_index(context, context.arg(1))?;
         context.reply.ok();
         return Ok(());
@@ -158,7 +158,7 @@ pub(super) fn list(context: &mut Context<'_>) -> CommandResult {
 pub(super) fn alias_list(context: &mut Context<'_>) -> CommandResult {
     ARITY.check(context.args, 2..=2)?;
     let (indexes, name) = (&context.engine.data.indexes, context.args.at(1));
-    if indexes.names().all(|known| known != name) {
+    if !indexes.contains(name) {
         return Err(SearchError::about("SEARCH_INDEX_NOT_FOUND Index not found: ", name, "").into());
     }
     check_named_index(context, name)?;

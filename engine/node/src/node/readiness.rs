@@ -88,6 +88,11 @@ impl Subsystems {
     pub(super) fn log_index_restoration(&mut self, engine: &mut Engine) {
         engine.data.indexes.take_warnings().into_iter().for_each(|warning| self.effects.warning(warning));
         let now = engine.data.now.mono;
+        // The progress is a sum over all indexes, which is too much for each slice.
+        let is_noted = self.index_notes.is_some_and(|notes| now < notes.next);
+        if is_noted && engine.data.indexes.restoring().next().is_some() {
+            return;
+        }
         match (engine.data.index_restoration(), self.index_notes) {
             (Some((count, progress)), notes) if notes.is_none_or(|notes| now >= notes.next) => {
                 self.effects.notice(format!(

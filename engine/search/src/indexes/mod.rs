@@ -3,17 +3,20 @@
 //! A changed key is noted, and worked off before the next query: its document is read as it is then, and compared with
 //! what the indexes have. So no command needs code of its own for them.
 //!
-//! `expiring.rs` has the documents that change by themselves, and `walk.rs` reads those that are there already.
+//! `expiring.rs` has the documents that change by themselves, and `walk.rs` reads those that are there already. `by_prefix.rs`
+//! finds the indexes of a key, and `sizes.rs` sums up their memory.
 
+mod by_prefix;
 mod expiring;
+mod sizes;
 mod walk;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use squall_clock::Mono;
-use squall_store::allocation::{allocation_bytes, arc_bytes, btree_bytes};
+use squall_store::allocation::{allocation_bytes, btree_bytes};
 use squall_store::{Cursor, Defrag};
 
 use crate::error::{Result, SearchError};
@@ -24,7 +27,9 @@ use crate::query::Dialect;
 use crate::schema::Definition;
 use crate::text::TextSettings;
 use crate::word_sets::WordSets;
+use by_prefix::ByPrefix;
 use expiring::Expiring;
+use sizes::Sizes;
 use walk::Walk;
 
 #[derive(Clone, Default)]
@@ -32,7 +37,12 @@ pub struct Indexes {
     /// For the indexes that are built from now on.
     pub settings: TextSettings,
     by_name: BTreeMap<Vec<u8>, HeldIndex>,
+    by_prefix: ByPrefix,
+    sizes: Sizes,
+    /// The names of the indexes that have a walk.
+    walking: BTreeSet<Vec<u8>>,
     aliases: BTreeMap<Vec<u8>, Vec<u8>>,
+    aliases_by_index: WordSets,
     /// Memory of the names in `aliases`.
     alias_bytes: usize,
     /// Lists of words for spell checks.
@@ -51,7 +61,7 @@ pub struct Indexes {
 pub struct HeldIndex {
     /// A query holds a clone. A change then copies the parts that it touches.
     pub index: Arc<Index>,
-    /// Its memory, if it has not changed since that was asked. Every write under `maxmemory` asks.
+    /// Its memory, if it has not changed since [`Sizes`] counted it.
     bytes: Cell<Option<usize>>,
     walk: Option<Walk>,
     pub uses: u64,
@@ -84,6 +94,11 @@ impl Indexes {
         self.by_name.keys().map(Vec::as_slice)
     }
 
+    /// Whether an index has this name. Aliases do not count.
+    pub fn contains(&self, name: &[u8]) -> bool {
+        self.by_name.contains_key(name)
+    }
+
     pub fn len(&self) -> usize {
         self.by_name.len()
     }
@@ -110,6 +125,8 @@ impl Indexes {
         let name = self.resolved(name).to_vec();
         let held = self.by_name.get_mut(&name)?;
         held.idle_since = None;
+        // The caller may change it.
+        self.sizes.note_change(held);
         Some(held)
     }
 
@@ -130,16 +147,20 @@ impl Indexes {
     }
 
     /// Memory on the heap.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
         // With `maxmemory`, every write asks.
-        let of_indexes =
-            if self.by_name.is_empty() { 0 } else { self.by_name.values().map(HeldIndex::heap_bytes).sum() };
-        of_indexes
+        let of_indexes = if self.by_name.is_empty() { 0 } else { self.index_bytes() };
+        of_indexes + self.dictionaries.heap_bytes() + self.expiring.heap_bytes()
+    }
+
+    fn index_bytes(&self) -> usize {
+        self.sizes.total_bytes(&self.by_name)
             + btree_bytes::<Vec<u8>, HeldIndex>(self.by_name.len())
+            + self.by_prefix.heap_bytes()
             + btree_bytes::<Vec<u8>, Vec<u8>>(self.aliases.len())
             + self.alias_bytes
-            + self.dictionaries.heap_bytes()
-            + self.expiring.heap_bytes()
+            + self.aliases_by_index.heap_bytes()
     }
 
     /// Moves the allocations of the indexes that no query reads.
@@ -157,6 +178,11 @@ impl Indexes {
         }
         let definition = Definition::parse(command)?;
         let walk = (!definition.skips_initial_scan).then(Walk::default);
+        if walk.is_some() {
+            self.walking.insert(definition.name.clone());
+        }
+        self.by_prefix.add(&definition);
+        self.sizes.add(&definition.name);
         let index = Arc::new(Index::new(definition, self.settings));
         let held = HeldIndex { index, bytes: Cell::new(None), walk, uses: 0, dialects: 0, idle_since: None };
         self.by_name.insert(held.index.definition.name.clone(), held);
@@ -177,6 +203,9 @@ impl Indexes {
             held.walk = Some(Walk::for_new_fields(held));
         }
         held.index_mut().set_definition(definition);
+        if !skips {
+            self.walking.insert(name);
+        }
         Ok(())
     }
 
@@ -184,9 +213,14 @@ impl Indexes {
     pub fn remove(&mut self, name: &[u8]) -> Option<Arc<Index>> {
         let name = self.resolved(name).to_vec();
         let held = self.by_name.remove(&name)?;
-        for (alias, _) in self.aliases.extract_if(.., |_, index| *index == name) {
-            self.alias_bytes -= alias_bytes(&alias, &name);
+        self.by_prefix.remove(&held.index.definition);
+        self.sizes.remove(&held);
+        self.walking.remove(&name);
+        for alias in self.aliases_by_index.get(&name).into_iter().flatten() {
+            self.aliases.remove(alias);
+            self.alias_bytes -= alias_bytes(alias, &name);
         }
+        self.aliases_by_index.remove(&name);
         if self.by_name.is_empty() {
             self.forget_changes();
         }
@@ -222,13 +256,16 @@ impl Indexes {
         self.alias_bytes += alias_bytes(alias, name);
         if let Some(before) = self.aliases.insert(alias.to_vec(), name.to_vec()) {
             self.alias_bytes -= alias_bytes(alias, &before);
+            self.aliases_by_index.remove_words(&before, [alias].into_iter());
         }
+        self.aliases_by_index.add(name, [alias]);
         Ok(())
     }
 
     pub fn remove_alias(&mut self, alias: &[u8]) -> Result<()> {
         let name = self.aliases.remove(alias).ok_or_else(|| SearchError::new("Alias does not exist"))?;
         self.alias_bytes -= alias_bytes(alias, &name);
+        self.aliases_by_index.remove_words(&name, [alias].into_iter());
         Ok(())
     }
 
@@ -238,7 +275,7 @@ impl Indexes {
     }
 
     pub fn aliases_of<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-        self.aliases.iter().filter(move |(_, index)| *index == name).map(|(alias, _)| alias.as_slice())
+        self.aliases_by_index.get(name).into_iter().flatten().map(Vec::as_slice)
     }
 
     pub fn note_dialect(&mut self, name: &[u8], dialect: Dialect) {
@@ -310,7 +347,7 @@ impl Indexes {
     /// Whether the key has a prefix of some index.
     #[inline]
     pub fn may_have(&self, key: &[u8]) -> bool {
-        self.by_name.values().any(|held| held.index.definition.has_prefix_of(key))
+        self.by_prefix.of_key(key).next().is_some()
     }
 
     /// Notes that a key has changed. Returns whether an index may have it.
@@ -327,11 +364,12 @@ impl Indexes {
     pub fn note_all(&mut self) {
         self.forget_changes();
         for held in self.by_name.values_mut() {
+            self.sizes.note_change(held);
             let mut empty = Index::new(held.index.definition.clone(), self.settings);
             empty.synonyms = held.index.synonyms.clone();
             self.dropped.push(std::mem::replace(&mut held.index, Arc::new(empty)));
-            held.bytes.set(None);
             held.walk = Some(Walk::new(true));
+            self.walking.insert(held.index.definition.name.clone());
         }
     }
 
@@ -349,10 +387,13 @@ impl Indexes {
     fn update(&mut self, key: &[u8], snapshot: &Snapshot<'_>) {
         let entry = snapshot.db.lookup(key);
         self.expiring.set(key, entry, snapshot.now);
-        for held in self.by_name.values_mut() {
-            if held.index.definition.has_prefix_of(key) {
-                held.index_mut().update(key, entry, snapshot.now);
-            }
+        let mut names: Vec<&Vec<u8>> = self.by_prefix.of_key(key).collect();
+        names.sort_unstable();
+        names.dedup();
+        for name in names {
+            let held = self.by_name.get_mut(name).expect("a prefix goes with its index");
+            self.sizes.note_change(held);
+            held.index_mut().update(key, entry, snapshot.now);
         }
     }
 
@@ -409,18 +450,8 @@ fn alias_bytes(alias: &[u8], name: &[u8]) -> usize {
 
 impl HeldIndex {
     pub fn index_mut(&mut self) -> &mut Index {
-        self.bytes.set(None);
+        debug_assert!(self.bytes.get().is_none(), "`Sizes` knows of the change");
         Arc::make_mut(&mut self.index)
-    }
-
-    fn heap_bytes(&self) -> usize {
-        let bytes = self.bytes.get().unwrap_or_else(|| {
-            allocation_bytes(self.index.definition.name.len())
-                + arc_bytes(size_of::<Index>())
-                + self.index.heap_bytes()
-        });
-        self.bytes.set(Some(bytes));
-        bytes
     }
 
     pub fn has_dialect(&self, dialect: Dialect) -> bool {

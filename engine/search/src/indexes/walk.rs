@@ -61,17 +61,21 @@ impl Indexes {
     /// Whether an index has not visited all keys yet.
     #[inline]
     pub fn is_walking(&self) -> bool {
-        !self.by_name.is_empty() && self.by_name.values().any(HeldIndex::is_walking)
+        !self.walking.is_empty()
     }
 
     /// The indexes that lack documents which queries have found before.
     pub fn restoring(&self) -> impl Iterator<Item = &HeldIndex> {
-        self.by_name.values().filter(|held| held.is_restoring())
+        self.walking.iter().map(|name| &self.by_name[name]).filter(|held| held.is_restoring())
     }
 
     /// Counts all walks as restorations. For indexes that a log defines: they may have been complete before the restart.
     pub fn await_walks(&mut self) {
-        self.by_name.values_mut().filter_map(|held| held.walk.as_mut()).for_each(|walk| walk.restores = true);
+        for name in &self.walking {
+            if let Some(walk) = self.by_name.get_mut(name).and_then(|held| held.walk.as_mut()) {
+                walk.restores = true;
+            }
+        }
     }
 
     /// The vector graphs as they are now, for a snapshot.
@@ -86,6 +90,7 @@ impl Indexes {
             graphs.entry(graph_id_of(part)).or_default().push(part.clone());
         }
         for held in self.by_name.values_mut() {
+            self.sizes.note_change(held);
             held.index_mut().restore_graphs(|id| graphs.remove(&Some(id)), dataset_bytes);
         }
         if !graphs.is_empty() {
@@ -103,15 +108,17 @@ impl Indexes {
     pub fn walk(&mut self, snapshot: &Snapshot<'_>, mut steps: usize) {
         while steps > 0 {
             let later =
-                self.by_name.range::<[u8], _>((Bound::Excluded(&self.last_walked[..]), Bound::Unbounded));
-            let Some((name, _)) = later.chain(&self.by_name).find(|(_, held)| held.is_walking()) else {
-                return;
-            };
+                self.walking.range::<[u8], _>((Bound::Excluded(&self.last_walked[..]), Bound::Unbounded));
+            let Some(name) = later.chain(&self.walking).next() else { return };
             self.last_walked.clone_from(name);
-            let held = self.by_name.get_mut(&self.last_walked).expect("it was just found");
+            let held = self.by_name.get_mut(&self.last_walked).expect("a walk goes with its index");
+            self.sizes.note_change(held);
             let end_of_turn = steps.saturating_sub(SLICE_STEPS);
             while steps > end_of_turn && held.is_walking() {
                 steps = steps.saturating_sub(held.step(snapshot, &mut self.expiring, &mut self.warnings));
+            }
+            if !held.is_walking() {
+                self.walking.remove(&self.last_walked);
             }
         }
     }
