@@ -37,6 +37,7 @@ mod journal;
 mod lookup;
 pub mod notifications;
 mod observer;
+pub mod prefixes;
 pub mod propagation;
 pub mod removal;
 pub mod table;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use squall_store::allocation::{allocation_bytes, btree_bytes};
 
 use crate::ClientId;
+use crate::prefixes::Prefixes;
 
 /// Which reads are tracked, unless the client uses broadcasting.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -24,7 +25,7 @@ pub struct TrackingOptions {
     pub redirect: Option<ClientId>,
     pub redirect_is_broken: bool,
     /// Broadcasting: notify of all keys with these prefixes.
-    pub prefixes: Option<Vec<Bytes>>,
+    pub prefixes: Option<Prefixes>,
     pub mode: TrackingMode,
     /// The last `CLIENT CACHING`, for the next request.
     pub caching: Option<bool>,
@@ -83,15 +84,18 @@ impl Tracking {
 
     /// How many prefixes a client has, and their bytes.
     pub fn size_of(&self, client: ClientId) -> (usize, usize) {
-        let prefixes =
-            self.by_client.get(&client).and_then(|options| options.prefixes.as_deref()).unwrap_or_default();
-        (prefixes.len(), prefixes.iter().map(Bytes::len).sum())
+        let prefixes = self.by_client.get(&client).and_then(|options| options.prefixes.as_ref());
+        prefixes.map_or((0, 0), |prefixes| (prefixes.len(), prefixes.bytes()))
     }
 
     /// For INFO: the number of tracked keys, of pairs of key and client, and of broadcast prefixes.
     pub fn counts(&self) -> (usize, usize, usize) {
-        let prefixes: BTreeSet<&Bytes> =
-            self.by_client.values().filter_map(|options| options.prefixes.as_ref()).flatten().collect();
+        let prefixes: BTreeSet<&Bytes> = self
+            .by_client
+            .values()
+            .filter_map(|options| options.prefixes.as_ref())
+            .flat_map(Prefixes::iter)
+            .collect();
         (self.readers.len(), self.items, prefixes.len())
     }
 
@@ -196,16 +200,15 @@ impl Tracking {
         let changed = std::mem::take(&mut self.changed);
         let mut messages = Vec::new();
         for (client, options) in &self.by_client {
-            for prefix in options.prefixes.iter().flatten() {
-                let is_notified = |(key, by): &(&Bytes, &Option<ClientId>)| {
-                    key.starts_with(prefix) && !(options.no_loop && **by == Some(*client))
-                };
-                let keys: Vec<Bytes> =
-                    changed.iter().filter(is_notified).map(|(key, _)| key.clone()).collect();
-                if !keys.is_empty() {
-                    messages.push((*client, keys));
+            let Some(prefixes) = &options.prefixes else { continue };
+            let mut by_prefix: BTreeMap<&Bytes, Vec<Bytes>> = BTreeMap::new();
+            for (key, by) in &changed {
+                let is_ignored = options.no_loop && *by == Some(*client);
+                if !is_ignored && let Some(prefix) = prefixes.of_key(key) {
+                    by_prefix.entry(prefix).or_default().push(key.clone());
                 }
             }
+            messages.extend(by_prefix.into_values().map(|keys| (*client, keys)));
         }
         messages
     }

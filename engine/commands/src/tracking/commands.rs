@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use squall_dataset::arguments::counts::integer;
+use squall_dataset::prefixes::Prefixes;
 use squall_dataset::tracking::{TrackingMode, TrackingOptions};
 use squall_resp::one_of;
 
@@ -10,7 +11,7 @@ use crate::{ClientId, CommandError, CommandResult, Context};
 /// `CLIENT TRACKING ON | OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
 pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
     let on = one_of(context.arg(2), &[("ON", true), ("OFF", false)]).ok_or(CommandError::Syntax)?;
-    let mut options = parse(context, on)?;
+    let (mut options, added) = parse(context, on)?;
     let id = context.session.id;
     if !on {
         context.engine.data.tracking.forget(id);
@@ -34,18 +35,17 @@ pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
                  re-enabling it with a different mode.",
             ));
         }
-        if let (Some(before), Some(prefixes)) = (&before.prefixes, &mut options.prefixes) {
-            refuse_overlap_with(before, prefixes)?;
-            prefixes.splice(0..0, before.iter().cloned());
+        if let Some(before) = &before.prefixes {
+            refuse_overlap_with(before, &added)?;
         }
     }
-    if let Some(prefixes) = &mut options.prefixes
-        && prefixes.is_empty()
-    {
-        prefixes.push(Bytes::new());
-    }
     if let Some(prefixes) = &mut options.prefixes {
-        prefixes.sort();
+        let before = context.engine.data.tracking.options_mut(id).and_then(|before| before.prefixes.as_mut());
+        *prefixes = before.map(std::mem::take).unwrap_or_default();
+        added.into_iter().for_each(|prefix| prefixes.insert(prefix));
+        if prefixes.is_empty() {
+            prefixes.insert(Bytes::new());
+        }
     }
     context.engine.data.tracking.set(id, options);
     context.session.is_tracking = true;
@@ -54,8 +54,9 @@ pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
     Ok(())
 }
 
-/// Parses the options. Conflicts between them only matter if `followed` is true, that is with ON.
-fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, CommandError> {
+/// Parses the options. Conflicts between them only matter if `followed` is true, that is with ON. The prefixes are
+/// returned apart, in the order of the request.
+fn parse(context: &Context<'_>, followed: bool) -> Result<(TrackingOptions, Vec<Bytes>), CommandError> {
     let mut args = context.args.reader_at(3);
     let (mut options, mut prefixes, mut broadcasts) = (TrackingOptions::default(), Vec::new(), false);
     let (mut opts_in, mut opts_out) = (false, false);
@@ -84,7 +85,7 @@ fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, Comma
         }
     }
     if !followed {
-        return Ok(options);
+        return Ok((options, prefixes));
     }
     if !prefixes.is_empty() && !broadcasts {
         return Err(CommandError::line("ERR PREFIX option requires BCAST mode to be enabled"));
@@ -96,31 +97,44 @@ fn parse(context: &Context<'_>, followed: bool) -> Result<TrackingOptions, Comma
         return Err(CommandError::line("ERR You can't specify both OPTIN mode and OPTOUT mode"));
     }
     refuse_overlap_within(&prefixes)?;
-    options.prefixes = broadcasts.then_some(prefixes);
+    options.prefixes = broadcasts.then(Prefixes::default);
     options.mode = match (opts_in, opts_out) {
         (true, _) => TrackingMode::OptIn,
         (_, true) => TrackingMode::OptOut,
         _ => TrackingMode::All,
     };
-    Ok(options)
+    Ok((options, prefixes))
 }
 
 fn overlap(one: &[u8], other: &[u8]) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
 
+/// Names the first prefix that overlaps with a later one, as Redis does.
 fn refuse_overlap_within(prefixes: &[Bytes]) -> CommandResult {
-    for (index, one) in prefixes.iter().enumerate() {
-        if let Some(other) = prefixes[index + 1..].iter().find(|other| overlap(one, other)) {
-            return Err(overlapping(one, b"another provided", other));
+    let mut order: Vec<usize> = (0..prefixes.len()).collect();
+    order.sort_by_key(|index| &prefixes[*index]);
+    // In this order, the prefixes that begin with another one follow right after it.
+    let mut overlaps = vec![false; prefixes.len()];
+    let mut shortest: Option<usize> = None;
+    for index in order {
+        match shortest {
+            Some(shortest) if prefixes[index].starts_with(&prefixes[shortest]) => {
+                overlaps[shortest] = true;
+                overlaps[index] = true;
+            }
+            _ => shortest = Some(index),
         }
     }
-    Ok(())
+    let Some(first) = overlaps.iter().position(|overlaps| *overlaps) else { return Ok(()) };
+    let one = &prefixes[first];
+    let other = prefixes[first + 1..].iter().find(|other| overlap(one, other));
+    Err(overlapping(one, b"another provided", other.expect("no earlier prefix overlaps with any")))
 }
 
-fn refuse_overlap_with(before: &[Bytes], prefixes: &[Bytes]) -> CommandResult {
+fn refuse_overlap_with(before: &Prefixes, prefixes: &[Bytes]) -> CommandResult {
     for one in prefixes {
-        if let Some(other) = before.iter().find(|other| overlap(one, other)) {
+        if let Some(other) = before.overlapping(one) {
             return Err(overlapping(one, b"an existing", other));
         }
     }
@@ -167,7 +181,7 @@ pub(crate) fn getredir(context: &mut Context<'_>) -> CommandResult {
 
 pub(crate) fn trackinginfo(context: &mut Context<'_>) -> CommandResult {
     let mut flags = vec!["off"];
-    let mut prefixes: &[Bytes] = &[];
+    let mut prefixes: Vec<&Bytes> = Vec::new();
     if let Some(options) = context.engine.data.tracking.options(context.session.id) {
         let states = [
             (true, "on"),
@@ -180,7 +194,7 @@ pub(crate) fn trackinginfo(context: &mut Context<'_>) -> CommandResult {
             (options.redirect_is_broken, "broken_redirect"),
         ];
         flags = states.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).collect();
-        prefixes = options.prefixes.as_deref().unwrap_or_default();
+        prefixes = options.prefixes.iter().flat_map(Prefixes::iter).collect();
     }
     let redirection = redirection(context);
     let reply = &mut context.reply;

@@ -178,3 +178,18 @@ fn a_client_that_wakes_a_blocked_one_gets_its_invalidations() {
          0: PING",
     );
 }
+
+#[test]
+fn the_first_prefix_that_overlaps_is_named() {
+    let mut world = World::start();
+    let client = world.connect();
+    let mut track = |prefixes: &str| {
+        world.ask(client, &format!("CLIENT TRACKING ON BCAST PREFIX {}", prefixes.replace(' ', " PREFIX ")))
+    };
+    assert!(track("z bc ab a b").starts_with("-ERR Prefix 'bc' overlaps with another provided prefix 'b'"));
+    assert!(track("z a z").starts_with("-ERR Prefix 'z' overlaps with another provided prefix 'z'"));
+    assert_eq!(track("bd ab bc"), "+OK\r\n");
+    assert!(track("c b").starts_with("-ERR Prefix 'b' overlaps with an existing prefix 'bc'"));
+    assert!(track("abc").starts_with("-ERR Prefix 'abc' overlaps with an existing prefix 'ab'"));
+    assert_eq!(track("c ac"), "+OK\r\n");
+}
