@@ -35,7 +35,10 @@ pub(super) fn exists(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn touch(context: &mut DataContext<'_>) -> CommandResult {
     let db = context.db;
     let keys = context.args.skip(1).iter();
+    // CLIENT NO-TOUCH does not apply to the command whose only purpose is to touch.
+    let no_touch = std::mem::take(&mut context.data.caller.no_touch);
     let found = keys.filter(|key| context.data.lookup_read(db, key).is_some()).count();
+    context.data.caller.no_touch = no_touch;
     context.reply.integer(found as i64);
     Ok(())
 }

@@ -350,3 +350,17 @@ fn a_change_of_policy_converts_what_is_known_of_a_key() {
     world.ask(client, "CONFIG SET maxmemory-policy allkeys-lru");
     assert_eq!(world.ask(client, "OBJECT IDLETIME k"), ":180\r\n");
 }
+
+#[test]
+fn touch_resets_the_idle_time_also_under_no_touch() {
+    let mut world = World::start();
+    let client = world.connect();
+    world.ask(client, "MSET touched v read v");
+    world.ask(client, "CLIENT NO-TOUCH ON");
+    world.advance_ms(5_000);
+    world.ask(client, "EVAL \"redis.call('TOUCH', 'touched') redis.call('GET', 'read')\" 0");
+    assert_eq!(world.ask(client, "OBJECT IDLETIME touched"), ":0\r\n");
+    assert_eq!(world.ask(client, "OBJECT IDLETIME read"), ":5\r\n");
+    assert_eq!(world.ask(client, "TOUCH read"), ":1\r\n");
+    assert_eq!(world.ask(client, "OBJECT IDLETIME read"), ":0\r\n");
+}
