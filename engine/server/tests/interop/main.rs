@@ -40,6 +40,7 @@ mod ioredis;
 mod leftovers;
 mod logins;
 mod managed;
+mod many;
 mod memcached;
 mod memory_limit;
 mod moving;
