@@ -4,12 +4,15 @@ import heapq
 from collections import OrderedDict
 from typing import Protocol
 
-from traces import BATCH, REQUESTS, WARM_UP, Trace
+from traces import BATCH, REQUESTS, WARM_UP, Action, Trace
 
 
 class Policy(Protocol):
     def request(self, key: int) -> bool:
         """Whether the key was cached. Afterwards it is."""
+
+    def has(self, key: int) -> bool:
+        """Whether the key is cached. This is no use of it."""
 
     def drop(self, key: int) -> None:
         """Removes an expired key, if it is cached."""
@@ -28,6 +31,9 @@ class Lru:
             self.queue.popitem(last=False)
         self.queue[key] = None
         return False
+
+    def has(self, key: int) -> bool:
+        return key in self.queue
 
     def drop(self, key: int) -> None:
         self.queue.pop(key, None)
@@ -66,6 +72,9 @@ class S3Fifo:
         self.ghosts[key] = True
         if len(self.ghosts) > self.capacity * 0.9:
             self.ghosts.popitem(last=False)
+
+    def has(self, key: int) -> bool:
+        return key in self.small or key in self.main
 
     def drop(self, key: int) -> None:
         self.small.pop(key, None)
@@ -116,13 +125,16 @@ class WTinyLfu:
             del self.probation[victim]
         self.probation[candidate] = None
 
+    def has(self, key: int) -> bool:
+        return key in self.window or key in self.probation or key in self.protected
+
     def drop(self, key: int) -> None:
         for queue in self.window, self.probation, self.protected:
             queue.pop(key, None)
 
 
 def simulate(policy: Policy, trace: Trace, times: list[float]) -> float:
-    """The miss ratio after the warm-up. `times` says when each batch was sent."""
+    """The miss ratio of the reads after the warm-up. `times` says when each batch was sent."""
     misses = 0
     deadlines: dict[int, float] = {}
     due: list[tuple[float, int]] = []
@@ -131,10 +143,13 @@ def simulate(policy: Policy, trace: Trace, times: list[float]) -> float:
             deadline, key = heapq.heappop(due)
             if deadlines[key] == deadline:
                 policy.drop(key)
-        missed = [key for key in trace.keys[start : start + BATCH] if not policy.request(key)]
-        misses += len(missed) if start >= WARM_UP else 0
-        for key in missed:
-            if trace.ttl(key):
+        for key, action in trace.batch(start):
+            is_hit = policy.has(key)
+            if not is_hit and action is not Action.WRITE and start >= WARM_UP:
+                misses += 1
+            if is_hit or action is not Action.READ:
+                policy.request(key)
+            if not is_hit and trace.ttl(key):
                 deadlines[key] = now + trace.ttl(key)
                 heapq.heappush(due, (deadlines[key], key))
-    return misses / (REQUESTS - WARM_UP)
+    return misses / trace.counted_reads

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Replays seeded traces at Squall, Redis and Memcached, and prints their miss ratios beside those of known policies.
 
-A client reads each key, and sets it on a miss. Each trace gets servers of its own.
+A client reads each key, and sets it on a miss, unless the trace says otherwise. Each trace gets servers of its own.
 """
 
 import argparse
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from policies import Lru, S3Fifo, WTinyLfu, simulate
 from servers import MEGABYTES, Memcached, Server
-from traces import BATCH, REQUESTS, WARM_UP, Trace, make_traces
+from traces import BATCH, REQUESTS, WARM_UP, Action, Trace, make_traces
 
 # The LRU clock of Redis counts seconds: at full speed, LRU would look like random eviction.
 SECONDS = 90
@@ -31,9 +31,14 @@ class Run:
 
     def step(self, start: int) -> None:
         trace, server = self.trace, self.server
+        batch = trace.batch(start)
         # A key that a batch names twice is fetched once.
-        missed = dict.fromkeys(server.missing(trace.keys[start : start + BATCH]))
-        sets = (server.set_request(key, trace.size(key), trace.ttl(key)) for key in missed)
+        reads = [key for key, action in batch if action is not Action.WRITE]
+        missed = set(server.missing(reads)) if reads else set()
+        stored = dict.fromkeys(
+            key for key, action in batch if action is Action.WRITE or action is Action.FETCH and key in missed
+        )
+        sets = (server.set_request(key, trace.size(key), trace.ttl(key)) for key in stored)
         server.socket.sendall(b"".join(sets))
         if start >= WARM_UP:
             self.misses += len(missed)
@@ -42,7 +47,7 @@ class Run:
 
     @property
     def miss_ratio(self) -> float:
-        return self.misses / (REQUESTS - WARM_UP)
+        return self.misses / self.trace.counted_reads
 
     @property
     def items(self) -> int:
@@ -70,9 +75,11 @@ def table(title: str, columns: list[str], rows: dict[str, list[str]]) -> str:
 
 def beside_references(run: Run, times: list[float]) -> list[str]:
     """The models hold as many items as the server did, so this compares policies and not overheads."""
-    lru, *others = (simulate(policy(run.items), run.trace, times) for policy in (Lru, S3Fifo, WTinyLfu))
-    ratios = [f"{run.miss_ratio / base:.2f}" for base in (lru, min(others))]
-    return [f"{100 * ratio:.1f}" for ratio in (lru, *others)] + ratios
+    models = [simulate(policy(run.items), run.trace, times) for policy in (Lru, S3Fifo, WTinyLfu)]
+    best = min(models)
+    # A ratio to hardly any misses says nothing.
+    ratio = f"{run.miss_ratio / best:.2f}" if best >= 0.01 else "-"
+    return [f"{100 * model:.1f}" for model in models] + [ratio, f"{100 * (run.miss_ratio - best):+.1f}"]
 
 
 def measure(squall: str, redis: str, memcached: str) -> str:
@@ -92,12 +99,12 @@ def measure(squall: str, redis: str, memcached: str) -> str:
     misses = {name: [f"{100 * run.miss_ratio:.1f}" for run in row] for name, row in runs.items()}
     items = {name: [str(run.items) for run in row] for name, row in runs.items()}
     references = {name: beside_references(row[0], times) for name, row in runs.items()}
-    models = ["LRU", "S3-FIFO", "W-TinyLFU", "ratio to LRU", "ratio to the better of the other two"]
+    models = ["LRU", "S3-FIFO", "W-TinyLFU", "ratio to the best", "points above the best"]
     return (
         "".join(f"- {version}" for version in versions)
         + table(f"Misses in {MEGABYTES} MB, %, with {REQUESTS} requests in {times[-1]:.0f} s", list(caches), misses)
         + table("Items held", list(caches), items)
-        + table("Misses of models that hold as many items as Squall, %, and Squall's ratio", models, references)
+        + table("Misses of models that hold as many items as Squall, %, and Squall beside them", models, references)
     )
 
 

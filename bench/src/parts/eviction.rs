@@ -18,11 +18,17 @@ const KEYS: usize = (MAXMEMORY_MB << 20) / VALUE_BYTES;
 /// Redis 8.10 answers one SET with OOM in about half of its runs with `allkeys-lfu`. Squall may refuse none.
 const REFUSED_BY_PEER_MAX: usize = 10;
 /// Squall's policy, and that of the peers.
-const POLICIES: [(&str, &str); 4] = [
+const POLICIES: [(&str, &str); 10] = [
     ("allkeys-lru", "allkeys-lru"),
     ("allkeys-lfu", "allkeys-lfu"),
+    ("allkeys-lrm", "allkeys-lrm"),
     ("allkeys-random", "allkeys-random"),
     ("allkeys-adaptive", "allkeys-lru"),
+    ("volatile-lru", "volatile-lru"),
+    ("volatile-lfu", "volatile-lfu"),
+    ("volatile-lrm", "volatile-lrm"),
+    ("volatile-random", "volatile-random"),
+    ("volatile-ttl", "volatile-ttl"),
 ];
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
@@ -59,7 +65,14 @@ fn play(comparison: &Comparison<'_>, at: usize, policy: &str, is_cluster: bool) 
             interrupt.sleep(Duration::from_millis(50))?;
         }
     }
-    let set = |n| vec!["SET".to_owned(), format!("key:{n}"), "x".repeat(VALUE_BYTES)];
+    let set = |n| {
+        let mut words = vec!["SET".to_owned(), format!("key:{n}"), "x".repeat(VALUE_BYTES)];
+        // These policies evict only keys that expire. None does so during the run.
+        if policy.starts_with("volatile") {
+            words.extend(["EX".to_owned(), "86400".to_owned()]);
+        }
+        words
+    };
     let mut write = |first: usize| {
         let replies = client.pipeline(&(first..first + KEYS).map(set).collect::<Vec<_>>(), interrupt)?;
         let mut errors = replies.iter().filter(|reply| matches!(reply, Value::Error(_)));

@@ -1,6 +1,6 @@
 //! The access word of an entry: the time of its last use under an LRU policy, of its last change under an LRM policy, a
-//! usage counter under an LFU policy, a weight under the adaptive one. OBJECT and eviction read it, and RDB files store it. `squall_store::access_clock` defines its
-//! bits.
+//! usage counter under an LFU policy, its uses and age under the adaptive one. OBJECT and eviction read it, and RDB files store
+//! it. `squall_store::access_clock` defines its bits.
 
 use rand_core::Rng;
 use squall_clock::Now;
@@ -12,7 +12,13 @@ use crate::adaptive::Adaptive;
 
 /// Records that the entry was read. Under an LRM policy only changes count as uses.
 #[inline]
-pub(crate) fn touch_read(entry: &Entry, config: &Config, now: Now, adaptive: &Adaptive, rng: &mut impl Rng) {
+pub(crate) fn touch_read(
+    entry: &Entry,
+    config: &Config,
+    now: Now,
+    adaptive: &mut Adaptive,
+    rng: &mut impl Rng,
+) {
     if !matches!(config.maxmemory_policy, EvictionPolicy::AllKeysLrm | EvictionPolicy::VolatileLrm) {
         touch(entry, config, now, adaptive, rng);
     }
@@ -20,18 +26,26 @@ pub(crate) fn touch_read(entry: &Entry, config: &Config, now: Now, adaptive: &Ad
 
 /// Records a use of the entry at `now`.
 #[inline]
-pub fn touch(entry: &Entry, config: &Config, now: Now, adaptive: &Adaptive, rng: &mut impl Rng) {
+pub fn touch(entry: &Entry, config: &Config, now: Now, adaptive: &mut Adaptive, rng: &mut impl Rng) {
     entry.touch(match config.maxmemory_policy {
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => lfu_access(
             incremented_counter(frequency(entry.access(), config, now), config.lfu_log_factor, rng),
             now,
         ),
         EvictionPolicy::AllKeysAdaptive => {
-            let (clock, weight) = (adaptive.clock, access_clock::adaptive_weight(entry.access()));
-            adaptive_access(clock.another_use(weight.unwrap_or(clock.first_use())), now)
+            let state = access_clock::adaptive_state(entry.access());
+            adaptive_access(adaptive.note_hit(state), now)
         }
         _ => lru_access(now),
     });
+}
+
+/// Records that a command has not found a key.
+#[inline]
+pub(crate) fn note_miss(db: usize, key: &[u8], config: &Config, adaptive: &mut Adaptive) {
+    if config.maxmemory_policy == EvictionPolicy::AllKeysAdaptive {
+        adaptive.note_miss(db, key);
+    }
 }
 
 /// Whether the access word depends on earlier uses.
@@ -42,8 +56,8 @@ pub(crate) fn counts_uses(config: &Config) -> bool {
 }
 
 #[inline]
-pub(crate) fn adaptive_access(weight: u16, now: Now) -> u32 {
-    access_clock::adaptive_access_word(weight, lru_clock(now))
+pub(crate) fn adaptive_access(state: u16, now: Now) -> u32 {
+    access_clock::adaptive_access_word(state, lru_clock(now))
 }
 
 pub fn lru_clock(now: Now) -> u32 {

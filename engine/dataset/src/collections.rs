@@ -42,9 +42,14 @@ impl Dataset {
             return Ok(None);
         }
         let (database, limits) = self.keyspace.db_and_limits(db);
-        let Some(mut entry) = database.lookup_mut(key) else { return Ok(None) };
+        let Some(mut entry) = database.lookup_mut(key) else {
+            if !self.caller.no_touch {
+                access_clock::note_miss(db, key, &self.config, &mut self.adaptive);
+            }
+            return Ok(None);
+        };
         if !self.caller.no_touch {
-            access_clock::touch(&entry, &self.config, self.now, &self.adaptive, &mut self.rng);
+            access_clock::touch(&entry, &self.config, self.now, &mut self.adaptive, &mut self.rng);
         }
         let edited = entry.edit(|collection: &mut T| (change(collection, limits), collection.is_empty()));
         let (result, is_empty) = edited.ok_or(CommandError::WrongType)?;
@@ -139,7 +144,7 @@ impl Dataset {
         self.indexes.settings = crate::indexes::text_settings(&config);
         let limit = |config: &Config| (config.maxmemory_policy, config.maxmemory_bytes);
         if limit(&config) != limit(&self.config) {
-            self.adaptive.forget_ghosts();
+            self.adaptive.reset();
         }
         self.request_budget = crate::budgets::request_budget(&config);
         self.config = config;

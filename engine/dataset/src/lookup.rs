@@ -30,11 +30,14 @@ impl Dataset {
         let entry = if self.is_missing(db, key) { None } else { self.keyspace.db(db).lookup(key) };
         let Some(entry) = entry else {
             self.stats.keyspace_misses += 1;
+            if !self.caller.no_touch {
+                access_clock::note_miss(db, key, &self.config, &mut self.adaptive);
+            }
             return None;
         };
         self.stats.keyspace_hits += 1;
         if !self.caller.no_touch {
-            access_clock::touch_read(entry, &self.config, self.now, &self.adaptive, &mut self.rng);
+            access_clock::touch_read(entry, &self.config, self.now, &mut self.adaptive, &mut self.rng);
         }
         Some(entry)
     }
@@ -76,11 +79,16 @@ impl Dataset {
         if self.expire_if_needed(db, key) {
             return None;
         }
-        let entry = self.keyspace.db_mut(db).lookup_mut(key)?;
+        let entry = self.keyspace.db_mut(db).lookup_mut(key);
         if !self.caller.no_touch {
-            access_clock::touch(&entry, &self.config, self.now, &self.adaptive, &mut self.rng);
+            match &entry {
+                Some(entry) => {
+                    access_clock::touch(entry, &self.config, self.now, &mut self.adaptive, &mut self.rng)
+                }
+                None => access_clock::note_miss(db, key, &self.config, &mut self.adaptive),
+            }
         }
-        Some(entry)
+        entry
     }
 
     /// Removes a key and returns its value. Does not count a change.

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use squall_clock::UnixMs;
+use squall_store::access_clock::adaptive_state;
 use squall_store::{DataType, EntryMut, Inserted, ItemMetadata, LazyFreeQueue, Removed, Value};
 
 use crate::removal::Removal;
@@ -192,13 +193,16 @@ impl Dataset {
     /// The new value inherits the uses of the old one, or of the key's ghost.
     #[inline(never)]
     fn inherited_access(&mut self, db: usize, key: &[u8]) -> u32 {
-        match self.keyspace.db(db).lookup(key) {
-            Some(old) => {
-                access_clock::touch(old, &self.config, self.now, &self.adaptive, &mut self.rng);
-                old.access()
-            }
-            None if self.is_lfu() => access_clock::initial_access(&self.config, self.now),
-            None => access_clock::adaptive_access(self.adaptive.admit(db, key), self.now),
+        let old = self.keyspace.db(db).lookup(key);
+        if !self.is_lfu() {
+            let state = match old {
+                Some(old) => self.adaptive.rewritten(adaptive_state(old.access())),
+                None => self.adaptive.admit(db, key),
+            };
+            return access_clock::adaptive_access(state, self.now);
         }
+        let Some(old) = old else { return access_clock::initial_access(&self.config, self.now) };
+        access_clock::touch(old, &self.config, self.now, &mut self.adaptive, &mut self.rng);
+        old.access()
     }
 }

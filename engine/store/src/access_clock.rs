@@ -5,7 +5,7 @@
 //! ```text
 //! LRU       | 1 | 31 bits: seconds of the wall clock, wrapping around                     |
 //! LFU       | 8 bits: 0 | 16 bits: minutes of the last use | 8 bits: a logarithmic counter |
-//! adaptive  | 0 1 | 9 bits: its weight | 21 bits: seconds of the wall clock                |
+//! adaptive  | 0 1 | 9 bits: its state  | 21 bits: seconds of the wall clock                |
 //! ```
 
 /// LFU counter of a new key. It is above zero so that a new key is not the first one evicted.
@@ -92,7 +92,7 @@ pub fn lfu_counter(access: u32, clock_seconds: u32, decay_minutes: u32) -> u8 {
 
 /// The nine bits of an adaptive word.
 #[inline]
-pub fn adaptive_weight(access: u32) -> Option<u16> {
+pub fn adaptive_state(access: u32) -> Option<u16> {
     (ADAPTIVE..LRU).contains(&access).then_some(((access & !ADAPTIVE) >> ADAPTIVE_SECONDS_BITS) as u16)
 }
 
@@ -107,8 +107,14 @@ pub fn lfu_access_word(counter: u8, clock_seconds: u32) -> u32 {
 }
 
 #[inline]
-pub fn adaptive_access_word(weight: u16, clock_seconds: u32) -> u32 {
-    ADAPTIVE | u32::from(weight) << ADAPTIVE_SECONDS_BITS | clock_seconds & ADAPTIVE_SECONDS
+pub fn adaptive_access_word(state: u16, clock_seconds: u32) -> u32 {
+    ADAPTIVE | u32::from(state) << ADAPTIVE_SECONDS_BITS | clock_seconds & ADAPTIVE_SECONDS
+}
+
+/// An adaptive word with another state, and the same idle time.
+#[inline]
+pub fn with_adaptive_state(access: u32, state: u16) -> u32 {
+    adaptive_access_word(state, access & ADAPTIVE_SECONDS)
 }
 
 #[inline]

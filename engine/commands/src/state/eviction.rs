@@ -2,8 +2,8 @@
 //! all databases, and the best candidates of earlier samples are kept in a small pool.
 
 use squall_clock::{Mono, Nanos, Now};
-use squall_dataset::adaptive::DecayClock;
-use squall_store::access_clock::adaptive_weight;
+use squall_dataset::adaptive::Adaptive;
+use squall_store::access_clock::{adaptive_state, with_adaptive_state};
 use squall_store::sampling::below;
 use squall_store::short_bytes::bytes_equal;
 use squall_store::{Cursor, Entry, SegmentWalk, slot_of};
@@ -61,28 +61,35 @@ impl EvictionState {
             (self, config.maxmemory_policy.is_volatile());
         if matches!(config.maxmemory_policy, EvictionPolicy::AllKeysRandom | EvictionPolicy::VolatileRandom) {
             let mut victim = None;
-            search.sample(data, 1, |db, entry| victim = Some((db, entry.key().to_vec())));
+            search.sample(data, 1, |db, entry, _| victim = Some((db, entry.key().to_vec())));
             return victim;
         }
-        let (now, decay) = (data.now, data.adaptive.clock);
-        let score = |entry: &Entry| score(entry, config, now, decay);
+        let now = data.now;
+        let is_adaptive = config.maxmemory_policy == EvictionPolicy::AllKeysAdaptive;
         pool.set_policy(config.maxmemory_policy);
-        search.sample(data, config.maxmemory_samples as usize, |db, entry| {
-            pool.add(score(entry), db, entry.key());
+        search.sample(data, config.maxmemory_samples as usize, |db, entry, adaptive| {
+            if is_adaptive && let Some(state) = adaptive.note_sample(adaptive_state(entry.access())) {
+                entry.touch(with_adaptive_state(entry.access(), state));
+            }
+            pool.add(score(entry, config, now, adaptive), db, entry.key());
         });
         while let Some(best) = pool.candidates.pop() {
             let db = best.db.min(data.keyspace.databases() - 1);
-            match data.keyspace.db(db).lookup(&best.key).filter(|entry| is_evictable(entry, volatile_only)) {
-                Some(entry) if score(entry) < best.score => pool.add(score(entry), db, &best.key),
-                Some(entry) => {
-                    if config.maxmemory_policy == EvictionPolicy::AllKeysAdaptive {
-                        let (weight, keys) = (adaptive_weight(entry.access()), || data.keyspace.len());
-                        data.adaptive.note_eviction((db, &best.key), weight, config.maxmemory_bytes, keys);
-                    }
-                    return Some((db, best.key));
-                }
-                None => {}
+            let Some(entry) = data.keyspace.db(db).lookup(&best.key) else { continue };
+            if !is_evictable(entry, volatile_only) {
+                continue;
             }
+            let present_score = score(entry, config, now, &data.adaptive);
+            if present_score < best.score {
+                pool.add(present_score, db, &best.key);
+                continue;
+            }
+            if is_adaptive {
+                let state = adaptive_state(entry.access());
+                data.adaptive
+                    .note_eviction((db, &best.key), state, config.maxmemory_bytes, || data.keyspace.len());
+            }
+            return Some((db, best.key));
         }
         None
     }
@@ -94,16 +101,16 @@ impl EvictionState {
 }
 
 #[inline]
-fn score(entry: &Entry, config: &Config, now: Now, decay: DecayClock) -> u64 {
+fn score(entry: &Entry, config: &Config, now: Now, adaptive: &Adaptive) -> u64 {
     match config.maxmemory_policy {
         EvictionPolicy::VolatileTtl => entry.expire_at().map_or(0, |at| u64::MAX - at.0),
         EvictionPolicy::AllKeysLfu | EvictionPolicy::VolatileLfu => {
             255 - u64::from(access_clock::frequency(entry.access(), config, now))
         }
         EvictionPolicy::AllKeysAdaptive => {
-            // Keys that were loaded, or last used under another policy, go first. Among equals the idle time decides.
-            let lightness = adaptive_weight(entry.access()).map_or(u8::MAX, |weight| decay.lightness(weight));
-            u64::from(lightness) << u32::BITS | access_clock::idle_seconds(entry.access(), now)
+            // Among equals the idle time decides.
+            let score = adaptive.score(adaptive_state(entry.access()));
+            u64::from(score) << u32::BITS | access_clock::idle_seconds(entry.access(), now)
         }
         _ => access_clock::idle_seconds(entry.access(), now),
     }
@@ -116,14 +123,19 @@ fn is_evictable(entry: &Entry, volatile_only: bool) -> bool {
 
 impl Search {
     /// Draws up to `count_max` keys that the policy allows to evict. A database is drawn by its number of such keys.
-    fn sample(&mut self, data: &mut Dataset, count_max: usize, mut take: impl FnMut(usize, &Entry)) {
+    fn sample(
+        &mut self,
+        data: &mut Dataset,
+        count_max: usize,
+        mut take: impl FnMut(usize, &Entry, &mut Adaptive),
+    ) {
         let volatile_only = data.config.maxmemory_policy.is_volatile();
         let len_of = |data: &Dataset, db| data.keyspace.db(db).evictable_len(volatile_only);
         let databases = 0..data.keyspace.databases();
         let total: usize = databases.clone().map(|db| len_of(data, db)).sum();
         let count = count_max.min(total);
         if let Some(only) = databases.clone().find(|db| len_of(data, *db) == total) {
-            return self.sample_database(data, only, count, |entry| take(only, entry));
+            return self.sample_database(data, only, count, |entry, adaptive| take(only, entry, adaptive));
         }
         for _ in 0..count {
             let (index, mut passed) = (below(&mut data.rng, total).expect("there are keys"), 0);
@@ -132,18 +144,25 @@ impl Search {
                 index < passed
             });
             let db = db.expect("the lengths add up to the total");
-            self.sample_database(data, db, 1, |entry| take(db, entry));
+            self.sample_database(data, db, 1, |entry, adaptive| take(db, entry, adaptive));
         }
     }
 
     /// The database has at least `count` keys that may be evicted.
-    fn sample_database(&mut self, data: &mut Dataset, db: usize, count: usize, mut take: impl FnMut(&Entry)) {
+    fn sample_database(
+        &mut self,
+        data: &mut Dataset,
+        db: usize,
+        count: usize,
+        mut take: impl FnMut(&Entry, &mut Adaptive),
+    ) {
         let (volatile_only, whole) = (data.config.maxmemory_policy.is_volatile(), data.slot_of_database(db));
-        let Dataset { keyspace, rng, hidden_slots, .. } = data;
+        let Dataset { keyspace, rng, hidden_slots, adaptive, .. } = data;
+        let mut take = |entry: &Entry| take(entry, adaptive);
         let (database, mut taken, mut draws_left) = (keyspace.db(db), 0, count * DRAWS_PER_SAMPLE);
         while taken < count && draws_left > 0 {
             assert!(!database.is_empty(), "a database with keys");
-            for mut entry in database.random_batch(rng, draws_left.min(count - taken)) {
+            for mut entry in database.random_sample(rng, draws_left.min(count - taken)) {
                 draws_left -= 1;
                 for _ in 0..if hidden_slots.is_empty() { 0 } else { REDRAWS_MAX } {
                     if !hidden_slots.contains(&whole.unwrap_or_else(|| slot_of(entry.key()))) {

@@ -64,6 +64,32 @@ fn it_is_close_to_lru_where_popularity_shifts() {
     assert!(ratio < 1.05, "{ratio}");
 }
 
+/// The share of values that are gone when they are read, so many writes after their own. The reader cannot set them again.
+/// Between two writes, a client asks for so many popular keys.
+fn lost_results(distance: usize, popular_keys: usize) -> f64 {
+    const WRITES: usize = 18_000;
+    let (mut world, client) = cache("allkeys-adaptive");
+    let mut ranks = ranks();
+    let mut lost = 0;
+    for number in distance..WRITES {
+        world.ask(client, &format!("SET result:{number} {}", "v".repeat(300)));
+        let is_lost = world.ask(client, &format!("STRLEN result:{}", number - distance)) == ":0\r\n";
+        lost += usize::from(is_lost && number >= WRITES / 2);
+        for (_, rank) in ranks.by_ref().take(popular_keys) {
+            is_hit(&mut world, client, rank);
+        }
+    }
+    lost as f64 / (WRITES / 2) as f64
+}
+
+#[test]
+fn it_keeps_values_that_are_read_once_soon_after_they_were_written() {
+    for (distance, popular_keys) in [(30, 0), (300, 0), (1_200, 0), (30, 2), (300, 2)] {
+        let lost = lost_results(distance, popular_keys);
+        assert!(lost < 0.01, "{lost} after {distance} writes, beside {popular_keys} popular keys");
+    }
+}
+
 #[test]
 fn its_ghosts_count_and_take_at_most_a_hundredth() {
     let (mut world, client) = cache("allkeys-adaptive");

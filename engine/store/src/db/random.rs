@@ -16,6 +16,8 @@ const TRIES_MAX: usize = 64;
 /// With so few segments, counting is faster than any try.
 const COUNTED_SEGMENTS_MAX: usize = 4;
 
+type Batch<'a> = [Option<&'a Entry>; BATCH_LEN_MAX];
+
 /// The search for a random entry of a partition. A random hash selects a segment in proportion to its share of all hashes,
 /// and rejecting some tries makes up for its number of entries.
 #[derive(Clone, Copy)]
@@ -34,12 +36,61 @@ impl Db {
         self.random_batch(rng, 1).next()
     }
 
+    /// Entries for eviction to choose from: `count`, or as many as a batch holds. All are equally likely, but they are not
+    /// independent. In a large table they come from one segment, which takes one search instead of `count`.
+    pub fn random_sample<'a, R: Rng>(
+        &'a self,
+        rng: &mut R,
+        count: usize,
+    ) -> impl Iterator<Item = &'a Entry> + use<'a, R> {
+        let count = count.min(BATCH_LEN_MAX);
+        let entries =
+            self.draw_from_one_segment(rng, count).unwrap_or_else(|| self.draw_independently(rng, count));
+        entries.into_iter().flatten()
+    }
+
+    /// `None` if the table is small, or divided into slots. Those may have so few keys each that they would be neglected.
+    fn draw_from_one_segment(&self, rng: &mut impl Rng, count: usize) -> Option<Batch<'_>> {
+        let dict = self.partitions.get(0)?;
+        if self.partition_lens.len() > 1 || dict.segments_len() <= COUNTED_SEGMENTS_MAX {
+            return None;
+        }
+        for _ in 0..TRIES_MAX {
+            let segment = dict.segment_of(rng.next_u64())?;
+            let entries = segment.entries();
+            if entries.len() > SEGMENT_ENTRIES_MAX {
+                return None;
+            }
+            let mut index = random_place(dict, segment, rng)?;
+            if index >= entries.len() {
+                continue;
+            }
+            // Neighbours in a segment are often of about the same age, so the sample is spread over all of it.
+            let stride = entries.len().checked_div(count).filter(|stride| *stride > 0)?;
+            let mut batch = [None; BATCH_LEN_MAX];
+            for drawn in &mut batch[..count] {
+                *drawn = Some(&entries[index]);
+                index += stride;
+                if index >= entries.len() {
+                    index -= entries.len();
+                }
+            }
+            load_together(&batch);
+            return Some(batch);
+        }
+        None
+    }
+
     /// Independent random entries: `count`, or as many as a batch holds.
     pub fn random_batch<'a, R: Rng>(
         &'a self,
         rng: &mut R,
         count: usize,
     ) -> impl Iterator<Item = &'a Entry> + use<'a, R> {
+        self.draw_independently(rng, count).into_iter().flatten()
+    }
+
+    fn draw_independently(&self, rng: &mut impl Rng, count: usize) -> Batch<'_> {
         let mut batch = [None; BATCH_LEN_MAX];
         let draws = &mut batch[..count.min(BATCH_LEN_MAX)];
         for draw in draws.iter_mut() {
@@ -67,9 +118,22 @@ impl Db {
             }
         }
         let entries = batch.map(|draw| draw?.entry);
-        black_box(entries.iter().flatten().fold(0, |seen, entry| seen ^ entry.access()));
-        entries.into_iter().flatten()
+        load_together(&entries);
+        entries
     }
+}
+
+/// Reads from each entry, so that the caller does not wait for one after the other.
+#[inline]
+fn load_together(batch: &Batch<'_>) {
+    black_box(batch.iter().flatten().fold(0, |seen, entry| seen ^ entry.access()));
+}
+
+/// A random index for a segment that a random hash has selected. The try is rejected if it lies behind the entries.
+#[inline]
+fn random_place(dict: &Dict, segment: &Segment, rng: &mut impl Rng) -> Option<usize> {
+    // A segment of depth d is selected by 2^-d of the tries, so with one bit less it is rejected half as often.
+    below(rng, SEGMENT_ENTRIES_MAX << (dict.depth() - segment.depth()))
 }
 
 impl<'a> Draw<'a> {
@@ -88,7 +152,6 @@ impl<'a> Draw<'a> {
             let counted = self.dict.segments().flat_map(Segment::entries).nth(self.index);
             return Some(counted.expect("the index is below the length"));
         };
-        // A segment of depth d is selected by 2^-d of the tries, so with one bit less it is rejected half as often.
-        segment.entries().get(below(rng, SEGMENT_ENTRIES_MAX << (self.dict.depth() - segment.depth()))?)
+        segment.entries().get(random_place(self.dict, segment, rng)?)
     }
 }

@@ -275,6 +275,27 @@ fn batches_draw_each_entry_of_unequal_segments_equally_often() {
 }
 
 #[test]
+fn samples_have_different_entries_and_each_entry_equally_often() {
+    let mut db = database(false, 5);
+    let mut rng = ChaCha8Rng::seed_from_u64(9);
+    // So many keys lie in segments of two depths.
+    let mut counts = [0; 640];
+    for n in 0..counts.len() {
+        db.set_string(format!("key{n}").as_bytes(), n.to_string().as_bytes(), None);
+    }
+    for _ in 0..100 * counts.len() {
+        let mut sample = std::collections::BTreeSet::new();
+        for entry in db.random_sample(&mut rng, 5) {
+            let Some(StringRef::Int(n)) = entry.string() else { panic!() };
+            counts[n as usize] += 1;
+            sample.insert(n);
+        }
+        assert_eq!(sample.len(), 5);
+    }
+    assert!(counts.iter().all(|count| (400..600).contains(count)), "{counts:?}");
+}
+
+#[test]
 fn removing_all_keys_frees_the_tables() {
     let mut db = database(false, 3);
     for n in 0..100_000 {
