@@ -27,6 +27,7 @@ mod newer_commands;
 mod numbers;
 mod older_replicas;
 mod oracle;
+mod password_files;
 mod probabilistic;
 mod pubsub;
 mod references;
