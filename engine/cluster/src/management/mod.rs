@@ -102,7 +102,7 @@ pub enum ManagementOrder {
     RemoveMember(Address),
     /// Take the place of the group's primary.
     LeadGroup,
-    /// Make the dataset survive a loss of power at this primary and at its replicas, then call `copies_secured`.
+    /// Make the dataset survive a loss of power at this node and at its replicas, then call `copies_secured`.
     SecureCopies,
     /// Leave the group, if there is one, call `leave_shard`, and delete the dataset.
     LeaveShard,

@@ -72,8 +72,7 @@ impl Management {
     }
 
     pub(super) fn take_order(&mut self, cluster: &mut Cluster, sender: NodeId, ticket: Ticket, order: Order) {
-        // The node that leaves deletes its files. Its successor may have got the dataset moments ago, into memory alone.
-        if self.takes_copy_away(&order) && self.check_ticket(cluster, ticket).is_ok() {
+        if self.needs_secured_copies(&order) && self.check_ticket(cluster, ticket).is_ok() {
             self.duties.held_order = Some((sender, ticket, order));
             return cluster.ask_server(ManagementOrder::SecureCopies);
         }
@@ -88,9 +87,14 @@ impl Management {
         }
     }
 
-    fn takes_copy_away(&self, order: &Order) -> bool {
+    /// A new node may have got the dataset moments ago, into memory alone. After these orders, the shard depends on it.
+    fn needs_secured_copies(&self, order: &Order) -> bool {
         let group = self.facts.as_ref().and_then(|facts| facts.group.as_ref());
         match order {
+            // After a power cut the new primary would return empty, and its replicas would follow it. A group elects the
+            // member with the most data instead.
+            Order::TakeOver => group.is_none(),
+            // The node that leaves deletes its files.
             Order::Release { is_copy, .. } => *is_copy,
             Order::RemoveMember(address) => {
                 group.is_some_and(|it| it.listed.contains(&(address.clone(), true)))
