@@ -269,6 +269,11 @@ impl Group {
     /// Whether too many members have lost data, all have answered, and none has more than this one.
     fn is_best_of_all(&self, list: &MemberList, answers: &BTreeMap<Address, (bool, Remains)>) -> bool {
         let own = self.own_address();
+        // A member may lose the record of its own removal with the end of its data, and then hear of it. The others are
+        // not to wait for it, so they must not elect it either.
+        if own.is_none_or(|own| list.at(own).is_none()) {
+            return false;
+        }
         let others = || list.members.iter().filter(|member| Some(&member.address) != own);
         let have_all_answered = others().all(|member| answers.contains_key(&member.address));
         let is_whole = |address: &Address| match Some(address) == own {
