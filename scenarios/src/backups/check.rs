@@ -269,10 +269,11 @@ impl Checker<'_> {
         // No run lasts for days, so retention by age has to keep everything, whatever the clocks say.
         let least_count =
             keeps.filter_map(|keep| if let Keep::Count(count) = keep { Some(count) } else { None }).min();
-        let lasting: Vec<&Success> =
-            journal.successes.iter().filter(|success| !success.is_continuous).collect();
+        // Two jobs that copy the same data at once make one and the same backup.
+        let lasting = journal.successes.iter().filter(|success| !success.is_continuous);
+        let lasting: BTreeSet<&str> = lasting.map(|success| success.made.name.as_str()).collect();
         let is_enough = match least_count {
-            None => lasting.iter().all(|success| last.has(&success.made.name)),
+            None => lasting.iter().all(|name| last.has(name)),
             // A backup that counted may have been replaced or withdrawn afterwards, but never the last one.
             Some(_) if self.has_job(replaces_or_withdraws) => {
                 journal.successes.is_empty() || last.indexes().count() > 0

@@ -62,7 +62,7 @@ enum Move {
     DrainShard,
     /// The same in a cluster that has been given further nodes, so that slots and copies move at once.
     DrainWithSpares,
-    /// All nodes of a shard leave, and new nodes take their places. These have never saved anything.
+    /// All nodes of a shard leave, and new nodes take their places. These have not saved the shard's data yet.
     ReplaceShard,
 }
 
@@ -110,7 +110,11 @@ pub fn draw(seed: u64) -> Scenario {
     let windows: &[u64] = if is_managed { &[500, 2_000, 6_000] } else { &[15, 60, 250, 1_500] };
     let within = *pick(course, windows);
     let arrival = delay + MOVED_MS + 100;
-    let cut = if has_new_nodes { arrival + 1 } else { delay + MOVED_MS } + below(course, within);
+    if persistence == Persistence::ManualSnapshots {
+        // A node that has neither save points nor a snapshot is configured to keep nothing.
+        operator.extend(new_nodes.iter().map(|node| send(arrival + 1, node, &["SAVE"])));
+    }
+    let cut = if has_new_nodes { arrival + 50 } else { delay + MOVED_MS } + below(course, within);
     let is_owner_replaced = replicas > 0 && chance(course, 0.3);
     let mut faults = if is_owner_replaced {
         power_cut_with_a_late_owner(course, cut, &nodes)
@@ -177,6 +181,8 @@ fn shape(family: &mut ChaCha8Rng) -> Shape {
     let has_new_nodes = how == Move::ReplaceShard;
     let groups = chance(family, 0.25) && !has_new_nodes;
     let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1]) };
+    // Without replicas, a new node gets slots instead of a copy.
+    let replicas = if has_new_nodes { 1 } else { replicas };
     // New nodes have to stay away from the start, and only a cluster that founds itself begins without them.
     let founds_itself = has_new_nodes || how.is_managed() && groups;
     let spec = ClusterSpec {
@@ -261,8 +267,7 @@ fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec
         }
         Move::ReplaceShard => {
             // The writers of the group `m` have their keys in this shard.
-            let drained = [from, "replica of shard 1"].into_iter().take(1 + usize::from(spec.replicas));
-            drained.map(|node| send(at_ms, node, &["CLUSTER", "DRAIN"])).collect()
+            [from, "replica of shard 1"].map(|node| send(at_ms, node, &["CLUSTER", "DRAIN"])).into()
         }
         Move::DrainShard | Move::DrainWithSpares => {
             // The nodes of the last shard. In a cluster that has founded itself, they may be of any shard.
