@@ -5,6 +5,7 @@ use std::hint::black_box;
 use rand_core::Rng;
 
 use super::Db;
+use crate::Partitioning;
 use crate::dict::{Dict, SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::Entry;
 use crate::hnsw::prefetch;
@@ -15,6 +16,8 @@ const BATCH_LEN_MAX: usize = 8;
 const TRIES_MAX: usize = 64;
 /// With so few segments, counting is faster than any try.
 const COUNTED_SEGMENTS_MAX: usize = 4;
+/// From this size on, each of the 256 partitions by hash has about 32 entries.
+const SPREAD_SAMPLE_ENTRIES_MIN: usize = 8_192;
 
 type Batch<'a> = [Option<&'a Entry>; BATCH_LEN_MAX];
 
@@ -49,36 +52,25 @@ impl Db {
         entries.into_iter().flatten()
     }
 
-    /// `None` if the table is small, or divided into slots. Those may have so few keys each that they would be neglected.
+    /// `None` if the segments may have too few entries for a sample: the table is small, or divided into slots.
     fn draw_from_one_segment(&self, rng: &mut impl Rng, count: usize) -> Option<Batch<'_>> {
-        let dict = self.partitions.get(0)?;
-        if self.partition_lens.len() > 1 || dict.segments_len() <= COUNTED_SEGMENTS_MAX {
+        if self.locator.partitioning() == Partitioning::BySlot || self.len() < SPREAD_SAMPLE_ENTRIES_MIN {
             return None;
         }
-        for _ in 0..TRIES_MAX {
-            let segment = dict.segment_of(rng.next_u64())?;
-            let entries = segment.entries();
-            if entries.len() > SEGMENT_ENTRIES_MAX {
-                return None;
-            }
-            let mut index = random_place(dict, segment, rng)?;
+        let (partition, index) = self.partition_lens.locate(below(rng, self.len())?);
+        let (entries, mut index) = random_neighbourhood(&self.partitions[partition], index, rng)?;
+        // Neighbours in a segment are often of about the same age, so the sample is spread over all of it.
+        let stride = entries.len().checked_div(count).filter(|stride| *stride > 0)?;
+        let mut batch = [None; BATCH_LEN_MAX];
+        for drawn in &mut batch[..count] {
+            *drawn = Some(&entries[index]);
+            index += stride;
             if index >= entries.len() {
-                continue;
+                index -= entries.len();
             }
-            // Neighbours in a segment are often of about the same age, so the sample is spread over all of it.
-            let stride = entries.len().checked_div(count).filter(|stride| *stride > 0)?;
-            let mut batch = [None; BATCH_LEN_MAX];
-            for drawn in &mut batch[..count] {
-                *drawn = Some(&entries[index]);
-                index += stride;
-                if index >= entries.len() {
-                    index -= entries.len();
-                }
-            }
-            load_together(&batch);
-            return Some(batch);
         }
-        None
+        load_together(&batch);
+        Some(batch)
     }
 
     /// Independent random entries: `count`, or as many as a batch holds.
@@ -121,6 +113,30 @@ impl Db {
         load_together(&entries);
         entries
     }
+}
+
+/// A random entry of a partition, as the entries of its segment and its place among them. `index` is a random one below the
+/// length of the partition.
+fn random_neighbourhood<'a>(
+    dict: &'a Dict,
+    mut index: usize,
+    rng: &mut impl Rng,
+) -> Option<(&'a [Entry], usize)> {
+    let tries = if dict.segments_len() <= COUNTED_SEGMENTS_MAX { 0 } else { TRIES_MAX };
+    for _ in 0..tries {
+        let segment = dict.segment_of(rng.next_u64())?;
+        let place = random_place(dict, segment, rng)?;
+        if place < segment.entries().len() {
+            return Some((segment.entries(), place));
+        }
+    }
+    for entries in dict.segments().map(Segment::entries) {
+        if index < entries.len() {
+            return Some((entries, index));
+        }
+        index -= entries.len();
+    }
+    None
 }
 
 /// Reads from each entry, so that the caller does not wait for one after the other.

@@ -276,23 +276,28 @@ fn batches_draw_each_entry_of_unequal_segments_equally_often() {
 
 #[test]
 fn samples_have_different_entries_and_each_entry_equally_often() {
-    let mut db = database(false, 5);
-    let mut rng = ChaCha8Rng::seed_from_u64(9);
-    // So many keys lie in segments of two depths.
-    let mut counts = [0; 640];
-    for n in 0..counts.len() {
-        db.set_string(format!("key{n}").as_bytes(), n.to_string().as_bytes(), None);
-    }
-    for _ in 0..100 * counts.len() {
-        let mut sample = std::collections::BTreeSet::new();
-        for entry in db.random_sample(&mut rng, 5) {
-            let Some(StringRef::Int(n)) = entry.string() else { panic!() };
-            counts[n as usize] += 1;
-            sample.insert(n);
+    // With the first size the segments of a partition are counted, and with the second most are found by tries.
+    for keys in [10_000, 100_000] {
+        let mut db = database(false, 5);
+        let mut rng = ChaCha8Rng::seed_from_u64(9);
+        for n in 0..keys {
+            db.set_string(format!("key{n}").as_bytes(), n.to_string().as_bytes(), None);
         }
-        assert_eq!(sample.len(), 5);
+        let mut counts = vec![0_u32; keys];
+        for _ in 0..2 * keys {
+            let mut sample = std::collections::BTreeSet::new();
+            for entry in db.random_sample(&mut rng, 5) {
+                let Some(StringRef::Int(n)) = entry.string() else { panic!() };
+                counts[n as usize] += 1;
+                sample.insert(n);
+            }
+            assert_eq!(sample.len(), 5);
+        }
+        // If all are equally likely, the counts have a Poisson distribution, whose variance is its mean.
+        let variance =
+            counts.iter().map(|count| (f64::from(*count) - 10.0).powi(2)).sum::<f64>() / keys as f64;
+        assert!((9.0..11.0).contains(&variance), "{variance} with {keys} keys");
     }
-    assert!(counts.iter().all(|count| (400..600).contains(count)), "{counts:?}");
 }
 
 #[test]
