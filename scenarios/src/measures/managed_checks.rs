@@ -119,6 +119,8 @@ impl Replay {
                 Some((before, place)) if (before.id, before.shard) == (part.id, shard) => {
                     copy = *place;
                     new_slots.subtract(&before.slots);
+                    let others = machines.values().map(|(other, _)| *other).filter(|it| it.node != part.node);
+                    replay.withdraw_claim(before, part, &others.collect::<Vec<_>>());
                 }
                 Some((before, Some(place))) => {
                     replay.copies[*place].until = at;
@@ -157,6 +159,24 @@ impl Replay {
             machines.insert(&part.node, (part, copy));
         }
         replay
+    }
+
+    /// A source that restarts just after a move claims its old slots again, until it hears of their owner. That owner has
+    /// claimed them all the time, so no new part of it tells that they are its own.
+    fn withdraw_claim(&mut self, before: &Part, part: &Part, others: &[&Part]) {
+        let mut withdrawn = before.slots.clone();
+        withdrawn.subtract(&part.slots);
+        for other in others.iter().filter(|other| other.shard == part.shard) {
+            withdrawn.subtract(&other.slots);
+        }
+        for slot in withdrawn.iter() {
+            let owner = &mut self.owners[usize::from(slot.number())];
+            if *owner == Some(part.shard)
+                && let Some(claimant) = others.iter().find(|other| other.slots.contains(slot))
+            {
+                *owner = Some(claimant.shard);
+            }
+        }
     }
 
     fn take_slots(&mut self, taker: &Part, slots: &SlotSet) {
