@@ -19,6 +19,8 @@ use crate::nodes::roles::slots_of_shard;
 /// The clients have their indexes and some keys by then.
 const FIRST_ORDER_MS: u64 = 1_000;
 const LASTING_MS: u64 = 4_000;
+/// Orders run one after the other. A rolling restart takes three seconds, and each lost segment up to one.
+const LASTING_WITH_SLOW_ORDERS_MS: u64 = 9_000;
 /// How many of the first slots of the first shard move. One client has all its keys there.
 const MOVED_SLOTS: u16 = 6;
 
@@ -45,14 +47,18 @@ pub fn draw(seed: u64) -> Scenario {
     let (first, _) = slots_of_shard(spec.primaries, 1);
     let moved = [first, first + MOVED_SLOTS - 1];
     let course = &mut seeded_rng(seed, "query swarm course", 0);
+    let links = links(family);
+    let operator = orders(course, spec, moved);
+    let has_restart = operator.iter().any(|step| matches!(step.order, Order::RollingRestart { .. }));
+    let are_orders_slow = links.loss >= 0.01 || has_restart && operator.len() > 1;
     let draft = ClusterDraft {
         spec,
         server,
-        links: links(family),
+        links,
         clients: vec![clients(family, "q", 3, None), clients(family, "m", 1, Some(moved))],
-        lasting: Span::from_millis(LASTING_MS),
+        lasting: Span::from_millis(if are_orders_slow { LASTING_WITH_SLOW_ORDERS_MS } else { LASTING_MS }),
         faults: Vec::new(),
-        operator: orders(course, spec, moved),
+        operator,
         without: Vec::new(),
         expectations: ["wrong-query-results", "refused-operations", "unfinished-orders"]
             .map(expect_zero)

@@ -14,7 +14,7 @@ use super::versions;
 use crate::context::ServerHandler;
 use crate::state::routing::{NodeAddress, Routing, SlotOwner};
 use crate::table::{Call, Category, Flag};
-use crate::tasks::scatter::{cannot_wait, error_of};
+use crate::tasks::scatter::{Scatter, cannot_wait, error_of};
 use crate::tasks::{self, Task};
 use crate::{CommandError, CommandResult, Context, Engine, Role};
 
@@ -59,19 +59,9 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
         return own;
     }
     let command = OwnedArgs::from_args(context.args);
+    let scatter = Scatter::of(context, false).expect("this node is in a cluster");
     tasks::start(context, move |task, reply| {
-        for (node, _) in &primaries {
-            task.call(node, [LOCAL].into_iter().chain(command.as_args().iter()));
-        }
-        let mut has_changed = false;
-        for ((node, has_slots), answer) in primaries.iter().zip(task.answers()) {
-            match answer {
-                // A node without slots catches up when it is back.
-                Value::Error(error) if !has_slots || is_done_already(error.as_bytes()) => {}
-                Value::Error(error) => return Err(error_of(node, &error)),
-                _ => has_changed = true,
-            }
-        }
+        let has_changed = pass_on(task, &scatter, primaries, &command)?;
         match own {
             Ok(()) => reply.output().append(output),
             Err(_) if has_changed => reply.ok(),
@@ -79,6 +69,43 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
         }
         Ok(())
     })
+}
+
+/// Sends a change to the other primaries, and returns whether it was new to any of them. For a client of `proxy-port`, it
+/// waits for a shard that is changing its primary.
+fn pass_on(
+    task: &Task<'_>,
+    scatter: &Scatter,
+    mut primaries: Vec<(NodeAddress, bool)>,
+    command: &OwnedArgs,
+) -> Result<bool, CommandError> {
+    let mut has_changed = false;
+    let mut confirmed = BTreeSet::new();
+    loop {
+        for (node, _) in &primaries {
+            task.call(node, [LOCAL].into_iter().chain(command.as_args().iter()));
+        }
+        let mut failure = None;
+        for ((node, has_slots), answer) in primaries.iter().zip(task.answers()) {
+            match answer {
+                Value::Error(error) if is_done_already(error.as_bytes()) => {}
+                Value::Error(error) => {
+                    // A node without slots catches up when it is back.
+                    failure = failure.or_else(|| has_slots.then(|| error_of(node, &error)));
+                    continue;
+                }
+                _ => has_changed = true,
+            }
+            confirmed.insert(node.clone());
+        }
+        let Some(error) = failure else { return Ok(has_changed) };
+        if !scatter.waits_out(task, &error) {
+            return Err(error);
+        }
+        let current = task.with_engine(|engine| engine.routing.as_ref().map(|it| it.other_primaries.clone()));
+        primaries = current.unwrap_or_default();
+        primaries.retain(|(node, _)| !confirmed.contains(node));
+    }
 }
 
 /// FT._LOCAL.

@@ -57,17 +57,27 @@ impl Scatter {
         call: impl Fn(&NodeAddress, Coverage),
         answer: impl Fn(&Coverage) -> Result<(P, Vec<Redirection>), CommandError>,
     ) -> Result<Vec<P>, CommandError> {
-        let Scatter { accepts_partial, patient_until } = *self;
-        let has_time =
-            move |engine: &mut Engine| patient_until.is_some_and(|until| engine.data.now.mono < until);
+        let accepts_partial = self.accepts_partial;
         loop {
             // All shards are asked again: the parts of two attempts could both have a key that has moved in between.
             let owners = task.with_engine(move |engine| owners(engine, accepts_partial));
             match owners.and_then(|owners| gather_from(task, owners, &call, &answer)) {
-                Err(error) if will_pass(&error) && task.with_engine(has_time) => task.sleep(RETRY_DELAY),
+                Err(error) if self.waits_out(task, &error) => {}
                 result => return result,
             }
         }
+    }
+
+    /// Whether another attempt is to follow this error. If so, it returns when that attempt is due.
+    pub fn waits_out(&self, task: &Task<'_>, error: &CommandError) -> bool {
+        let patient_until = self.patient_until;
+        let has_time =
+            move |engine: &mut Engine| patient_until.is_some_and(|until| engine.data.now.mono < until);
+        let tries_again = will_pass(error) && task.with_engine(has_time);
+        if tries_again {
+            task.sleep(RETRY_DELAY);
+        }
+        tries_again
     }
 }
 
