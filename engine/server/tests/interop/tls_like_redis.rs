@@ -140,6 +140,18 @@ fn unacceptable_clients(pki: &Pki) -> Vec<String> {
         pki.issue(name, issuer, P256, extensions, signing);
         names.push(name.to_owned());
     }
+    // rustls would accept these. Two of the issuers are configured.
+    pki.issue("pinned", "p256", P256, LEAF, "");
+    pki.issue("last-authority", "p256", P256, &format!("{AUTHORITY},pathlen:0"), "");
+    pki.join("all.crt", "", &["all.crt", "pinned.crt", "last-authority.crt"]);
+    pki.issue("one-too-many", "last-authority", P256, AUTHORITY, "");
+    pki.issue("not-for-signing", "p256", P256, &format!("{AUTHORITY}\nkeyUsage=digitalSignature"), "");
+    for issuer in ["pinned", "one-too-many", "not-for-signing"] {
+        let name = format!("of-{issuer}");
+        pki.issue(&name, issuer, P256, LEAF, "");
+        pki.join(&format!("{name}.crt"), "", &[format!("{name}.crt"), format!("{issuer}.crt")]);
+        names.push(name);
+    }
     pki.join("foreign-name.crt", "", &["foreign-name.crt", "constrained.crt"]);
     names
 }

@@ -3,6 +3,9 @@
 //! The second check accepts what OpenSSL accepts and rustls does not: a CA's own certificate, certificates of version 1
 //! or with the extensions of a CA, and [more algorithms](super::signatures). `openssl req -x509`, and `openssl x509 -req`
 //! without extensions, create such certificates. As for rustls, every configured CA certificate ends a chain.
+//!
+//! It also refuses what rustls overlooks: an issuer that is no CA, whose key may not sign certificates, or that is
+//! configured and allows no chain of that length.
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,13 +34,15 @@ pub(super) enum Purpose {
     Server,
 }
 
-/// Checks that a chain leads from a peer's certificate to one of `authorities`.
+/// Checks that a chain leads from a peer's certificate to one of `authorities`. `are_names_checked` tells that rustls has
+/// accepted the certificate, and so has compared its names with their constraints.
 pub(super) fn check(
     certificate: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],
     now: UnixTime,
     purpose: Purpose,
+    are_names_checked: bool,
 ) -> Result<(), CertificateError> {
     let parsed = parse(certificate).ok_or(CertificateError::BadEncoding)?;
     let now = i64::try_from(now.as_secs()).map_err(|_| CertificateError::Expired)?;
@@ -52,6 +57,7 @@ pub(super) fn check(
         intermediates: &intermediates,
         now,
         purpose,
+        are_names_checked,
         chain: vec![&parsed],
         signatures_left: SIGNATURES_MAX,
     };
@@ -65,6 +71,7 @@ struct Search<'a> {
     intermediates: &'a [X509Certificate<'a>],
     now: i64,
     purpose: Purpose,
+    are_names_checked: bool,
     /// The peer's certificate, and the issuers that have been found for it.
     chain: Vec<&'a X509Certificate<'a>>,
     signatures_left: usize,
@@ -102,7 +109,7 @@ impl<'a> Search<'a> {
         authority: &X509Certificate<'_>,
         issued: &X509Certificate<'_>,
     ) -> Result<(), CertificateError> {
-        if authority.version() != X509Version::V1 && !authority.is_ca() {
+        if !is_authority(authority) {
             return Err(refusal(authority, "is not that of a CA"));
         }
         self.check_constraints(authority)?;
@@ -121,9 +128,7 @@ impl<'a> Search<'a> {
         intermediate: &'a X509Certificate<'a>,
         issued: &X509Certificate<'_>,
     ) -> Result<(), CertificateError> {
-        let may_sign =
-            intermediate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
-        if !intermediate.is_ca() || !may_sign {
+        if !intermediate.is_ca() || !may_sign_certificates(intermediate) {
             return Err(refusal(intermediate, "may not sign certificates"));
         }
         check_use(intermediate, self.now, self.purpose)?;
@@ -142,7 +147,7 @@ impl<'a> Search<'a> {
         if intermediates_max.is_some_and(|most| self.chain.len() - 1 > most as usize) {
             return Err(refusal(issuer, "allows fewer intermediate certificates"));
         }
-        if !has_extension(issuer, &OID_X509_EXT_NAME_CONSTRAINTS) {
+        if self.are_names_checked || !has_extension(issuer, &OID_X509_EXT_NAME_CONSTRAINTS) {
             return Ok(());
         }
         // Only rustls compares names with constraints. So a chain passes here only if it has no name that they concern.
@@ -175,6 +180,23 @@ impl<'a> Search<'a> {
         key_type(issuer)?;
         if has_signed(issuer, issued) { Ok(()) } else { Err(CertificateError::BadSignature) }
     }
+}
+
+/// Whether a configured certificate may issue others. One that is configured only to let its owner in may not.
+fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+    let is_marked = match certificate.basic_constraints() {
+        Ok(Some(basic)) => basic.value.ca,
+        // Old roots have no extensions, or only name the uses of their key.
+        Ok(None) => {
+            certificate.version() == X509Version::V1 || matches!(certificate.key_usage(), Ok(Some(_)))
+        }
+        Err(_) => false,
+    };
+    is_marked && may_sign_certificates(certificate)
+}
+
+fn may_sign_certificates(certificate: &X509Certificate<'_>) -> bool {
+    certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()))
 }
 
 /// The type of a certificate's key, if signatures can be verified with it.

@@ -1,8 +1,8 @@
 //! Decides which certificates are accepted: those that a configured CA has signed, whatever name or address the
 //! server is reached by.
 //!
-//! rustls checks first. What it rejects gets a second check, which knows more of what OpenSSL accepts: [`chain`] for
-//! certificates, and [`signatures`] for the handshake.
+//! rustls checks first. Each chain then gets a second check, [`chain`], which decides as OpenSSL does. A signature of the
+//! handshake that rustls rejects gets one by [`signatures`].
 
 use std::sync::Arc;
 
@@ -43,20 +43,21 @@ impl CertificateVerifier {
         CertificateVerifier { authorities, algorithms: provider.signature_verification_algorithms }
     }
 
-    /// The result of both checks. `error` is that of rustls's verifier.
+    /// The result of both checks. `first` is that of rustls's verifier.
     fn reconsider(
         &self,
-        error: Error,
+        first: Result<(), Error>,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), Error> {
-        let Err(reason) =
-            chain::check(certificate, intermediates, &self.authorities.certificates, now, purpose)
+        let authorities = &self.authorities.certificates;
+        let Err(reason) = chain::check(certificate, intermediates, authorities, now, purpose, first.is_ok())
         else {
             return Ok(());
         };
+        let Err(error) = first else { return Err(reason.into()) };
         // Of a time or a purpose, rustls tells the details. Otherwise it may only have lacked an algorithm.
         let has_details = matches!(
             error,
@@ -148,9 +149,8 @@ impl ServerCertVerifier for ServerVerifier {
             let roots = &authorities.roots;
             verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, algorithms.all)
         });
-        verified
-            .or_else(|error| self.verifier.reconsider(error, end_entity, intermediates, now, Purpose::Server))
-            .map(|()| ServerCertVerified::assertion())
+        self.verifier.reconsider(verified, end_entity, intermediates, now, Purpose::Server)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -202,10 +202,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.webpki.verify_client_cert(end_entity, intermediates, now).or_else(|error| {
-            self.fallback.reconsider(error, end_entity, intermediates, now, Purpose::Client)?;
-            Ok(ClientCertVerified::assertion())
-        })
+        let verified = self.webpki.verify_client_cert(end_entity, intermediates, now).map(drop);
+        self.fallback.reconsider(verified, end_entity, intermediates, now, Purpose::Client)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
