@@ -67,7 +67,7 @@ pub struct Engine {
     /// What the server's other shards leave of `maxmemory`.
     pub(crate) memory_bytes_max: u64,
     pub(crate) eviction: EvictionState,
-    /// What admission has last found.
+    /// What admission has last found. During a transaction, what was true at its beginning.
     pub(crate) is_out_of_memory: bool,
     /// What the running request has left.
     pub(crate) budget: Budget,

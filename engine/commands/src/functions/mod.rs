@@ -108,7 +108,7 @@ fn fcall(context: &mut Context<'_>) -> CommandResult {
     let function = function.ok_or(CommandError::line("ERR Function not found"))?;
     let (callback, declared) = (function.callback.clone(), function.flags);
     let keys = keys_len(context, "ERR Bad number of keys provided")?;
-    let flags = declared.check(context.engine, read_only)?;
+    let flags = declared.check(context.engine, context.session, read_only)?;
     let spec = ScriptSpec { vm_kind: VmKind::Functions, name: String::from_utf8_lossy(name).into(), flags };
     spec.run(context, callback, keys)
 }

@@ -46,7 +46,7 @@ fn run(context: &mut Context<'_>, digest: ScriptDigest) -> CommandResult {
     let script = context.engine.scripts.cached.get(&digest).ok_or(NO_SCRIPT)?;
     let keys = keys_len(context, NO_NUMBER)?;
     let (name, function, one_line) = (script.name.clone(), script.function.clone(), script.one_line);
-    let flags = script.flags.check(context.engine, read_only)?;
+    let flags = script.flags.check(context.engine, context.session, read_only)?;
     context.engine.scripts.eval_vm().channel.one_line.set(one_line);
     ScriptSpec { vm_kind: VmKind::Eval, name, flags }.run(context, function, keys)
 }

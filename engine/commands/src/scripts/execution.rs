@@ -52,10 +52,14 @@ impl ScriptSpec {
         let vm = engine.scripts.vm(self.vm_kind);
         let coroutine = vm.start(function, Some((Rc::clone(&command), keys)), session.protocol);
         engine.data.propagation.suppress();
-        // In a transaction, EXEC has already evicted keys.
-        let is_full = engine.is_over_maxmemory()
-            && (session.deny_blocking
-                || engine.evict(EVICTIONS_PER_COMMAND) == EvictionOutcome::NothingToEvict);
+        let is_full = match session.deny_blocking {
+            // A transaction is admitted as a whole. If its earlier writes could stop a script, it would be applied in part.
+            true => engine.is_out_of_memory,
+            false => {
+                engine.is_over_maxmemory()
+                    && engine.evict(EVICTIONS_PER_COMMAND) == EvictionOutcome::NothingToEvict
+            }
+        };
         let ceiling = match self.flags.has(flags::ALLOW_OOM) {
             true => Ceiling::NONE,
             false => engine.ceiling(command.bytes_len()),
@@ -391,7 +395,12 @@ fn reply_or_error(ended: Result<&[u8], Failure>, name: &str, reply: &mut Reply<'
 impl ScriptFlags {
     /// Checks whether a script with these flags may run now. `read_only` is true for EVAL_RO and FCALL_RO.
     /// Returns the flags that apply while it runs.
-    pub fn check(self, engine: &Engine, read_only: bool) -> Result<ScriptFlags, CommandError> {
+    pub fn check(
+        self,
+        engine: &Engine,
+        session: &Session,
+        read_only: bool,
+    ) -> Result<ScriptFlags, CommandError> {
         let flags = if read_only { self.with(flags::NO_WRITES) } else { self };
         if self.has(flags::NO_SHEBANG) {
             return Ok(flags);
@@ -411,12 +420,12 @@ impl ScriptFlags {
             ));
         }
         if !self.has(flags::NO_WRITES) {
-            self.check_may_write(engine, read_only)?;
+            self.check_may_write(engine, session, read_only)?;
         }
         Ok(flags)
     }
 
-    fn check_may_write(self, engine: &Engine, read_only: bool) -> CommandResult {
+    fn check_may_write(self, engine: &Engine, session: &Session, read_only: bool) -> CommandResult {
         if engine.data.role == Role::Replica && engine.config.replica_read_only {
             return Err(CommandError::line(READONLY));
         }
@@ -426,7 +435,9 @@ impl ScriptFlags {
             ));
         }
         engine.check_writes_allowed()?;
-        if !self.has(flags::ALLOW_OOM) && engine.is_over_maxmemory() {
+        // In a transaction, it counts whether the server was full at EXEC.
+        let is_full = if session.deny_blocking { engine.is_out_of_memory } else { engine.is_out_of_memory() };
+        if !self.has(flags::ALLOW_OOM) && is_full {
             return Err(CommandError::line(
                 "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
             ));

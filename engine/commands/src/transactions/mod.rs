@@ -114,6 +114,8 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     }
     context.engine.data.propagation.suppress();
     context.session.deny_blocking = true;
+    // Admission has not looked at the memory if only scripts write.
+    context.engine.is_out_of_memory = context.engine.is_out_of_memory();
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
     let reply_bytes = engine.data.new_budget().bytes_left() / session.frontend.transaction_parts();

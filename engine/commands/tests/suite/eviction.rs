@@ -339,6 +339,21 @@ fn a_small_database_loses_no_more_than_its_share() {
 }
 
 #[test]
+fn a_script_in_a_transaction_is_not_stopped_by_the_writes_before_it() {
+    for policy in ["allkeys-lru", "noeviction"] {
+        for script in ["return redis.call('INCR', 'n')", "#!lua\\nreturn redis.call('INCR', 'n')"] {
+            let (mut world, client) = full(policy, 2_000);
+            let with_room = world.engine.data.keyspace.memory_bytes() + 200_000;
+            world.ask(client, &format!("CONFIG SET maxmemory {with_room}"));
+            world.ask(client, "MULTI");
+            world.ask(client, "SETRANGE large 299999 x");
+            world.ask(client, &format!("EVAL \"{script}\" 0"));
+            assert_eq!(world.ask(client, "EXEC"), "*2\r\n:300000\r\n:1\r\n", "{policy}: {script}");
+        }
+    }
+}
+
+#[test]
 fn a_change_of_policy_converts_what_is_known_of_a_key() {
     let (mut world, client) = full("allkeys-lru", 0);
     world.ask(client, "SET k v");
