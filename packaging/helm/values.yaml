@@ -4,6 +4,8 @@ image:
   # Default: the chart's version. Quote a number.
   tag: ""
   pullSecrets: []
+  # Default: that of Kubernetes.
+  pullPolicy: ""
 
 # Choose it before the first start.
 #   server:  one server with a disk.
@@ -58,7 +60,7 @@ storage:
   className: ""
 
 # Further parameters, by name, except those that the chart sets. A change restarts the pods one after the other.
-# Whoever may see the pods can read them.
+# A list gives a line for each of its texts, as `user` needs. Whoever may see the pods can read them.
 config: {}
 
 # The type of the clients' Service, which leads to ready pods only: `ClusterIP`, `LoadBalancer`, or "" for none.
@@ -75,8 +77,9 @@ serviceMonitor:
   # Default: that of Prometheus.
   interval: ""
 
-# The resources have the name of the release. `nameOverride` is appended to it, and `fullnameOverride` replaces it. Set one of
-# them where this chart is a dependency, and before the first start: other names mean other volumes.
+# The resources have the name of the release. `nameOverride` or a dependency's alias is appended to it, and `fullnameOverride`
+# replaces it. Set one of them where this chart is a dependency, and before the first start: other names
+# mean other volumes.
 nameOverride: ""
 fullnameOverride: ""
 # For all resources and pods.
@@ -88,6 +91,7 @@ podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
+priorityClassName: ""
 # These replace the chart's own, which spread the pods over zones and machines. The default `labelSelector` is that of the pods.
 topologySpreadConstraints: []
 # Overrides fields of the pods' security context, such as `runAsUser` and `fsGroup`. Any user id but 0 will do.

@@ -28,6 +28,9 @@
 {{- if regexMatch $fixed (lower $name) }}
 {{- fail (printf "config.%s is set by the chart" $name) }}
 {{- end }}
+{{- if and (ne $mode "server") (has (lower $name) (list "replicaof" "slaveof")) }}
+{{- fail (printf "config.%s needs mode=server: the pods of a %s choose their primaries themselves" $name $mode) }}
+{{- end }}
 {{- end }}
 {{- if eq $mode "cluster" }}
 {{- include "squall.checkCluster" . }}

@@ -58,6 +58,10 @@ metrics-bind *
 {{- range $name, $value := .Values.config }}
 {{- if kindIs "bool" $value }}
 {{ $name }} {{ ternary "yes" "no" $value }}
+{{- else if kindIs "slice" $value }}
+{{- range $value }}
+{{ $name }} {{ . }}
+{{- end }}
 {{- else if kindIs "string" $value }}
 {{ $name }} {{ $value | default "\"\"" }}
 {{- else }}

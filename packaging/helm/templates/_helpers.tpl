@@ -11,7 +11,8 @@
 {{/* The default has to stay the name of the release: the volumes of installed releases are named after it. */}}
 {{- define "squall.fullname" -}}
 {{- $name := .Release.Name }}
-{{- with .Values.nameOverride }}
+{{- $alias := and (not .Chart.IsRoot) (ne .Chart.Name "squall") | ternary .Chart.Name "" }}
+{{- with .Values.nameOverride | default $alias }}
 {{- $name = printf "%s-%s" $name . }}
 {{- end }}
 {{- $name = .Values.fullnameOverride | default $name }}
