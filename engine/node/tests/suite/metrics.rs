@@ -183,10 +183,11 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
     let mut families = BTreeSet::new();
     let members = ["--group-members", "127.0.0.1:6379 127.0.0.1:7001 127.0.0.1:7002"];
     let site = ["--appendonly", "yes", "--site-id", "fra", "--site-peers", "nyc=127.0.0.1:7001"];
-    for settings in
-        [&[][..], &["--replicaof", "127.0.0.1 7001"], &["--cluster-enabled", "yes"], &members, &site]
-    {
-        let page = page(&mut World::new(settings));
+    let replica = ["--replicaof", "127.0.0.1 7001"];
+    for settings in [&["--tls-port", "6380"][..], &replica, &["--cluster-enabled", "yes"], &members, &site] {
+        let mut world = World::new(settings);
+        world.node.report_certificate_expiry(vec![("server", i64::MAX)], world.now);
+        let page = page(&mut world);
         let names = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
         families.extend(names.map(str::to_owned));
     }
