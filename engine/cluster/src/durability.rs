@@ -110,6 +110,13 @@ impl Durability {
         self.deferred.push_back((self.generation + 1, then));
     }
 
+    /// Whether the vote of this epoch still waits for the disk.
+    pub fn holds_vote(&self, wanted: Epoch) -> bool {
+        let is_wanted =
+            |action: &Deferred| matches!(action, Deferred::SendVote { epoch, .. } if *epoch == wanted);
+        self.deferred.iter().any(|(_, action)| is_wanted(action))
+    }
+
     /// Announces this node's state to all nodes as soon as it is on disk.
     pub fn save_and_announce(&mut self) {
         self.defer(Deferred::Announce);

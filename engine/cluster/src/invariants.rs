@@ -163,10 +163,10 @@ fn check_votes(cluster: &Cluster, before: &Snapshot, after: &Snapshot, last_sent
         "epochs only grow",
     )?;
     if after.last_vote_epoch > before.last_vote_epoch {
-        ensure(
-            cluster.pending_save().is_some() && after.votes_sent == before.votes_sent,
-            "a vote leaves only when nodes.conf has it",
-        )?;
+        // The vote of an earlier epoch may have reached the disk, and left, since the last look.
+        let has_stayed =
+            cluster.durability.holds_vote(after.last_vote_epoch) || after.votes_sent == before.votes_sent;
+        ensure(cluster.pending_save().is_some() && has_stayed, "a vote leaves only when nodes.conf has it")?;
     }
     if after.votes_sent > before.votes_sent {
         let epoch = cluster.durability.saved.current_epoch;
