@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use squall_resp::{Value, decode, encode_command};
@@ -79,13 +78,12 @@ impl Client {
     }
 
     pub fn pings(&mut self) -> bool {
-        self.stream.set_read_timeout(Some(Duration::from_secs(1))).is_ok()
-            && self.try_ask(&["PING"]).is_some_and(|reply| match reply {
-                Value::Simple(text) => text == "PONG",
-                // It is there, and wants a password.
-                Value::Error(text) => text.starts_with("NOAUTH"),
-                _ => false,
-            })
+        self.try_ask(&["PING"]).is_some_and(|reply| match reply {
+            Value::Simple(text) => text == "PONG",
+            // It is there, and wants a password.
+            Value::Error(text) => text.starts_with("NOAUTH"),
+            _ => false,
+        })
     }
 
     /// Writes raw bytes. A closed connection is no error, because tests that send nonsense expect it.

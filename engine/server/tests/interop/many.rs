@@ -75,21 +75,22 @@ fn ok() -> Value {
 
 fn parts_of_the_dataset() -> Vec<Things> {
     let libraries = Things::new(
-        &["FUNCTION|LOAD|#!lua name=l{}\nredis.register_function('f{}', function() return 1 end)"],
+        &["FUNCTION|LOAD|#!lua name=l{}\n\
+            redis.register_function{function_name='f{}', callback=function() return 1 end, flags={'no-writes'}}"],
         "FCALL|F{}|0",
         &["FUNCTION|DELETE|l{}"],
     );
     let functions = Things {
         prepare: &["FUNCTION|LOAD|#!lua name=l\n\
-            for n = 0, 99999 do redis.register_function('f' .. n, function() return 1 end) end"],
+            for n = 0, 99999 do \
+            redis.register_function{function_name='f' .. n, callback=function() return 1 end, flags={'no-writes'}} end"],
         ..Things::new(&[], "FCALL|f{}|0", &[])
     };
     let groups = Things {
         prepare: &["XADD|s|1-1|field|value"],
-        reply: ok(),
         ..Things::new(
             &["XGROUP|CREATE|s|g{}|0", "XREADGROUP|GROUP|g{}|c|STREAMS|s|>"],
-            "XGROUP|SETID|s|g{}|1-1",
+            "EVAL|return #redis.call('XPENDING', 's', 'g{}', '-', '+', 9)|0",
             &["XGROUP|DESTROY|s|g{}"],
         )
     };
