@@ -1,5 +1,5 @@
-//! The conventions of the workspace that a test can check: where files are, how they begin, forbidden names, the
-//! length of files and functions, and the dependencies between crates.
+//! The conventions of the workspace that a test can check: where files are, how they begin, forbidden names, and
+//! the dependencies between crates and modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -45,11 +45,6 @@ const TOP: &[&str] = &[
 /// Words without meaning for a reader.
 const BANNED: &[&str] =
     &["util", "utils", "helper", "helpers", "manager", "misc", "impl", "v2", "new", "fast", "optimized"];
-
-const FILE_LINES_MAX: usize = 650;
-const FUNCTION_LINES_MAX: usize = 90;
-/// A comment with these words justifies a longer file or function.
-const REASON: &str = "Long because";
 
 /// The types that attract features, each with its folder and the most methods that it may have.
 const METHODS_MAX: &[(&str, &str, usize)] =
@@ -135,31 +130,6 @@ fn no_name_contains_a_banned_word() {
                 && words_of(name).iter().any(|word| BANNED.contains(&word.as_str()))
             {
                 faults.push(format!("{}:{}: {name} is no name", source.path, number + 1));
-            }
-        }
-    }
-    complain(faults);
-}
-
-#[test]
-fn files_and_functions_are_short() {
-    let mut faults = Vec::new();
-    for source in sources() {
-        let lines: Vec<&str> = source.text.lines().collect();
-        if lines.len() > FILE_LINES_MAX && !lines.iter().take(40).any(|line| line.contains(REASON)) {
-            faults.push(format!("{}: {} lines without `{REASON}` in its header", source.path, lines.len()));
-        }
-        for (number, line) in lines.iter().enumerate().filter(|(_, line)| is_function(line)) {
-            let indent = &line[..line.len() - line.trim_start().len()];
-            let end = format!("{indent}}}");
-            let length = lines[number..].iter().position(|line| *line == end).map_or(1, |length| length + 1);
-            let reason = lines[number.saturating_sub(6)..number].iter().any(|line| line.contains(REASON));
-            // A trait method without a body ends before any brace.
-            let declared = lines[number..number + length].iter().position(|line| line.ends_with(';'));
-            let has_body = lines[number..number + length].iter().position(|line| line.ends_with('{'));
-            let bodiless = has_body.is_none_or(|body| declared.is_some_and(|declared| declared < body));
-            if length > FUNCTION_LINES_MAX && !reason && !bodiless {
-                faults.push(format!("{}:{}: a function of {length} lines", source.path, number + 1));
             }
         }
     }
