@@ -1,6 +1,15 @@
-//! Leader election. A candidate begins with a pre-vote, which changes nothing at a voter, so that a member that comes
-//! back from a partition does not depose a healthy primary. Then it votes for itself and asks for votes in a new term.
-//! A vote goes to one candidate a term, and only to data that is not behind the voter's.
+//! The election of a primary, in two rounds.
+//!
+//! In the **pre-vote** a candidate asks whether the others would vote for it, and no member changes its term.
+//! Only with a majority of supporters does it enter a new term, vote for itself and ask for **votes**.
+//! Without the pre-vote:
+//!
+//! 1. C is cut off, stands again and again, and raises its term each time.
+//! 2. C returns. The healthy primary A learns of the higher term and steps down, and clients wait for an
+//!    election that nobody needed.
+//!
+//! The pre-vote also collects what each member has, so that the candidate can tell whether a recovery is
+//! needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,64 +17,72 @@ use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Role};
 use crate::message::VoteReason;
-use crate::primary::Leading;
-use crate::recovery::{Past, Remains, is_best};
+use crate::primary::PrimaryState;
+use crate::recovery::{Past, SurvivingLog, is_best};
 use crate::{Address, LogEnd, MemberId, MemberList, Message, Record, Term};
 
-/// How often the time that votes may take is doubled.
+/// How often the election timeout may double.
 const DOUBLINGS_MAX: u32 = 10;
 
+/// The state of a candidate.
 #[derive(Clone, Debug)]
 pub(crate) struct Election {
     /// The term in which the candidate wants to lead. It is this member's own term once votes are asked for.
     term: Term,
     stage: Stage,
+    /// When the candidate gives this attempt up, and begins another pre-vote.
     pub(crate) retry_at: Mono,
 }
 
 impl Election {
     pub(crate) fn has_requested_votes(&self) -> bool {
-        matches!(self.stage, Stage::Voting { .. } | Stage::VotingByAll { .. })
+        matches!(self.stage, Stage::Voting { .. } | Stage::Recovery { .. })
     }
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Nothing has changed at any member yet.
-    Asking {
+    /// The candidate asks who would vote for it. No member has changed its term yet.
+    PreVote {
         supporters: BTreeSet<MemberId>,
-        /// What the others have, and whether they are short.
-        answers: BTreeMap<Address, (bool, Remains)>,
+        /// For each member that has answered, with yes or no: whether it is short, and what its log holds.
+        answers: BTreeMap<Address, (bool, SurvivingLog)>,
     },
-    Voting {
-        voters: BTreeSet<MemberId>,
-    },
-    /// Too many members are short, so all of them vote. Some may have forgotten their latest number, so that only the
-    /// addresses tell who has voted.
-    VotingByAll {
+    /// The candidate has entered the new term, and needs the votes of a majority.
+    Voting { voters: BTreeSet<MemberId> },
+    /// Too many members are short, so the candidate needs the votes of all.
+    Recovery {
+        /// Some members may have forgotten their latest number, so only the addresses tell who has voted.
         voters: BTreeSet<Address>,
     },
 }
 
 impl Group {
-    /// Stands for election.
-    pub(crate) fn ask_for_votes(&mut self, reason: VoteReason) {
-        let (me, now) = (self.me(), self.now);
+    /// Makes this member a candidate for the next term.
+    pub(crate) fn stand_for_election(&mut self, reason: VoteReason) {
+        let me = self.me();
+        let now = self.now;
         if !self.may_be_elected() {
-            self.promise.stands_at = now + self.options.timeout;
+            self.promise.election_deadline = now + self.options.timeout;
             self.step_down();
             return self.notice_removal();
         }
         self.step_down();
         let term = self.term().next();
+        // The counter has reached its maximum. Standing in the same term again could give it a second
+        // primary.
         if term == self.term() {
-            self.promise.stands_at = now + self.options.timeout;
+            self.promise.election_deadline = now + self.options.timeout;
             return self.warn_once("No term is left for another election: found the group anew".to_owned());
         }
         let retry_at = now + self.heartbeat_period() + self.jitter();
+        // A short member is no supporter, even of itself. It runs the pre-vote to find out whether a recovery
+        // is needed.
         let supporters = if self.is_short() { BTreeSet::new() } else { BTreeSet::from([me]) };
-        let stage = Stage::Asking { supporters, answers: BTreeMap::new() };
+        let stage = Stage::PreVote { supporters, answers: BTreeMap::new() };
         self.role = Role::Candidate(Election { term, stage, retry_at });
+        // A handover skips the pre-vote. The others are still bound by their promises and would say no,
+        // because only the request for votes carries the release.
         if reason != VoteReason::Silence {
             return self.request_votes(reason);
         }
@@ -73,191 +90,261 @@ impl Group {
         for member in self.peers() {
             self.send_to(member, Message::PreVote { term, end });
         }
-        self.count_supporters();
+        self.count_votes();
     }
 
-    /// A member that has lost data may have forgotten its latest number. It can only be elected by all.
+    /// Whether this member belongs to the group, as far as it knows. A removed member must not lead, because
+    /// its copy of the data counts in no majority.
+    ///
+    /// A short member may have forgotten its latest number, so its address is enough. Otherwise a recovery
+    /// would never end if that member had the best log.
     fn may_be_elected(&self) -> bool {
         let is_listed = self.list().is_some_and(|list| list.get(self.me()).is_some());
         let own = self.own_address().zip(self.newest_list());
         is_listed || (self.is_short() && own.is_some_and(|(own, list)| list.at(own).is_some()))
     }
 
-    /// Too few have answered in time: the next attempt.
+    /// Begins another attempt if too few members have answered in time.
     pub(crate) fn advance_election(&mut self) {
         let Role::Candidate(election) = &self.role else { return };
         if election.retry_at > self.now {
             return;
         }
-        self.tell_awaited(self.peers().into_iter().filter(|peer| self.is_silent(peer)).collect());
-        self.ask_for_votes(VoteReason::Silence);
+        self.set_awaited(self.peers().into_iter().filter(|peer| self.is_silent(peer)).collect());
+        self.stand_for_election(VoteReason::Silence);
     }
 
-    /// Would this member vote for that one? It does not wait for a short one, which only all members can elect.
-    pub(crate) fn asked(&mut self, from: MemberId, is_short: bool, term: Term, end: LogEnd) {
+    /// Answers whether this member would vote for the candidate `from`, whose log ends at `end`. `is_short`
+    /// is said of the candidate.
+    pub(crate) fn handle_pre_vote(&mut self, from: MemberId, is_short: bool, term: Term, end: LogEnd) {
         let is_free = self.may_vote(VoteReason::Silence) && term > self.term();
+        // The answer applies the rules of `handle_vote_request`, so that a candidate that cannot win raises
+        // no term. In addition a short candidate gets no support:
+        // 1. C has lost its data and caught up again, and the primary A has replaced its number.
+        // 2. A fails before C knows that it is readmitted. A majority elects C under its old number.
+        // 3. C's own copy counts in no majority, so the next failure of a member stops the group.
         let yes = is_free && !self.is_short() && !is_short && end >= self.end;
+        // The candidate is behind this member, which therefore stands at once. Equal logs must not have this
+        // effect: after a restart of all members, each would abandon the others' recovery as soon as it was
+        // asked.
         if is_free && end < self.end && matches!(self.role, Role::Replica(_)) {
-            // This member's data may be better, so it is the one to stand. With equal data it would only disturb an
-            // election by all.
-            self.promise.stands_at = self.now;
+            self.promise.election_deadline = self.now;
         }
+        // The request for the vote leaves only when the candidate's disk has its new term. If this member
+        // stood meanwhile, the two would split the votes.
         if yes {
-            // The request for the vote follows when the candidate's disk has its own.
-            self.promise.stands_at = self.promise.stands_at.max(self.now + self.election_timeout());
+            self.promise.election_deadline =
+                self.promise.election_deadline.max(self.now + self.election_timeout());
         }
         if let Some(address) = self.address_of(from) {
-            self.answered.insert(address, (term, self.end));
+            self.pre_vote_answers.insert(address, (term, self.end));
         }
-        let (own, end, past) = (self.term(), self.end, self.past());
+        let own = self.term();
+        let end = self.end;
+        let past = self.past();
         self.send(from, Message::PreVoteReply { term, yes, own, end, past });
     }
 
-    pub(crate) fn answered(
+    /// Counts an answer to this member's pre-vote for `term`. `own` is the sender's current term.
+    pub(crate) fn handle_pre_vote_reply(
         &mut self,
         from: MemberId,
         is_short: bool,
         term: Term,
         yes: bool,
         own: Term,
-        remains: Remains,
+        log: SurvivingLog,
     ) {
         let Some(address) = self.address_of(from) else { return };
         let Role::Candidate(election) = &mut self.role else { return };
-        let Stage::Asking { supporters, answers } = &mut election.stage else { return };
+        let Stage::PreVote { supporters, answers } = &mut election.stage else { return };
+        // A late answer to a pre-vote for another term says nothing about this one.
         if election.term != term {
             return;
         }
+        // The sender has reached the proposed term already, and would refuse it every time. Catch up, so that
+        // the next attempt proposes a term that is new to it.
         if own >= term {
-            // The next attempt is in a term that is new to all.
-            self.adopt(own);
-            self.promise.stands_at = self.now + self.jitter();
+            self.adopt_term(own);
+            self.promise.election_deadline = self.now + self.jitter();
             return;
         }
-        answers.insert(address, (is_short, remains));
+        answers.insert(address, (is_short, log));
         if yes {
             supporters.insert(from);
         }
-        self.count_supporters();
+        self.count_votes();
     }
 
+    /// Enters the new term, votes for this member, and asks the others for their votes.
     fn request_votes(&mut self, reason: VoteReason) {
-        let (me, now, by_all) = (self.me(), self.now, reason == VoteReason::Recovery);
+        let me = self.me();
+        let now = self.now;
+        let is_recovery = reason == VoteReason::Recovery;
         let own = self.own_address().cloned().expect("a candidate belongs to a group");
-        // The former primary serves nobody meanwhile, and goes on if nobody is elected within this time.
+        // A successor has only one attempt with the release, since the next would be an ordinary pre-vote. So
+        // it waits a whole `group-timeout`. The former primary serves nobody meanwhile.
         let is_released = matches!(reason, VoteReason::Released(_));
         let timeout = if is_released { self.options.timeout } else { self.election_timeout() };
         let Role::Candidate(election) = &mut self.role else { unreachable!("a candidate asks for votes") };
         let term = election.term;
-        election.stage = match by_all {
-            true => Stage::VotingByAll { voters: BTreeSet::from([own]) },
-            false => Stage::Voting { voters: BTreeSet::from([me]) },
+        election.stage = if is_recovery {
+            Stage::Recovery { voters: BTreeSet::from([own]) }
+        } else {
+            Stage::Voting { voters: BTreeSet::from([me]) }
         };
         election.retry_at = now + timeout;
-        self.change(|stored| {
-            (stored.term, stored.vote) = (term, Some(me));
-            stored.recovers_in = by_all.then_some(term);
+        self.update_stored(|stored| {
+            stored.term = term;
+            stored.vote = Some(me);
+            stored.recovers_in = is_recovery.then_some(term);
         });
         let end = self.end;
-        let voters = match by_all {
-            true => self.peers(),
-            false => self.others().into_iter().filter_map(|id| self.address_of(id)).collect(),
+        let voters = if is_recovery {
+            self.peers()
+        } else {
+            self.others().into_iter().filter_map(|id| self.address_of(id)).collect()
         };
+        // The requests wait until the candidate's own vote is on the disk. Otherwise:
+        // 1. A wins term 5 with B's vote, and crashes before `group.conf` has the term.
+        // 2. A restarts and votes for C in term 5, which then has had two primaries.
         for voter in voters {
             self.send_to_when_stored(voter, Message::RequestVote { term, end, reason });
         }
-        self.count_supporters();
+        self.count_votes();
     }
 
-    pub(crate) fn vote_requested(&mut self, from: MemberId, term: Term, end: LogEnd, reason: VoteReason) {
+    /// Votes for the candidate `from`, whose log ends at `end`, if all rules allow it. A refusal gets no
+    /// reply, unless the candidate's term is over.
+    pub(crate) fn handle_vote_request(
+        &mut self,
+        from: MemberId,
+        term: Term,
+        end: LogEnd,
+        reason: VoteReason,
+    ) {
+        // This member remembers only the vote of its current term, so it could vote twice in an earlier one.
+        // The reply lets the candidate catch up.
         if term < self.term() {
             return self.send(from, Message::Outdated { term: self.term() });
         }
-        // A promise binds against every candidate, also one of a later term.
-        let by_all = reason == VoteReason::Recovery;
-        if !self.may_vote(reason) || (self.is_short() && !by_all) {
+        let is_recovery = reason == VoteReason::Recovery;
+        // A promise binds against every candidate, also one of a later term, so it is checked before the term
+        // is adopted. A short member votes only in a recovery, because it may have lost the very write that
+        // the candidate lacks.
+        if !self.may_vote(reason) || (self.is_short() && !is_recovery) {
             return;
         }
-        // In an election by all, the candidate has compared what this member had when it was asked.
-        let answered = self.address_of(from).and_then(|address| self.answered.get(&address).copied());
+        // The candidate of a recovery has chosen itself by the logs in the answers to its pre-vote. If this
+        // member's log has changed since, or this process never answered, that comparison is void.
+        let answered = self.address_of(from).and_then(|address| self.pre_vote_answers.get(&address).copied());
         let is_as_answered = answered == Some((term, self.end));
+        // The term is adopted even if the vote is then refused. From here on this member acknowledges nothing
+        // to the former primary, so its log cannot move ahead of the one that it compares.
         if term > self.term() {
-            self.adopt(term);
+            self.adopt_term(term);
         }
         let vote = self.stored.as_ref().and_then(|stored| stored.vote);
-        let is_good = if by_all { is_as_answered } else { end >= self.end };
-        if !is_good || vote.is_some_and(|vote| vote != from) {
+        // Each committed write is at a majority, so every majority of voters includes a member that has it.
+        // That member must refuse a candidate whose log is behind its own:
+        // 1. A commits a write with B's acknowledgement, and fails. C lacks the write.
+        // 2. B elects C, and has to discard the write when it follows C.
+        let is_log_acceptable = if is_recovery { is_as_answered } else { end >= self.end };
+        // A member has one vote in a term. If B voted for both A and C, each would have a majority.
+        if !is_log_acceptable || vote.is_some_and(|vote| vote != from) {
             return;
         }
-        self.change(|stored| {
+        self.update_stored(|stored| {
             stored.vote = Some(from);
-            stored.recovers_in = by_all.then_some(term);
+            stored.recovers_in = is_recovery.then_some(term);
         });
-        // This member's own disk may delay the vote. It must not stand against the candidate before the vote arrives.
+        // This member's own disk may delay the vote, so its patience grows like the candidate's. Otherwise:
+        // 1. B votes for A, but its disk needs longer than `group-timeout` to store the vote.
+        // 2. B hears of no primary, and stands in the next term before its vote has arrived.
+        // 3. The same happens to B's voters, and nobody leads for long enough to commit.
         self.failed_elections = self.failed_elections.saturating_add(u32::from(vote.is_none()));
-        self.promise.stands_at =
+        self.promise.election_deadline =
             self.now + (self.options.timeout + self.jitter()).max(self.election_timeout());
+        // If the vote left before it was on the disk, this member could crash, forget it, and vote for
+        // another candidate in the same term.
         self.send_when_stored(from, Message::Vote { term });
-        self.store();
+        self.start_store();
     }
 
-    /// How long a candidate waits for votes. A vote waits for two disks. Where they are slow, the next request, or that
-    /// of another candidate, would always overtake the votes.
+    /// How long a candidate waits for votes. The time doubles with each failed election, because a vote waits
+    /// for two disks, the candidate's and the voter's. With slow disks and a fixed time, the next term would
+    /// always begin before the votes of the last one had arrived.
     fn election_timeout(&mut self) -> Nanos {
         let usual = self.heartbeat_period().0 + self.jitter().0;
         Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX)))
     }
 
-    pub(crate) fn voted(&mut self, from: MemberId, term: Term) {
+    /// Counts a vote for this member.
+    pub(crate) fn handle_vote(&mut self, from: MemberId, term: Term) {
         let address = self.address_of(from);
         let Role::Candidate(election) = &mut self.role else { return };
+        // A late vote of an earlier term does not count: its sender may have voted for another candidate in
+        // this one.
         if election.term != term {
             return;
         }
         match &mut election.stage {
-            Stage::Asking { .. } => return,
+            Stage::PreVote { .. } => return,
             Stage::Voting { voters } => _ = voters.insert(from),
-            Stage::VotingByAll { voters } => voters.extend(address),
+            Stage::Recovery { voters } => voters.extend(address),
         }
-        self.count_supporters();
+        self.count_votes();
     }
 
-    /// Another member has reached a later term.
-    pub(crate) fn outdated(&mut self, term: Term) {
+    /// Steps down if another member has reached a later term.
+    pub(crate) fn handle_outdated(&mut self, term: Term) {
         if term > self.term() {
-            self.adopt(term);
+            self.adopt_term(term);
         }
     }
 
-    /// Whether no promise keeps this member from voting. A primary is bound by its own lease.
+    /// Whether this member is free to vote. It is not during its promise, unless the primary has released it:
+    ///
+    /// 1. B answers a heartbeat, and A's lease rests on that promise.
+    /// 2. C, which does not hear A, stands. B elects it, and C commits a write.
+    /// 3. A, whose lease still runs, answers a read with the old value.
+    ///
+    /// A primary with a lease is not free either. A majority hears it, so one member that does not must not
+    /// depose it.
     fn may_vote(&self, reason: VoteReason) -> bool {
         let is_released =
             matches!(reason, VoteReason::Released(released) if self.promise.is_released_by(released));
         let is_free = self.now >= self.promise.until || is_released;
-        is_free && !matches!(&self.role, Role::Primary(leading) if leading.has_lease(self.now))
+        is_free && !matches!(&self.role, Role::Primary(primary) if primary.has_lease(self.now))
     }
 
     fn past(&self) -> Past {
         Past::of(self.records())
     }
 
-    fn count_supporters(&mut self) {
-        let Some((list, newest)) = self.list().zip(self.newest_list()) else { return };
+    /// Moves the election to its next stage if enough members have agreed.
+    fn count_votes(&mut self) {
+        let Some(list) = self.list() else { return };
+        let Some(newest) = self.newest_list() else { return };
         let Role::Candidate(Election { term, stage, .. }) = &self.role else { return };
+        // Only numbers of the list in force count. A removed member is in no majority that commits writes, so
+        // its vote shows nothing about them.
         let count = |members: &BTreeSet<MemberId>| {
             members.iter().filter(|member| list.get(**member).is_some()).count()
         };
         match stage {
-            Stage::Asking { supporters, .. } if count(supporters) >= list.majority() => {
+            Stage::PreVote { supporters, .. } if count(supporters) >= list.majority() => {
                 self.request_votes(VoteReason::Silence);
             }
-            Stage::Asking { answers, .. } if self.is_best_of_all(newest, answers) => {
+            Stage::PreVote { answers, .. } if self.is_best_of_all(newest, answers) => {
                 self.request_votes(VoteReason::Recovery);
             }
+            // Any two majorities share a member. So a term has one winner, and one of its voters has each
+            // committed write.
             Stage::Voting { voters } if count(voters) >= list.majority() => {
                 self.win(*term, list.clone(), false);
             }
-            Stage::VotingByAll { voters }
+            Stage::Recovery { voters }
                 if newest.members.iter().all(|member| voters.contains(&member.address)) =>
             {
                 self.win(*term, newest.clone(), true);
@@ -266,35 +353,46 @@ impl Group {
         }
     }
 
-    /// Whether too many members have lost data, all have answered, and none has more than this one.
-    fn is_best_of_all(&self, list: &MemberList, answers: &BTreeMap<Address, (bool, Remains)>) -> bool {
+    /// Whether a recovery is needed, and this member is the one to lead it.
+    fn is_best_of_all(&self, list: &MemberList, answers: &BTreeMap<Address, (bool, SurvivingLog)>) -> bool {
         let own = self.own_address();
-        // A member may lose the record of its own removal with the end of its data, and then hear of it. The others are
-        // not to wait for it, so they must not elect it either.
+        // A removed member must not lead a recovery:
+        // 1. C is removed, and loses the record of that in a power cut. So it still stands.
+        // 2. C learns the newest list from the others, who all vote for it.
+        // 3. C opens its term with a list that does not contain it.
         if own.is_none_or(|own| list.at(own).is_none()) {
             return false;
         }
         let others = || list.members.iter().filter(|member| Some(&member.address) != own);
+        // Any member may be the only one that still has a write. If A and B recovered while C was still
+        // starting, C would have to discard the last copy.
         let have_all_answered = others().all(|member| answers.contains_key(&member.address));
-        let is_whole = |address: &Address| match Some(address) == own {
-            true => !self.is_short(),
-            false => answers.get(address).is_some_and(|(is_short, _)| !is_short),
+        let is_whole = |address: &Address| {
+            if Some(address) == own {
+                !self.is_short()
+            } else {
+                answers.get(address).is_some_and(|(is_short, _)| !is_short)
+            }
         };
         let whole = list.members.iter().filter(|member| is_whole(&member.address)).count();
-        let remains = others().filter_map(|member| answers.get(&member.address)).map(|(_, remains)| remains);
-        let best = Remains { end: self.end, past: self.past() };
-        have_all_answered && whole < list.majority() && is_best(&best, remains)
+        let other_logs = others().filter_map(|member| answers.get(&member.address)).map(|(_, log)| log);
+        let own_log = SurvivingLog { end: self.end, past: self.past() };
+        // While a majority is whole, an ordinary election is possible, and that relies on no short member.
+        have_all_answered && whole < list.majority() && is_best(&own_log, other_logs)
     }
 
-    fn win(&mut self, term: Term, list: MemberList, by_all: bool) {
+    /// Makes this member the primary of `term`, with `list` in its opening.
+    fn win(&mut self, term: Term, list: MemberList, is_recovery: bool) {
         let record = Record { group: self.group().expect("a candidate has a group"), term, list };
         self.notice(format!("This member is the primary of term {}", term.0));
-        if by_all {
+        if is_recovery {
+            // The winner of a recovery may have forgotten its latest number, under which its own copy has to
+            // count.
             let own = self.own_address().and_then(|own| record.list.at(own)).map(|member| member.id);
-            self.change(|stored| stored.id = own.unwrap_or(stored.id));
+            self.update_stored(|stored| stored.id = own.unwrap_or(stored.id));
         }
         self.awaited.clear();
-        self.role = Role::Primary(Leading::new(term, by_all, self.now));
+        self.role = Role::Primary(PrimaryState::new(term, is_recovery, self.now));
         self.events.push_back(GroupEvent::Lead(record));
     }
 }

@@ -1,6 +1,14 @@
-//! The founding of a group, and servers that look for theirs. A group begins when *all* of `group-members` say the same
-//! list, and at most one of them has data. Else two members with lost disks could found an empty group beside the
-//! third, which has everything. From then on the list in the stream counts.
+//! The founding of a group, and servers that look for theirs.
+//!
+//! A server without `group.conf` sends hellos to all addresses of `group-members`, including its own. If a
+//! member of an existing group lists the server, it answers with a welcome. If *all* addresses send hellos
+//! with the same list, and at most one of them has data, one server founds the group and welcomes the others.
+//! From then on the list in the stream counts.
+//!
+//! A majority is not enough for the founding:
+//!
+//! 1. B and C lose their disks, while A, which has all data, is cut off.
+//! 2. B and C found an empty group, and serve clients beside the old one.
 
 use std::collections::BTreeMap;
 
@@ -9,24 +17,28 @@ use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
 use crate::message::Hello;
-use crate::primary::Leading;
+use crate::primary::PrimaryState;
 use crate::stored::sorted;
 use crate::{Address, GroupId, MemberId, MemberList, Membership, Message, Record, Stored, Term};
 
+/// A group of two would stop with the failure of either member.
 const MEMBERS_MIN: usize = 3;
-/// How old a hello may be that counts for the founding.
+/// How long a hello counts for the founding. The sender of an older one may have stopped, or restarted with
+/// data.
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
 /// How long the others may take to start before the log names them.
 const START_TIMEOUT: Nanos = Nanos::from_secs(2);
 
+/// The state of a server that belongs to no group yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Founding {
     since: Mono,
     pub(crate) next_hello: Mono,
-    /// This server's own entry of `group-members`: the address at which it has found itself.
+    /// This server's own entry of `group-members`: the address at which its hello came back to itself.
     own: Option<Address>,
+    /// The latest hello of each other server, and when it arrived.
     seen: BTreeMap<Address, (Hello, Mono)>,
-    /// Others belong to a group already, which does not know this server.
+    /// Whether the log has said that the others belong to a group which does not list this server.
     has_found_group: bool,
 }
 
@@ -37,8 +49,10 @@ impl Founding {
 }
 
 impl Group {
+    /// Sends the next hellos when they are due.
     pub(crate) fn look_for_group(&mut self) {
-        let (now, period) = (self.now, self.heartbeat_period());
+        let now = self.now;
+        let period = self.heartbeat_period();
         let Role::Founding(founding) = &mut self.role else { unreachable!("a server without a group") };
         if now < founding.next_hello {
             return;
@@ -56,12 +70,12 @@ impl Group {
             };
             self.send_to(to, Message::Hello(hello));
         }
-        self.tell_missing();
-        self.found();
+        self.log_missing_servers();
+        self.try_to_found();
     }
 
-    /// Names the servers that do not answer, once they had time to start.
-    fn tell_missing(&mut self) {
+    /// Logs which servers do not answer, once they have had time to start.
+    fn log_missing_servers(&mut self) {
         let Role::Founding(founding) = &self.role else { return };
         if self.now.since(founding.since) < START_TIMEOUT || founding.has_found_group {
             return;
@@ -75,61 +89,68 @@ impl Group {
         if founding.own.is_none() && missing.len() < self.options.configured.len() {
             self.warn_once("No address of group-members leads to this server".to_owned());
         }
-        self.tell_awaited(missing);
+        self.set_awaited(missing);
     }
 
-    /// Another server has answered with the list of its group.
-    pub(crate) fn found_group(&mut self, by: &Address, group: &Membership) {
+    /// Handles the list with which a member has replied to a hello. If the group neither lists nor awaits
+    /// this server, no welcome will come, so the log tells the operator once what to do.
+    pub(crate) fn handle_existing_group(&mut self, by: &Address, group: &Membership) {
         let Role::Founding(founding) = &mut self.role else { return };
         let Some(own) = founding.own.clone() else { return };
-        if group.record.list.at(&own).is_some()
-            || group.joining.contains(&own)
-            || std::mem::replace(&mut founding.has_found_group, true)
-        {
+        let is_expected = group.record.list.at(&own).is_some() || group.joining.contains(&own);
+        if is_expected || founding.has_found_group {
             return;
         }
+        founding.has_found_group = true;
         self.awaited.clear();
         self.warning(format!("{by} belongs to a group. GROUP ADD {own} at its primary takes this server in"));
     }
 
-    /// A server looks for its group.
-    pub(crate) fn hello(&mut self, hello: Hello, group: Option<GroupId>) {
+    /// Handles the hello of a server that looks for its group.
+    pub(crate) fn handle_hello(&mut self, hello: Hello, group: Option<GroupId>) {
+        // A server that has a group must not count for the founding of another one.
         if group.is_some() {
             return;
         }
         match &mut self.role {
+            // A server cannot tell from a host name whether it is meant. Its own hello shows which address
+            // leads to it.
             Role::Founding(founding) if hello.process == self.process => {
                 founding.own = Some(hello.to).filter(|own| self.options.configured.contains(own));
             }
             Role::Founding(founding) => {
                 if let Some(from) = hello.from.clone().filter(|from| self.options.configured.contains(from)) {
                     founding.seen.insert(from, (hello, self.now));
-                    self.found();
+                    self.try_to_found();
                 }
             }
-            _ => self.greet(hello),
+            _ => self.send_welcome(hello),
         }
     }
 
-    /// The sender belongs to this group, or is about to.
-    fn greet(&mut self, hello: Hello) {
-        let Some((from, stored)) = hello.from.zip(self.stored.as_ref()) else { return };
+    /// Welcomes the sender of a hello, if the group lists it or `GROUP ADD` has named it.
+    fn send_welcome(&mut self, hello: Hello) {
+        let Some(from) = hello.from else { return };
+        let Some(stored) = &self.stored else { return };
         let Some(list) = self.newest_list().cloned() else { return };
         let id = match list.at(&from) {
             Some(member) => member.id,
+            // A new server gets its number only when it has caught up.
             None if self.joining.contains(&from) => MemberId(0),
             None => return,
         };
         let process = hello.process;
-        let (term, founders) = (stored.term, stored.founders.clone());
-        // Else the next hello comes soon.
+        let term = stored.term;
+        let founders = stored.founders.clone();
+        // A founder that welcomed others before its own `group.conf` was written could crash and forget the
+        // group that they have joined. The welcome need not be queued, because the next hello comes soon.
         if self.storage.is_settled() {
             self.send_to(from, Message::Welcome { process, id, term, list, founders });
         }
     }
 
-    /// This server belongs to a group. Without a part in the founding it has lost its data.
-    pub(crate) fn welcome(
+    /// Joins the group that has welcomed this server.
+    pub(crate) fn handle_welcome(
         &mut self,
         group: Option<GroupId>,
         id: MemberId,
@@ -138,25 +159,36 @@ impl Group {
         founders: Vec<(MemberId, u64)>,
     ) {
         let Role::Founding(Founding { own: Some(own), .. }) = &self.role else { return };
-        let (Some(group), own) = (group, own.clone()) else { return };
+        let own = own.clone();
+        let Some(group) = group else { return };
+        // Only the very process that took part in the founding is known to have lost nothing. Any other may
+        // stand in for a member whose disk is gone, so it joins as short. Otherwise:
+        // 1. A commits a write with B's acknowledgement. C lacks the write.
+        // 2. B returns with an empty disk, and A fails.
+        // 3. B elects C, and the write is lost.
         let founds = founders.contains(&(id, self.process));
-        self.notice(match founds {
-            true => format!("This member belongs to the new group {group}, as number {}", id.0),
-            false if id == MemberId(0) => format!("The group {group} takes this server in"),
-            false => {
-                format!("This member comes back to the group {group} without its data, and has no vote yet")
-            }
+        self.notice(if founds {
+            format!("This member belongs to the new group {group}, as number {}", id.0)
+        } else if id == MemberId(0) {
+            format!("The group {group} takes this server in")
+        } else {
+            format!("This member comes back to the group {group} without its data, and has no vote yet")
         });
         self.join(own, Record { group, term: Term(0), list }, id, !founds);
-        // Another one may ask this member first. The founder leads a term in which nobody has asked for votes.
-        self.change(|stored| (stored.term, stored.founders) = (term, founders));
+        self.update_stored(|stored| {
+            // The founder leads its term without any votes. A member that did not adopt that term could stand
+            // in it, and be elected as its second primary.
+            stored.term = term;
+            // This member may be the first to welcome another founder, which would otherwise join as short.
+            stored.founders = founders;
+        });
         self.role = Role::Replica(Replica::of(None));
         self.events.push_back(GroupEvent::Detach);
-        self.store();
+        self.start_store();
     }
 
-    /// Founds the group if that is this server's part.
-    fn found(&mut self) {
+    /// Founds the group, if all configured servers agree and this one is to be the first primary.
+    fn try_to_found(&mut self) {
         let configured = sorted(&self.options.configured);
         let Role::Founding(founding) = &self.role else { return };
         let Some(own) = founding.own.clone() else { return };
@@ -170,23 +202,28 @@ impl Group {
             .filter_map(|address| founding.seen.get(address))
             .map(|(hello, _)| hello)
             .collect();
+        // Servers with different lists could each choose another founder, and two groups would begin.
         let other = others.iter().find(|hello| hello.configured != configured);
-        if let Some(other) = other.filter(|_| configured.len() >= MEMBERS_MIN) {
+        if let Some(other) = other
+            && configured.len() >= MEMBERS_MIN
+        {
             let list = |addresses: &[Address]| {
                 addresses.iter().map(Address::to_string).collect::<Vec<_>>().join(" ")
             };
-            let (name, theirs, ours) =
-                (other.from.as_ref().map(Address::to_string), list(&other.configured), list(&configured));
+            let name = other.from.as_ref().map(Address::to_string);
+            let theirs = list(&other.configured);
+            let ours = list(&configured);
             return self.warn_once(format!(
                 "The group cannot begin: group-members is '{ours}' here, and '{theirs}' at {}",
                 name.unwrap_or_default()
             ));
         }
+        // A server that is silent may belong to the group already, and have its data.
         if !configured.iter().all(|address| is_fresh(&address)) {
             return;
         }
         if configured.len() < MEMBERS_MIN {
-            // With another server that has no group yet, this one has nothing to join.
+            // A short list is fine for joining an existing group. But none of these servers has one.
             return self.warn_once(
                 "Two members are no group: the failure of either would stop writes. Name three or five, one of which \
                  may run without clients on a small machine"
@@ -199,6 +236,7 @@ impl Group {
             .filter_map(|hello| hello.from.clone())
             .chain(self.has_data.then(|| own.clone()))
             .collect();
+        // The founder's dataset replaces all others. Which of several to destroy is the operator's decision.
         if with_data.len() > 1 {
             let names: Vec<String> = with_data.iter().map(Address::to_string).collect();
             return self.warn_once(format!(
@@ -206,6 +244,7 @@ impl Group {
                 names.join(" and ")
             ));
         }
+        // Every server computes the same founder: the one with data, or else the first of the sorted list.
         if with_data.first().or(configured.first()) != Some(&own) {
             return;
         }
@@ -215,18 +254,24 @@ impl Group {
             .iter()
             .filter_map(|hello| hello.from.as_ref().map(|from| (number(from), hello.process)))
             .collect();
-        let (high, low) = (u128::from(self.rng.next_u64()), u128::from(self.rng.next_u64()));
+        let high = u128::from(self.rng.next_u64());
+        let low = u128::from(self.rng.next_u64());
         let term = self.end.term.next();
         let record = Record { group: GroupId(high << 64 | low), term, list };
         let id = record.list.at(&own).expect("it is one of them").id;
         self.notice(format!("This member founds the group {}", record.group));
         self.join(own, record.clone(), id, false);
-        self.change(|stored| (stored.term, stored.vote, stored.founders) = (term, Some(id), founders));
-        self.role = Role::Primary(Leading::new(term, false, self.now));
+        self.update_stored(|stored| {
+            stored.term = term;
+            stored.vote = Some(id);
+            stored.founders = founders;
+        });
+        self.role = Role::Primary(PrimaryState::new(term, false, self.now));
         self.events.push_back(GroupEvent::Lead(record));
-        self.store();
+        self.start_store();
     }
 
+    /// Creates the first content of `group.conf`. `record` supplies the list until the stream brings one.
     fn join(&mut self, address: Address, record: Record, id: MemberId, is_short: bool) {
         self.stored = Some(Stored {
             group: record.group,
@@ -242,6 +287,6 @@ impl Group {
             recovers_in: None,
             records: vec![(record, 0, 0)],
         });
-        self.storage.change();
+        self.storage.mark_dirty();
     }
 }

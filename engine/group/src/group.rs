@@ -12,17 +12,19 @@ use crate::founding::Founding;
 use crate::lease::Promise;
 use crate::membership::Membership;
 use crate::message::MemberReport;
-use crate::primary::Leading;
-use crate::recovery::Remains;
+use crate::primary::PrimaryState;
+use crate::recovery::SurvivingLog;
 use crate::status::Contact;
 use crate::storage::Storage;
 use crate::{
     Address, Envelope, GroupId, Kept, LogEnd, Member, MemberId, MemberList, Message, Record, Stored, Term,
 };
 
+/// The settings of a member, from the server's configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupOptions {
-    /// `group-members`.
+    /// `group-members`: the addresses of the servers that found the group. Afterwards the list in the stream
+    /// counts.
     pub configured: Vec<Address>,
     /// `group-timeout`: how long a member waits for its primary before it stands for election.
     pub timeout: Nanos,
@@ -38,15 +40,16 @@ pub enum GroupEvent {
     },
     /// Replace `group.conf`. The answer is `stored` or `store_failed`.
     Store(String),
-    /// This member is the primary of this term: it takes the role, and writes the record as its first entry.
+    /// This member has been elected. Become the primary, and write the record as the opening of its term.
     Lead(Record),
     /// Write the record: the list of members changes.
     Write(Record),
-    /// Follow the stream of this primary. A position that the primary does not know is given up.
+    /// Replicate from this primary, and discard whatever part of the own stream it lacks.
     Follow(Address),
     /// No primary is known: neither follow a stream nor take writes.
     Detach,
-    /// Requests without an answer will not get one from this member: close their connections.
+    /// Close the connections of clients whose replies wait for a commit. The next primary may or may not have
+    /// their writes, so neither a success nor an error would be true.
     CloseUnanswered,
     Log {
         level: LogLevel,
@@ -57,54 +60,59 @@ pub enum GroupEvent {
 /// Whether this member may serve a request now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Service {
-    /// The member is the primary, and no other one can have committed anything.
+    /// The member is the primary and has a lease, so no other one can have committed anything.
     Serves,
-    /// The primary has not heard from a majority for a moment: requests wait.
+    /// The member is the primary, but has no lease at the moment or is handing over: requests wait.
     Waits,
     /// This member is not the primary.
     Replica,
 }
 
+/// One member's state in the protocol. See the crate's documentation for the calling contract.
 #[derive(Clone, Debug)]
 pub struct Group {
     pub(crate) options: GroupOptions,
     pub(crate) rng: ChaCha8Rng,
     pub(crate) now: Mono,
-    /// None before this server belongs to a group.
+    /// The content of `group.conf`, which may be ahead of the disk. `None` before this server belongs to a
+    /// group.
     pub(crate) stored: Option<Stored>,
     pub(crate) storage: Storage,
-    /// This member's data.
+    /// The end of the stream that this member has applied.
     pub(crate) end: LogEnd,
-    /// Up to where this member keeps what it has, as safely as `kept` says.
-    pub(crate) secured: u64,
+    /// The offset up to which this member has stored the stream, as safely as `kept` says.
+    pub(crate) durable_offset: u64,
     pub(crate) kept: Kept,
-    /// Whether there was any data at the start.
+    /// Whether the server had any keys when it started. This decides who founds a group.
     pub(crate) has_data: bool,
     pub(crate) role: Role,
     pub(crate) promise: Promise,
-    /// Elections in which this member has stood or voted since something was last committed.
+    /// The elections in which this member has stood or voted since something was last committed. Each doubles
+    /// the election timeout.
     pub(crate) failed_elections: u32,
-    /// Candidates that were answered, with their terms and what this member had then.
-    pub(crate) answered: BTreeMap<Address, (Term, LogEnd)>,
+    /// For each candidate whose pre-vote this member has answered: the term that it asked for, and the end of
+    /// this member's log in the answer. A vote in a recovery is checked against it.
+    pub(crate) pre_vote_answers: BTreeMap<Address, (Term, LogEnd)>,
     /// The end of what is known to be committed, in this member's own stream.
     pub(crate) committed: u64,
-    /// Random number of this process.
+    /// A random number that tells this process from earlier and later ones at the same address.
     pub(crate) process: u64,
     /// The sender of the message that is being handled, with its address, if this member knows it.
     pub(crate) sender: Option<(MemberId, Address)>,
-    /// The newest list of members that another one has told this one of.
-    pub(crate) heard_of: Option<Membership>,
+    /// The newest list of members that another member has reported. This member's own stream may end before
+    /// it.
+    pub(crate) reported_membership: Option<Membership>,
     /// Servers that `GROUP ADD` has named. They get the data first, and then their numbers.
     pub(crate) joining: Vec<Address>,
     /// The primary that this member has followed last.
     pub(crate) former_primary: Option<Address>,
-    /// This server has said that it is no member any more.
+    /// Whether this server has found out, and logged, that the group goes on without it.
     pub(crate) is_removed: bool,
-    /// What the primary knows of the others, if it says so.
+    /// What the primary's last heartbeat said about the members, for operators.
     pub(crate) reports: Option<Vec<MemberReport>>,
-    /// The other members as they have spoken to this one.
+    /// When each of the other members was last heard from, for operators.
     pub(crate) contacts: BTreeMap<Address, Contact>,
-    /// Members without which there is no primary.
+    /// The silent servers for which an election or the founding waits, for operators.
     pub(crate) awaited: Vec<Address>,
     last_warning: String,
     pub(crate) events: VecDeque<GroupEvent>,
@@ -112,33 +120,37 @@ pub struct Group {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Role {
-    /// Without a group: looks for the others.
+    /// The server has no group yet, and looks for the others.
     Founding(Founding),
     Replica(Replica),
-    /// Asks for votes.
+    /// The member stands for election.
     Candidate(Election),
-    Primary(Leading),
+    Primary(PrimaryState),
 }
 
+/// The state of a member that follows a primary, or waits to hear of one.
 #[derive(Clone, Debug)]
 pub(crate) struct Replica {
+    /// The primary of the current term, once a heartbeat has come from it.
     pub primary: Option<MemberId>,
-    /// The stream comes from the primary of this term, so that this member's data is a part of the primary's.
+    /// Whether the server has synchronised with that primary. Only then is this member's stream a prefix of
+    /// the primary's, so that an offset means the same bytes at both.
     pub is_streaming: bool,
-    /// The last offset that the primary was told.
-    pub told: u64,
-    pub told_at: Mono,
+    /// The last offset that this member has acknowledged to the primary.
+    pub acked_offset: u64,
+    pub acked_at: Mono,
 }
 
 impl Replica {
     pub fn of(primary: Option<MemberId>) -> Replica {
-        Replica { primary, is_streaming: false, told: 0, told_at: Mono(0) }
+        Replica { primary, is_streaming: false, acked_offset: 0, acked_at: Mono(0) }
     }
 }
 
 impl Group {
-    /// A member that has just started, with the content of its `group.conf` and the data that it has loaded. `kept` is
-    /// what the current configuration promises for what comes from now on.
+    /// Creates a member that has just started. `stored` is the content of its `group.conf`, and `end` the end
+    /// of the data that it has loaded. `kept` is what the current configuration guarantees for data from now
+    /// on.
     pub fn new(
         options: GroupOptions,
         stored: Option<Stored>,
@@ -158,16 +170,16 @@ impl Group {
             stored: None,
             storage: Storage::default(),
             end,
-            secured: 0,
+            durable_offset: 0,
             kept,
             has_data,
             role: Role::Founding(Founding::new(now)),
             failed_elections: 0,
-            answered: BTreeMap::new(),
+            pre_vote_answers: BTreeMap::new(),
             committed: 0,
             process,
             sender: None,
-            heard_of: None,
+            reported_membership: None,
             joining: Vec::new(),
             former_primary: None,
             is_removed: false,
@@ -183,6 +195,8 @@ impl Group {
         group
     }
 
+    /// Resumes from the `group.conf` of an earlier process. The member always starts as a replica, and is
+    /// short unless its data provably includes all that it has acknowledged.
     fn restart(&mut self, mut stored: Stored) {
         if let Some(term) = stored.take_back_impossible_term() {
             self.warning(format!(
@@ -191,12 +205,21 @@ impl Group {
                 term.0
             ));
         }
-        // A log may not say where it ends. Then it says nothing about what this member has acknowledged.
+        // A member that has lost an acknowledged write must not vote:
+        // 1. A commits a write with B's acknowledgement. C lacks the write.
+        // 2. B restarts without the write, and A fails.
+        // 3. B elects C, and the write is lost.
         let has_led_or_followed = stored.records.iter().any(|(record, ..)| record.term > Term(0));
         let is_whole = match (&stored.kept, stored.ended_at) {
+            // The data does not say where in the stream it ends, as after a rewrite of the append-only file
+            // as commands. Its end compares below every other, so this member would vote for any candidate.
             _ if has_led_or_followed && self.end.term == Term(0) => false,
+            // The process ended in an orderly way. Data that ends earlier is an older copy, such as a backup.
             (_, Some(end)) => self.end >= end,
+            // In the remaining cases the process crashed. It had synced all that it acknowledged.
             (Kept::Everything, None) => true,
+            // The operating system keeps unsynced writes unless the machine has restarted. An empty boot id
+            // means that this cannot be told.
             (Kept::WhileMachineRuns(boot), None) => {
                 !boot.is_empty() && matches!(&self.kept, Kept::WhileMachineRuns(now) if now == boot)
             }
@@ -206,13 +229,19 @@ impl Group {
             self.warning("This member may have lost writes: it has no vote until it has the primary's data");
             stored.is_short = true;
         }
-        // The former process may have promised for longer.
+        // Promises are not stored, so assume that the former process gave one just before it ended, under its
+        // own `group-timeout` if that was longer. Otherwise:
+        // 1. B answers a heartbeat, and A's lease rests on that promise.
+        // 2. B restarts at once and elects C, which commits a write.
+        // 3. A, whose lease still runs, answers a read with the old value.
         let until = self.now + self.options.timeout.max(Nanos::from_millis(stored.timeout_ms));
         self.promise = Promise::after_start(until);
         stored.timeout_ms = self.options.timeout.as_millis();
+        // The mark of an orderly end must not outlive this start. After a later crash it would vouch for data
+        // that lacks everything acknowledged from now on.
         stored.ended_at = None;
         stored.kept = self.kept.clone();
-        self.storage.change();
+        self.storage.mark_dirty();
         self.stored = Some(stored);
         self.role = Role::Replica(Replica::of(None));
         self.events.push_back(GroupEvent::Detach);
@@ -220,25 +249,31 @@ impl Group {
 
     // --- Input ---
 
-    /// A message from another member, or from a server that looks for its group.
+    /// Handles a message from another member, or from a server that looks for its group.
     pub fn receive(&mut self, envelope: Envelope, now: Mono) {
         self.now = now;
         let Envelope { group, from, address, is_short, message } = envelope;
         match message {
-            Message::Hello(hello) => return self.hello(hello, group),
+            Message::Hello(hello) => return self.handle_hello(hello, group),
+            // A welcome for an earlier process at this address may name a number and a list that are out of
+            // date.
             Message::Welcome { process, id, term, list, founders } if process == self.process => {
-                return self.welcome(group, id, term, list, founders);
+                return self.handle_welcome(group, id, term, list, founders);
             }
             _ => {}
         }
+        // An address may be reused by a member of another group, whose terms and offsets mean nothing here.
         if self.group().is_none() || group != self.group() {
             return;
         }
+        // This member sends its password to whatever address it answers. So the address in a message counts
+        // only if the configuration or the group has named it too.
         self.sender = address.filter(|address| self.knows(address)).map(|address| (from, address));
-        // This member learns the address of a new one from those that it knows.
         let Some(address) = self.address_of(from) else { return };
-        self.met(address.clone(), is_short);
+        self.record_contact(address.clone(), is_short);
         let latest = message.latest_term();
+        // Terms never go back. One wrong message with the largest term would spread to all members, and leave
+        // no term for another election.
         if !self.term().can_lead_to(latest) {
             return self.warn_once(format!(
                 "{address} names the term {}. This member is in term {}, and no group gets that far by elections: \
@@ -249,141 +284,162 @@ impl Group {
         }
         match message {
             Message::Hello(_) | Message::Welcome { .. } => {}
-            Message::PreVote { term, end } => self.asked(from, is_short, term, end),
+            Message::PreVote { term, end } => self.handle_pre_vote(from, is_short, term, end),
             Message::PreVoteReply { term, yes, own, end, past } => {
-                self.answered(from, is_short, term, yes, own, Remains { end, past });
+                self.handle_pre_vote_reply(from, is_short, term, yes, own, SurvivingLog { end, past });
             }
-            Message::RequestVote { term, end, reason } => self.vote_requested(from, term, end, reason),
-            Message::Vote { term } => self.voted(from, term),
-            Message::Outdated { term } => self.outdated(term),
+            Message::RequestVote { term, end, reason } => self.handle_vote_request(from, term, end, reason),
+            Message::Vote { term } => self.handle_vote(from, term),
+            Message::Outdated { term } => self.handle_outdated(term),
             Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
-                self.heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
+                self.handle_heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
                 self.reports = reports;
             }
-            Message::HeartbeatReply { term, round } => self.heard(from, is_short, term, round),
-            Message::Holds { term, offset } => self.holds(from, is_short, term, offset),
-            Message::RequestPlace { term } => self.place_requested(from, term),
-            Message::TakeOver(released) => self.take_over(from, released),
+            Message::HeartbeatReply { term, round } => {
+                self.handle_heartbeat_reply(from, is_short, term, round)
+            }
+            Message::Holds { term, offset } => self.handle_ack(from, is_short, term, offset),
+            Message::RequestPlace { term } => self.handle_failover_request(from, term),
+            Message::TakeOver(released) => self.handle_take_over(from, released),
         }
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due: hellos, the start or repetition of an election, heartbeats, and another
+    /// attempt to write `group.conf`.
     pub fn timeout(&mut self, now: Mono) {
         self.now = now;
         match &self.role {
             Role::Founding(_) => self.look_for_group(),
             Role::Replica(_) => self.watch_primary(),
             Role::Candidate(_) => self.advance_election(),
-            Role::Primary(_) => self.lead(),
+            Role::Primary(_) => self.tick_primary(),
         }
-        self.store();
+        self.start_store();
     }
 
+    /// The time at which to call [`Group::timeout`] next.
     pub fn poll_timeout(&self) -> Option<Mono> {
         let role = match &self.role {
             Role::Founding(founding) => Some(founding.next_hello),
-            Role::Replica(_) => Some(self.stands_at()),
+            Role::Replica(_) => Some(self.election_deadline()),
             Role::Candidate(election) => Some(election.retry_at),
-            Role::Primary(leading) => Some(leading.next_heartbeat),
+            Role::Primary(primary) => Some(primary.next_heartbeat),
         };
         soonest([role, self.storage.next_timeout()])
     }
 
-    /// This member's data ends here, and is kept as promised up to `secured`. To be called when either has changed, at
-    /// the end of a turn.
-    pub fn advanced(&mut self, end: LogEnd, secured: u64, now: Mono) {
+    /// Reports that this member has applied the stream up to `end`, and stored it up to `durable_offset`. The
+    /// server calls this at the end of a turn (a pass of its event loop) in which either has changed.
+    pub fn advanced(&mut self, end: LogEnd, durable_offset: u64, now: Mono) {
         self.now = now;
-        let is_new = (self.end, self.secured) != (end, secured);
+        let is_new = (self.end, self.durable_offset) != (end, durable_offset);
         self.end = end;
-        self.secured = secured;
+        self.durable_offset = durable_offset;
+        // The primary's own disk may be the last one that a commit waits for.
         if is_new {
             match &self.role {
-                Role::Primary(_) => self.count_committed(),
-                Role::Replica(_) => self.tell_primary(),
+                Role::Primary(_) => self.advance_commit(),
+                Role::Replica(_) => self.send_ack(),
                 Role::Founding(_) | Role::Candidate(_) => {}
             }
         }
-        self.store();
+        self.start_store();
     }
 
-    /// What the configuration promises to keep has changed.
+    /// Reports what the current configuration keeps in a crash. `group.conf` notes it, so that the next
+    /// process can tell whether it is short.
     pub fn keeps(&mut self, kept: Kept, now: Mono) {
         self.now = now;
         if self.kept != kept {
             self.kept = kept.clone();
-            self.change(|stored| stored.kept = kept);
+            self.update_stored(|stored| stored.kept = kept);
         }
-        self.store();
+        self.start_store();
     }
 
-    /// A record of the stream has been applied, or written by this primary: the bytes between these offsets.
+    /// Reports that a record has been applied, or written by this primary. It lies in the stream between
+    /// `begin` and `offset`. Its list of members is in force at once, as in Raft, and not only when it is
+    /// committed.
     pub fn recorded(&mut self, record: Record, begin: u64, offset: u64, now: Mono) {
         self.now = now;
         let before = self.list().cloned();
         let Some(stored) = self.stored.as_mut().filter(|stored| stored.group == record.group) else { return };
         self.end = LogEnd { term: record.term, offset };
-        if let Role::Primary(leading) = &mut self.role {
-            leading.record_written(offset);
+        if let Role::Primary(primary) = &mut self.role {
+            primary.record_written(offset);
         }
         if stored.recovers_in == Some(record.term)
             && let Some(member) = record.list.at(&stored.address)
         {
-            // All members have voted, each as the one copy of the data at its address.
+            // In a recovery, members vote by address, because they may have forgotten their latest number.
+            // The opening tells this member under which number its acknowledgements count.
             stored.id = member.id;
         }
         stored.remember(record, begin, offset);
-        self.storage.change();
+        self.storage.mark_dirty();
         self.forget_joined();
-        self.tell_change(before.as_ref());
+        self.log_list_change(before.as_ref());
         self.notice_removal();
-        self.store();
+        self.start_store();
     }
 
-    /// The stream of the primary has been joined: what this member has is a part of it.
+    /// Reports that the server has synchronised with the primary, so that its stream is a prefix of the
+    /// primary's.
     pub fn stream_joined(&mut self, now: Mono) {
         self.now = now;
         if let Role::Replica(replica) = &mut self.role {
             replica.is_streaming = true;
         }
-        self.tell_primary();
+        self.send_ack();
     }
 
-    /// The dataset of the primary has replaced this member's. `records` came with it.
+    /// Reports that a full synchronisation has replaced this member's dataset. `records` came with the new
+    /// one.
     pub fn dataset_replaced(&mut self, records: Vec<(Record, u64, u64)>, end: LogEnd, now: Mono) {
         self.now = now;
         self.end = end;
-        self.secured = 0;
+        // Both offsets described the old dataset. The new one is not on the disk yet, and may end in writes
+        // that are not committed.
+        self.durable_offset = 0;
         self.committed = 0;
-        self.change(|stored| {
-            // A member that has lost its disk may have been told an old number. The number of the copy that it has lost
-            // must not count again.
+        self.update_stored(|stored| {
+            // A short member takes the latest number of its address, so that only a number given *after* this
+            // dataset readmits it. Otherwise:
+            // 1. C has been renumbered from 3 to 4, and then loses its disk.
+            // 2. B, whose list is old, welcomes C as number 3.
+            // 3. C finds the committed record with number 4 in the dataset, and takes it for its readmission.
+            //    It votes under the number of the copy that it has lost.
             let newest = records.last().and_then(|(record, ..)| record.list.at(&stored.address));
-            if let Some(member) = newest.filter(|_| stored.is_short) {
+            if let Some(member) = newest
+                && stored.is_short
+            {
                 stored.id = member.id;
             }
             stored.records = records;
         });
-        self.store();
+        self.start_store();
     }
 
-    /// `group.conf` has been written.
+    /// Reports that `group.conf` has been written, and sends the messages that waited for it.
     pub fn stored(&mut self, now: Mono) {
         self.now = now;
         for (to, envelope) in self.storage.written() {
             self.events.push_back(GroupEvent::Send { to, envelope });
         }
-        self.store();
+        self.start_store();
     }
 
+    /// Reports that `group.conf` could not be written. The write is repeated after a delay.
     pub fn store_failed(&mut self, now: Mono) {
         self.storage.failed(now);
     }
 
-    /// The member ends in an orderly way, and everything up to `end` is on the disk.
+    /// Reports that the process ends in an orderly way, with everything up to `end` on the disk. The next
+    /// process is whole if it loads that much.
     pub fn ended(&mut self, end: LogEnd, now: Mono) {
         self.now = now;
-        self.change(|stored| stored.ended_at = Some(end));
-        self.store();
+        self.update_stored(|stored| stored.ended_at = Some(end));
+        self.start_store();
     }
 
     pub fn poll_event(&mut self) -> Option<GroupEvent> {
@@ -395,7 +451,7 @@ impl Group {
     /// Whether a request that arrived before `now` may be executed.
     pub fn service(&self, now: Mono) -> Service {
         match &self.role {
-            Role::Primary(leading) => leading.service(now),
+            Role::Primary(primary) => primary.service(now),
             Role::Founding(_) | Role::Replica(_) | Role::Candidate(_) => Service::Replica,
         }
     }
@@ -409,6 +465,7 @@ impl Group {
         matches!(self.role, Role::Primary(_))
     }
 
+    /// The primary of the current term, if this member knows it.
     pub fn primary(&self) -> Option<&Member> {
         let id = match &self.role {
             Role::Primary(_) => self.me(),
@@ -418,14 +475,17 @@ impl Group {
         self.list()?.get(id).or_else(|| self.newest_list()?.get(id))
     }
 
+    /// The list of members that is in force here: that of the last record in this member's own stream.
     pub fn list(&self) -> Option<&MemberList> {
         self.stored.as_ref()?.list_at(self.end)
     }
 
+    /// The latest records, each with the offsets at which it begins and ends.
     pub fn records(&self) -> &[(Record, u64, u64)] {
         self.stored.as_ref().map_or(&[], |stored| &stored.records)
     }
 
+    /// This member's number, or zero if it has none.
     pub fn me(&self) -> MemberId {
         self.stored.as_ref().map_or(MemberId(0), |stored| stored.id)
     }
@@ -438,31 +498,35 @@ impl Group {
         self.stored.as_ref().map_or(Term(0), |stored| stored.term)
     }
 
-    /// Whether `group.conf` holds everything that it has to.
+    /// Whether every change of `group.conf` has reached the disk.
     pub fn is_settled(&self) -> bool {
         self.storage.is_settled()
     }
 
+    /// Whether this member may lack something that it has acknowledged. A server without a group counts as
+    /// short.
     pub fn is_short(&self) -> bool {
         self.stored.as_ref().is_none_or(|stored| stored.is_short)
     }
 
     // --- What the files of this crate share ---
 
-    /// Whether this member's acknowledgements count although it is short, because all members have elected a primary
-    /// together.
-    pub(crate) fn recovers(&self) -> bool {
+    /// Whether this member has voted in a recovery in the current term, and is not whole again yet. Its
+    /// acknowledgements then count although it is short.
+    pub(crate) fn is_recovering(&self) -> bool {
         self.stored.as_ref().is_some_and(|stored| stored.recovers_in == Some(stored.term))
     }
 
-    pub(crate) fn change(&mut self, change: impl FnOnce(&mut Stored)) {
+    /// Changes the content of `group.conf` in memory. [`Group::start_store`] writes it.
+    pub(crate) fn update_stored(&mut self, change: impl FnOnce(&mut Stored)) {
         if let Some(stored) = &mut self.stored {
             change(stored);
-            self.storage.change();
+            self.storage.mark_dirty();
         }
     }
 
-    pub(crate) fn store(&mut self) {
+    /// Asks the server to write `group.conf`, if it has changed and no write is under way.
+    pub(crate) fn start_store(&mut self) {
         if let Some(stored) = &self.stored
             && self.storage.begin(self.now)
         {
@@ -470,16 +534,24 @@ impl Group {
         }
     }
 
-    /// Adopts a later term. The stream of an earlier primary is left first, so that nothing is acknowledged to it any
-    /// more.
-    pub(crate) fn adopt(&mut self, term: Term) {
+    /// Adopts a later term, and leaves the primary of the earlier one. A member that went on acknowledging to
+    /// that primary could help it commit a write that the new primary lacks.
+    pub(crate) fn adopt_term(&mut self, term: Term) {
         assert!(term > self.term(), "a term is never taken back");
-        self.change(|stored| (stored.term, stored.vote) = (term, None));
-        // The term may be heard of before its candidate's request for the vote arrives.
-        self.answered.retain(|_, (asked, _)| *asked >= term);
+        self.update_stored(|stored| {
+            stored.term = term;
+            stored.vote = None;
+        });
+        // Answers for the new term itself are kept. Otherwise a recovery could fail again and again:
+        // 1. B answers A's pre-vote for term 5.
+        // 2. A enters term 5, but its slow disk delays the request for votes. B learns of the term from
+        //    another message, and forgets its answer.
+        // 3. The request arrives, and B refuses it because it has no answer to compare.
+        self.pre_vote_answers.retain(|_, (asked, _)| *asked >= term);
         self.step_down();
     }
 
+    /// Leaves the current role, and becomes a replica that knows no primary.
     pub(crate) fn step_down(&mut self) {
         let was_primary = self.is_primary();
         let has_failed = matches!(&self.role, Role::Candidate(election) if election.has_requested_votes());
@@ -495,9 +567,12 @@ impl Group {
             Role::Replica(replica) => replica.primary,
             _ => None,
         };
+        // If this member is elected, it asks its former primary for the servers that `GROUP ADD` has named.
         if let Some(primary) = followed {
             self.former_primary = self.address_of(primary);
         }
+        // The stream of the former term must not go on: the log would change during the election that
+        // compares it.
         if was_primary || followed.is_some() {
             self.events.push_back(GroupEvent::Detach);
         }
@@ -505,12 +580,14 @@ impl Group {
     }
 
     pub(crate) fn envelope(&self, message: Message) -> Envelope {
+        // After a recovery no majority is whole, so nothing could ever be committed unless the
+        // acknowledgements of short members counted.
         let is_acknowledgement = matches!(message, Message::Holds { .. } | Message::HeartbeatReply { .. });
         Envelope {
             group: self.stored.as_ref().map(|stored| stored.group),
             from: self.me(),
             address: self.stored.as_ref().map(|stored| stored.address.clone()),
-            is_short: self.is_short() && !(is_acknowledgement && self.recovers()),
+            is_short: self.is_short() && !(is_acknowledgement && self.is_recovering()),
             message,
         }
     }
@@ -526,7 +603,8 @@ impl Group {
         }
     }
 
-    /// Sends a message that says something about what `group.conf` holds, when it holds it.
+    /// Sends a message once all changes of `group.conf` so far are on the disk. This is for votes and other
+    /// messages that a member must stand by after a crash.
     pub(crate) fn send_when_stored(&mut self, to: MemberId, message: Message) {
         if let Some(address) = self.address_of(to) {
             self.send_to_when_stored(address, message);
@@ -541,13 +619,15 @@ impl Group {
         self.storage.hold(to, envelope);
     }
 
+    /// The numbers of the other members, by the list in force.
     pub(crate) fn others(&self) -> Vec<MemberId> {
         let me = self.me();
-        let members = self.list().map(|list| list.members.iter().map(|member| member.id).collect::<Vec<_>>());
-        members.unwrap_or_default().into_iter().filter(|id| *id != me).collect()
+        let Some(list) = self.list() else { return Vec::new() };
+        list.members.iter().map(|member| member.id).filter(|id| *id != me).collect()
     }
 
-    /// A random part of a quarter of `group-timeout`, so that members do not all stand at once.
+    /// A random time below a quarter of `group-timeout`. Members that all stood at the same moment would each
+    /// vote for themselves, and nobody would win.
     pub(crate) fn jitter(&mut self) -> Nanos {
         Nanos(self.rng.next_u64() % (self.options.timeout.0 / 4).max(1))
     }
@@ -556,7 +636,8 @@ impl Group {
         Nanos((self.options.timeout.0 / 8).max(1))
     }
 
-    /// Logs a warning about a configuration, unless it was the last one.
+    /// Logs a warning unless it equals the previous one of this function, because its cause recurs with each
+    /// message.
     pub(crate) fn warn_once(&mut self, message: String) {
         if self.last_warning != message {
             self.last_warning.clone_from(&message);

@@ -1,5 +1,6 @@
-//! What holds for a member between two turns, from one turn to the next, and among the members. Tests and the simulator
-//! check it.
+//! The invariants of the protocol, which tests and the simulator check after each turn (a pass of a server's
+//! event loop). They compare a member's state with its state after the previous turn, and with what was seen
+//! of the other members. The text of each `ensure` is the rule, and the module that enforces it explains why.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +8,15 @@ use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 
 use crate::group::{Group, Role};
-use crate::primary::Leading;
+use crate::primary::PrimaryState;
 use crate::{Address, LogEnd, MemberId, MemberList, Message, Service, Stored, Term};
 
-/// What the checks remember of the members that they have seen, also across restarts. So it assumes disks that keep what
-/// they have synced, or lose everything.
+/// What the checks remember of each group, also across restarts. They assume disks that either keep what they
+/// have synced, or lose everything.
 #[derive(Clone, Default)]
 pub struct Observed(BTreeMap<u128, History>);
 
-/// Of one group.
+/// What has been observed of one group.
 #[derive(Clone, Default)]
 struct History {
     members: BTreeMap<Address, Snapshot>,
@@ -32,22 +33,23 @@ struct History {
 struct Snapshot {
     process: u64,
     id: MemberId,
+    /// The member's term, and its vote in that term.
     ballot: (Term, Option<MemberId>),
     /// The last ballot that was on the disk.
     durable: (Term, Option<MemberId>),
     end: LogEnd,
     committed: u64,
-    secured: u64,
-    told: u64,
+    durable_offset: u64,
+    acked_offset: u64,
     promised_until: Mono,
     promised_in: Option<Term>,
     lease_until: Mono,
     is_candidate: bool,
-    list_changed_at: u64,
+    last_record_end: u64,
 }
 
 impl Group {
-    /// To call after each turn. The error states the invariant that is violated.
+    /// Checks this member after a turn. The error states the invariant that is violated.
     pub fn check_invariants(&self, observed: &mut Observed) -> Checked {
         let Some(stored) = &self.stored else { return Ok(()) };
         let history = observed.0.entry(stored.group.0).or_default();
@@ -56,6 +58,8 @@ impl Group {
             history.members.insert(stored.address.clone(), after);
             return Ok(());
         };
+        // While `group.conf` is being written, the snapshot does not know what the disk has. The earlier
+        // ballot is still there.
         if last.process == after.process {
             after.durable = after.durable.max(last.durable);
         }
@@ -64,11 +68,11 @@ impl Group {
             return check_restart(self, &before, &after);
         }
         if before.ballot != after.ballot {
-            ensure(follows(after.ballot, before.ballot), "a member takes back neither a term nor a vote")?;
+            ensure(may_follow(after.ballot, before.ballot), "a member takes back neither a term nor a vote")?;
             check_vote(self, &before, &after, history)?;
         }
         match &self.role {
-            Role::Primary(leading) => check_primary(self, leading, &before, history),
+            Role::Primary(primary) => check_primary(self, primary, &before, history),
             Role::Replica(replica) if replica.is_streaming => check_replica(stored, &before, &after, history),
             Role::Replica(replica) if replica.primary.is_some() => ensure(
                 after.committed <= before.committed || after.ballot != before.ballot,
@@ -82,11 +86,16 @@ impl Group {
 impl Snapshot {
     fn of(group: &Group, stored: &Stored) -> Snapshot {
         let ballot = (stored.term, stored.vote);
-        let (told, lease_until, list_changed_at) = match &group.role {
-            Role::Replica(replica) => (replica.told, Mono(0), 0),
-            Role::Primary(leading) => (0, leading.lease_until, leading.changed_at),
-            _ => (0, Mono(0), 0),
+        let acked_offset = match &group.role {
+            Role::Replica(replica) => replica.acked_offset,
+            _ => 0,
         };
+        let primary = match &group.role {
+            Role::Primary(primary) => Some(primary),
+            _ => None,
+        };
+        let lease_until = primary.map_or(Mono(0), |primary| primary.lease_until);
+        let last_record_end = primary.map_or(0, |primary| primary.last_record_end);
         Snapshot {
             process: group.process,
             id: stored.id,
@@ -94,44 +103,49 @@ impl Snapshot {
             durable: if group.is_settled() { ballot } else { (Term(0), None) },
             end: group.end,
             committed: group.committed,
-            secured: group.secured,
-            told,
+            durable_offset: group.durable_offset,
+            acked_offset,
             promised_until: group.promise.until,
             promised_in: group.promise.last.map(|heartbeat| heartbeat.term),
             lease_until,
             is_candidate: matches!(group.role, Role::Candidate(_)),
-            list_changed_at,
+            last_record_end,
         }
     }
 }
 
-fn follows(later: (Term, Option<MemberId>), earlier: (Term, Option<MemberId>)) -> bool {
+/// Whether a member may go from the ballot `earlier` to `later`: to a later term, or to its first vote in the
+/// same term.
+fn may_follow(later: (Term, Option<MemberId>), earlier: (Term, Option<MemberId>)) -> bool {
     later.0 > earlier.0 || later == earlier || earlier == (later.0, None)
 }
 
-/// `before` is the former process at this address. A short member is bound by nothing that it did.
+/// Checks a new process against `before`, the former one at its address. A member that is short, or has
+/// another number, is bound by nothing that the former process did.
 fn check_restart(group: &Group, before: &Snapshot, after: &Snapshot) -> Checked {
     if group.is_short() || before.id != after.id {
         return Ok(());
     }
-    ensure(follows(after.ballot, before.durable), "a term and a vote outlast a restart")?;
+    ensure(may_follow(after.ballot, before.durable), "a term and a vote outlast a restart")?;
     ensure(
-        after.end.offset >= before.committed.min(before.secured),
+        after.end.offset >= before.committed.min(before.durable_offset),
         "a member that votes has all committed data that it has acknowledged",
     )?;
     ensure(after.promised_until > group.now, "a promise outlasts a restart")
 }
 
+/// Checks a member whose ballot has changed in this turn.
 fn check_vote(group: &Group, before: &Snapshot, after: &Snapshot, history: &mut History) -> Checked {
     let (term, Some(candidate)) = after.ballot else { return Ok(()) };
-    // Of a primary that was not seen, it is unknown whether it has handed over.
+    // A primary that was never observed may have handed over, so promises to it are not judged.
     let is_released = |term| history.handed_over.contains(&term) || !history.openings.contains_key(&term);
     let is_released = before.promised_in.into_iter().chain(after.promised_in).any(is_released);
     ensure(
         is_released || group.now >= before.promised_until,
         "a member does not vote while a lease counts on it",
     )?;
-    ensure(!group.is_short() || group.recovers(), "a short member votes only in an election by all")?;
+    ensure(!group.is_short() || group.is_recovering(), "a short member votes only in an election by all")?;
+    // The member has voted for itself. Its log is noted, to judge the votes that it gets.
     if candidate == after.id && (after.is_candidate || group.is_primary()) {
         history.candidates.insert((term, candidate), after.end);
         let has_asked =
@@ -145,28 +159,31 @@ fn check_vote(group: &Group, before: &Snapshot, after: &Snapshot, history: &mut 
     )?;
     let theirs = history.candidates.get(&(term, candidate));
     ensure(
-        group.recovers() || theirs.is_none_or(|end| *end >= before.end.min(after.end)),
+        group.is_recovering() || theirs.is_none_or(|end| *end >= before.end.min(after.end)),
         "a vote goes only to data that is not behind the voter's",
     )
 }
 
-fn check_primary(group: &Group, leading: &Leading, before: &Snapshot, history: &mut History) -> Checked {
-    let (Some(list), Some(opening)) = (group.list(), leading.opening) else { return Ok(()) };
-    let (me, term) = (group.me(), group.term());
-    if leading.successor.as_ref().is_some_and(|successor| successor.is_asked) {
+/// Checks a primary's records, commits and lease, as far as they have changed in this turn.
+fn check_primary(group: &Group, primary: &PrimaryState, before: &Snapshot, history: &mut History) -> Checked {
+    let Some(list) = group.list() else { return Ok(()) };
+    let Some(opening) = primary.opening_end else { return Ok(()) };
+    let me = group.me();
+    let term = group.term();
+    if primary.successor.as_ref().is_some_and(|successor| successor.is_asked) {
         history.handed_over.insert(term);
         ensure(group.service(group.now) != Service::Serves, "a primary that has handed over serves nobody")?;
     }
-    if leading.changed_at != before.list_changed_at {
+    if primary.last_record_end != before.last_record_end {
         history.openings.insert(term, opening);
         ensure(list.get(me).is_some(), "the primary is a member")?;
         let open =
             group.records().iter().filter(|(record, _, end)| record.term == term && *end > group.committed);
-        // The majorities of this turn may have been those of the former list.
+        // The other checks are skipped, because this turn may have counted majorities by the former list.
         return ensure(open.count() <= 1, "at most one change of the members is uncommitted");
     }
     if group.committed != before.committed {
-        let held = |id| if id == me { Some(&group.secured) } else { leading.holds.get(&id) };
+        let held = |id| if id == me { Some(&group.durable_offset) } else { primary.match_offsets.get(&id) };
         ensure(
             is_majority(list, |id| held(id) >= Some(&group.committed)),
             "a majority holds what is committed",
@@ -176,20 +193,21 @@ fn check_primary(group: &Group, leading: &Leading, before: &Snapshot, history: &
             "commits advance, from the term's first record on",
         )?;
     }
-    if leading.lease_until > before.lease_until.max(group.now) {
-        // A promise begins no sooner than its heartbeat was sent. Rounds before those in `sent` are not judged.
+    if primary.lease_until > before.lease_until.max(group.now) {
+        // A promise begins no sooner than its heartbeat was sent. Rounds before those in `sent_heartbeats`
+        // are not judged.
         let too_early =
-            leading.sent.iter().rfind(|(_, at)| *at + group.options.timeout < leading.lease_until);
-        let has_promised = |id| id == me || leading.heard.get(&id) > too_early.map(|(round, _)| round);
+            primary.sent_heartbeats.iter().rfind(|(_, at)| *at + group.options.timeout < primary.lease_until);
+        let has_promised = |id| id == me || primary.acked_rounds.get(&id) > too_early.map(|(round, _)| round);
         ensure(is_majority(list, has_promised), "a lease ends before the promises of a majority do")?;
     }
     Ok(())
 }
 
-/// A replica that follows the stream of its primary.
+/// Checks a replica that has synchronised with its primary.
 fn check_replica(stored: &Stored, before: &Snapshot, after: &Snapshot, history: &History) -> Checked {
     ensure(
-        after.told <= before.told.max(before.secured).max(after.secured),
+        after.acked_offset <= before.acked_offset.max(before.durable_offset).max(after.durable_offset),
         "a member acknowledges only what it keeps",
     )?;
     let opening = history.openings.get(&stored.term).filter(|_| after.end.term == stored.term);
@@ -198,9 +216,9 @@ fn check_replica(stored: &Stored, before: &Snapshot, after: &Snapshot, history: 
             || stored.records.last().is_some_and(|(record, ..)| record.term >= stored.term),
         "a replica that has committed data of a term has its first record",
     )?;
-    if stored.is_short && after.committed > before.committed && before.told > 0 {
+    if stored.is_short && after.committed > before.committed && before.acked_offset > 0 {
         let mut settled =
-            stored.records.iter().filter(|(.., end)| *end <= after.committed.min(before.secured));
+            stored.records.iter().filter(|(.., end)| *end <= after.committed.min(before.durable_offset));
         let has_number =
             settled.any(|(record, ..)| record.list.at(&stored.address).is_some_and(|it| it.id > stored.id));
         ensure(!has_number, "a member votes again once its new number is committed")?;

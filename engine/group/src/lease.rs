@@ -1,6 +1,11 @@
-//! Heartbeats and leases. A member that answers a heartbeat promises neither to vote nor to stand for `group-timeout`,
-//! by its own clock. When a majority has answered, the primary knows for a little less than that time, counted from
-//! when it *sent* the heartbeat, that there is no other primary. So it answers reads alone.
+//! Heartbeats, promises and leases, as a replica sees them.
+//!
+//! A member that answers a heartbeat promises neither to vote nor to stand for `group-timeout`, by its own
+//! clock. When a majority has answered, the primary knows that there is no other primary for a little less
+//! than that time, counted from when it *sent* the heartbeat. So it can answer reads alone. Without a lease:
+//!
+//! 1. The primary A is cut off. B and C elect B, which commits a write.
+//! 2. A has not noticed anything, and answers a read with the old value.
 
 use squall_clock::{Mono, Nanos};
 
@@ -8,46 +13,66 @@ use crate::group::{Group, GroupEvent, Replica, Role};
 use crate::message::{Released, VoteReason};
 use crate::{MemberId, Message, Term};
 
-/// What a member has promised to primaries.
+/// A member's latest promise to a primary, and the election timer that follows it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Promise {
+    /// The end of the promise. Before this time the member neither votes nor stands.
     pub until: Mono,
-    /// When the member stands if it hears nothing, some time after the end of the promise.
-    pub stands_at: Mono,
+    /// When the member stands for election if it hears nothing more.
+    pub election_deadline: Mono,
     /// The last heartbeat that was answered.
     pub(crate) last: Option<Released>,
 }
 
 impl Promise {
+    /// The promise that a new process assumes its predecessor to have given. No handover can release it.
     pub fn after_start(until: Mono) -> Promise {
-        Promise { until, stands_at: until, last: None }
+        Promise { until, election_deadline: until, last: None }
     }
 
-    /// The primary has given up the lease that rests on this promise.
+    /// Whether the primary has given up every lease that rests on this promise. A release covers only the
+    /// heartbeats up to its round. Otherwise:
+    ///
+    /// 1. A releases its lease and asks C to take over, but C's request for votes is delayed.
+    /// 2. A gives the handover up and sends new heartbeats. B's answer gives it a new lease.
+    /// 3. C's request reaches B with the old release. B elects C while A serves reads.
     pub fn is_released_by(&self, released: Released) -> bool {
         self.last.is_some_and(|last| last.term == released.term && last.round <= released.round)
     }
 }
 
-/// The part of `group-timeout` for which a lease is valid, if every clock is right to one per cent.
+/// How long a lease lasts. It is two per cent shorter than the promises, so that it ends first even if the
+/// primary's clock is one per cent slow and a replica's is one per cent fast.
 pub(crate) fn lease_duration(timeout: Nanos) -> Nanos {
     Nanos(timeout.0 / 100 * 98)
 }
 
 impl Group {
-    pub(crate) fn heartbeat(&mut self, from: MemberId, term: Term, round: u64, commit: u64, timeout: Nanos) {
+    /// Follows the sender of a heartbeat as the primary, renews the promise to it, and learns the committed
+    /// offset.
+    pub(crate) fn handle_heartbeat(
+        &mut self,
+        from: MemberId,
+        term: Term,
+        round: u64,
+        commit: u64,
+        timeout: Nanos,
+    ) {
+        // The sender has been deposed. A promise would renew its lease beside the new primary.
         if term < self.term() {
             return self.send(from, Message::Outdated { term: self.term() });
         }
         if term > self.term() {
-            self.adopt(term);
+            self.adopt_term(term);
         }
-        let known = match &self.role {
+        let is_known_primary = match &self.role {
             Role::Replica(replica) => replica.primary == Some(from),
+            // Another member leads this term, so this one's candidacy is over.
             Role::Candidate(_) => false,
+            // A term has one primary, so no healthy member sends this heartbeat.
             Role::Primary(_) | Role::Founding(_) => return,
         };
-        if !known {
+        if !is_known_primary {
             let Some(address) = self.address_of(from) else { return };
             self.role = Role::Replica(Replica::of(Some(from)));
             self.is_removed = false;
@@ -55,46 +80,58 @@ impl Group {
             self.notice(format!("The primary of term {} is {}", term.0, address));
             self.events.push_back(GroupEvent::Follow(address));
         }
+        // The primary computes its lease from its own `group-timeout`. If that is the longer one, the lease
+        // would outlast this member's promise. So a member with another value does not answer at all.
         if timeout != self.options.timeout {
-            // The lease would outlast the promise, or the promise the lease.
-            let (theirs, ours) = (timeout.as_millis(), self.options.timeout.as_millis());
-            // The primary is alive all the same.
-            self.promise.stands_at = self.now + self.options.timeout + self.jitter();
+            let theirs = timeout.as_millis();
+            let ours = self.options.timeout.as_millis();
+            // The primary is alive all the same, so there is no reason for an election.
+            self.promise.election_deadline = self.now + self.options.timeout + self.jitter();
             return self.warn_once(format!(
                 "group-timeout is {ours} here and {theirs} at the primary, which cannot count on this member"
             ));
         }
         let until = self.now + self.options.timeout;
-        let stands_at = until + self.jitter();
-        self.promise = Promise { until, stands_at, last: Some(Released { term, round }) };
+        let election_deadline = until + self.jitter();
+        self.promise = Promise { until, election_deadline, last: Some(Released { term, round }) };
+        // Heartbeats and the stream use different connections. The committed offset says nothing about this
+        // member's data until it has synchronised:
+        // 1. B has uncommitted writes of term 1 between the offsets 100 and 150.
+        // 2. C, the primary of term 2, lacks them, and commits other writes up to 160.
+        // 3. C's heartbeat reaches B first. B takes its own writes for committed and shows them to a
+        //    `READONLY` client, just before it discards them.
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
-            // Before this member follows the stream, the offset says nothing about its own data.
             let committed = commit.min(self.end.offset);
             if committed > self.committed {
-                (self.committed, self.failed_elections) = (committed, 0);
+                self.committed = committed;
+                self.failed_elections = 0;
             }
-            self.readmitted();
+            self.check_readmission();
         }
         self.send(from, Message::HeartbeatReply { term, round });
-        self.repeat_holds();
+        self.repeat_ack();
     }
 
-    /// A replica whose primary is silent stands for election.
+    /// Starts an election if the primary has been silent until the deadline.
     pub(crate) fn watch_primary(&mut self) {
-        let due = self.stands_at();
+        let due = self.election_deadline();
         if due > self.now {
             return;
         }
-        // The timer comes late to a process that was busy or stopped. What waits in its sockets is read first.
+        // A timer that fires this late shows that this process was busy or stopped, and heartbeats may be
+        // waiting in its sockets. It reads them first. Otherwise each long command would make a replica leave
+        // a healthy primary.
         if self.now.since(due) > self.heartbeat_period() {
             let pause = self.heartbeat_period();
-            self.promise.stands_at = self.now + pause + self.jitter();
+            self.promise.election_deadline = self.now + pause + self.jitter();
             return;
         }
-        self.ask_for_votes(VoteReason::Silence);
+        self.stand_for_election(VoteReason::Silence);
     }
 
-    pub(crate) fn stands_at(&self) -> Mono {
-        self.promise.stands_at.max(self.promise.until)
+    /// When this member stands for election. That is never during its promise, because a candidate votes for
+    /// itself.
+    pub(crate) fn election_deadline(&self) -> Mono {
+        self.promise.election_deadline.max(self.promise.until)
     }
 }

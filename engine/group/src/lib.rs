@@ -1,16 +1,51 @@
-//! A group: three, five or seven servers that elect their primary with a Raft-style protocol and lose no acknowledged
-//! write. [`Group`] is one member's part of it, as a state machine without input or output: leader election, commit, and
-//! the lease under which the primary (Raft's leader) serves reads.
+//! A group: three, five or seven servers that elect their primary with a Raft-style protocol and lose no
+//! acknowledged write. [`Group`] is one member's part of it, as a state machine without input or output.
 //!
-//! It differs from Raft in three ways:
-//! - The log is the ordinary replication stream, which this crate does not know. Only a [`Record`] in it names a term, and
-//!   each primary begins with one. So a [`LogEnd`] is the term of the last record and an offset.
-//! - A write is executed before it is committed, that is, held by a majority. Its reply waits.
-//! - Storage may be lost. A member that may lack something that it has acknowledged is **short**: it counts for nothing
-//!   until the group has given it a new number.
+//! # Terms
 //!
-//! The calling contract: after any call, poll events until there are none, then wait for input or for `poll_timeout`.
-//! Messages may be lost, doubled or late. `docs/groups-reference.md` states the guarantee and the rules behind it.
+//! - The **primary** is Raft's leader, and a **replica** is a follower. A **term** is the number of an
+//!   election, and has at most one primary.
+//! - The **stream** is the ordinary replication stream, which serves as Raft's log. This crate never sees its
+//!   bytes. It knows only **offsets**, which count them.
+//! - A **record** ([`Record`]) is an entry of the stream that names a term and the list of members. Each
+//!   primary begins its term with one, the **opening**, and writes another for each change of the list.
+//!   Writes carry no term, so a [`LogEnd`] is the term of the last record and an offset.
+//! - An offset is **committed** when a majority holds the stream up to it, including the current primary's
+//!   opening. Every later primary then has that part of the stream.
+//! - A member that answers a heartbeat gives a **promise** neither to vote nor to stand for election for
+//!   `group-timeout`. The promises of a majority give the primary a **lease**: a time in which no other
+//!   primary can be elected.
+//! - A member is **short** if it may lack something that it has acknowledged, for example after the loss of
+//!   its disk. Otherwise it is **whole**. A short member counts in no majority.
+//! - A member's **number** ([`MemberId`]) names one copy of the data. A short member becomes whole again
+//!   under a new number.
+//! - A **recovery**, or election by all, takes place when so many members are short that no majority is
+//!   whole.
+//!
+//! # The normal course
+//!
+//! 1. Servers without a group exchange hellos. When all of them agree, one founds the group and is its first
+//!    primary (`founding`).
+//! 2. The primary executes a write at once and appends it to the stream, but the server holds the reply back.
+//!    Replicas acknowledge what they have stored. When the write is committed, the reply leaves (`primary`).
+//! 3. The primary sends a heartbeat eight times in each `group-timeout`. The answers renew its lease, under
+//!    which it serves reads without asking anybody (`lease`).
+//! 4. When the heartbeats stop, a replica waits for the end of its promise, runs a pre-vote, and then asks
+//!    for votes in a new term. The winner writes its opening (`election`).
+//! 5. The former primary returns as a replica, and the server discards the part of its stream that the new
+//!    primary lacks.
+//!
+//! Raft assumes that storage is never lost. A group does not: `readmission` brings a short member back, and
+//! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
+//! `storage` keep `group.conf`, the file with a member's term and vote.
+//!
+//! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
+//! show what would happen *without* the rule beside which they stand.
+//!
+//! # Calling contract
+//!
+//! After any call, poll events until there are none, then wait for input or for `poll_timeout`. Messages may
+//! be lost, doubled or late. `docs/groups-reference.md` states the guarantees.
 #![forbid(unsafe_code)]
 
 mod election;

@@ -5,11 +5,12 @@ use std::str::FromStr;
 
 use squall_base::Address;
 
-/// The number of a member. It names one copy of the data: a member that loses its data gets another number, and no
-/// number is used twice.
+/// The number of a member. It names one copy of the data: a member that loses its data gets another number,
+/// and no number is used twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct MemberId(pub u32);
 
+/// An entry of the list of members.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Member {
     pub id: MemberId,
@@ -17,10 +18,10 @@ pub struct Member {
     pub address: Address,
 }
 
-/// Numbers beyond this one are refused, so that no later one overflows.
+/// A list whose next number is beyond this one is refused, so that counting on cannot overflow.
 const NUMBER_MAX: u32 = u32::MAX / 2;
 
-/// The members that elect the primary and that a write is counted at.
+/// The members among which majorities are counted, both for elections and for commits.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct MemberList {
     pub members: Vec<Member>,
@@ -42,15 +43,18 @@ impl MemberList {
         self.members.len() / 2 + 1
     }
 
+    /// The member with this number.
     pub fn get(&self, id: MemberId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
 
+    /// The member at this address.
     pub fn at(&self, address: &Address) -> Option<&Member> {
         self.members.iter().find(|member| member.address == *address)
     }
 
-    /// The list with another member at `address`, or without one. A new member gets the next number.
+    /// Returns the list with a member at `address` under the next number. It replaces a member that had the
+    /// address.
     pub fn with(&self, address: Address) -> MemberList {
         let mut list = self.without(&address);
         list.members.push(Member { id: self.next, address });
@@ -58,6 +62,7 @@ impl MemberList {
         list
     }
 
+    /// Returns the list without the member at `address`. Its number is not used again.
     pub fn without(&self, address: &Address) -> MemberList {
         let members = self.members.iter().filter(|member| member.address != *address).cloned().collect();
         MemberList { members, next: self.next }
@@ -82,6 +87,7 @@ impl FromStr for MemberList {
         let member = |part: &str| {
             let (id, address) = part.split_once('=').ok_or(())?;
             let id = MemberId(id.parse().map_err(|_| ())?);
+            // Such a number would later be given to a second member.
             if id >= next { Err(()) } else { Ok(Member { id, address: address.parse()? }) }
         };
         let members: Vec<Member> = parts.map(member).collect::<Result<_, ()>>()?;

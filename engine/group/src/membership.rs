@@ -1,8 +1,12 @@
-//! Which servers a member talks to. It knows them from its configuration, from the records of the stream, and from
-//! `GROUP ADD` at the primary. A message can claim to come from anywhere, so an address in it is never enough.
+//! Which servers a member talks to, and the commands that add and remove members.
 //!
-//! A member that was away, or that has lost the end of its data, may lack the newest list. The others tell it in their
-//! replies, on connections that it has opened itself to members that it knows.
+//! A member knows servers from its configuration, from the records of the stream, and from `GROUP ADD` at the
+//! primary. An address in a message is never enough: the sender can name any address, and the member would
+//! connect to it with its password.
+//!
+//! A member that was away, or that has lost the end of its data, may lack the newest list. So each member
+//! replies to every message with the newest list that it knows ([`Membership`]). Such a reply can be trusted,
+//! because it comes on a connection that the receiver has opened itself, to a server that it knows.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,10 +16,10 @@ use squall_clock::Mono;
 use crate::group::{Group, Role};
 use crate::{Address, MemberId, MemberList, Record, Term};
 
-/// Servers that `GROUP ADD` may name before they have joined.
+/// How many servers may be awaited at the same time.
 const JOINING_MAX: usize = 8;
 
-/// The reply to a message of a member: the newest list that the receiver knows.
+/// The newest list that a member knows. It is the reply to each message of another member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     pub record: Record,
@@ -26,13 +30,14 @@ pub struct Membership {
 }
 
 impl Membership {
-    fn age(&self) -> (Term, u64) {
+    /// The key by which the newer of two lists is found. As in [`crate::LogEnd`], the term counts first.
+    fn stream_order(&self) -> (Term, u64) {
         (self.record.term, self.begin)
     }
 }
 
 impl Group {
-    /// What this member answers to a message. None before it belongs to a group.
+    /// The reply to a message of another member. `None` before this server belongs to a group.
     pub fn membership(&self) -> Option<Membership> {
         let own = self.stored.as_ref()?.records.last();
         let own = own.map(|(record, begin, _)| Membership {
@@ -40,41 +45,52 @@ impl Group {
             begin: *begin,
             joining: vec![],
         });
-        let newest = own.into_iter().chain(self.heard_of.clone()).max_by_key(Membership::age)?;
+        let newest =
+            own.into_iter().chain(self.reported_membership.clone()).max_by_key(Membership::stream_order)?;
         Some(Membership { joining: self.joining.clone(), ..newest })
     }
 
-    /// A member at an address that this one knows has replied.
+    /// Handles the reply of the server at `by` to one of this member's messages.
     pub fn told(&mut self, by: &Address, told: Membership, now: Mono) {
         self.now = now;
         if self.group().is_none() {
-            return self.found_group(by, &told);
+            return self.handle_existing_group(by, &told);
         }
+        // The address may now belong to another group. And a list with an impossible term would count as the
+        // newest for ever.
         if self.group() != Some(told.record.group) || !self.term().can_lead_to(told.record.term) {
             return;
         }
         match &self.role {
+            // `GROUP ADD` is not in the stream, so a replica copies the awaited servers from its primary. It
+            // can then go on waiting for them if it is elected.
             Role::Replica(replica)
                 if replica.primary.and_then(|id| self.address_of(id)).as_ref() == Some(by) =>
             {
                 self.joining.clone_from(&told.joining);
             }
-            // The former primary may have been told of a server just before its planned failover.
+            // The former primary may have got a `GROUP ADD` just before its handover. Its list is read only
+            // once, so that it cannot undo a later `GROUP REMOVE`.
             Role::Candidate(_) | Role::Primary(_) if self.former_primary.as_ref() == Some(by) => {
                 self.former_primary = None;
-                told.joining.iter().for_each(|address| self.await_server(address.clone()));
+                for address in &told.joining {
+                    self.await_server(address.clone());
+                }
             }
             _ => {}
         }
         self.joining.truncate(JOINING_MAX);
-        if self.membership().is_some_and(|known| known.age() < told.age()) {
-            self.heard_of = Some(told);
+        // Replies come from members of any age. An older list must not replace a newer one, or a removed
+        // member would count in a recovery again.
+        if self.membership().is_some_and(|known| known.stream_order() < told.stream_order()) {
+            self.reported_membership = Some(told);
         }
         self.forget_joined();
         self.notice_removal();
     }
 
-    /// The newest list of members that this one has heard of. Its own data may end before that record.
+    /// The newest list of members in `group.conf` or in a reply. Unlike the list in force ([`Group::list`]),
+    /// its record may lie beyond the end of this member's data.
     pub(crate) fn newest_list(&self) -> Option<&MemberList> {
         let own = self
             .stored
@@ -82,22 +98,29 @@ impl Group {
             .records
             .last()
             .map(|(record, begin, _)| (record.term, *begin, &record.list));
-        let heard = self.heard_of.as_ref().map(|heard| (heard.record.term, heard.begin, &heard.record.list));
+        let heard = self
+            .reported_membership
+            .as_ref()
+            .map(|heard| (heard.record.term, heard.begin, &heard.record.list));
         own.into_iter().chain(heard).max_by_key(|(term, begin, _)| (*term, *begin)).map(|(.., list)| list)
     }
 
-    /// The address of a member. This member's own list may be older than the other one, or end in a change that the
-    /// group has given up. The other one can still get this member's vote and become its primary.
+    /// The address of a member: from the list in force, or else from the message that is being handled. The
+    /// list alone is not enough:
+    ///
+    /// 1. The primary A is cut off, and removes B. The record reaches nobody.
+    /// 2. B and C elect B.
+    /// 3. A returns. Its list lacks B, so it would ignore B's heartbeats and never follow it.
     pub(crate) fn address_of(&self, id: MemberId) -> Option<Address> {
         let listed = self.list().and_then(|list| list.get(id)).map(|member| &member.address);
         let sender = self.sender.as_ref().filter(|(sender, _)| *sender == id).map(|(_, address)| address);
         listed.or(sender).cloned()
     }
 
-    /// Whether this member may talk to a server there.
+    /// Whether the configuration or the group has named this address, so that this member may connect to it.
     pub(crate) fn knows(&self, address: &Address) -> bool {
         let records = self.stored.iter().flat_map(|stored| &stored.records).map(|(record, ..)| record);
-        let heard = self.heard_of.as_ref().map(|heard| &heard.record);
+        let heard = self.reported_membership.as_ref().map(|heard| &heard.record);
         self.options.configured.contains(address)
             || self.joining.contains(address)
             || records.chain(heard).any(|record| record.list.at(address).is_some())
@@ -108,7 +131,8 @@ impl Group {
         self.stored.as_ref().map(|stored| &stored.address)
     }
 
-    /// The other members, by the list that is in force and by the newest one.
+    /// The addresses of the other members, both in the list in force and in the newest one. An ordinary
+    /// election counts by the first, and a recovery by the second.
     pub(crate) fn peers(&self) -> Vec<Address> {
         let lists = self.list().into_iter().chain(self.newest_list());
         let addresses = lists.flat_map(|list| &list.members).map(|member| &member.address);
@@ -124,7 +148,8 @@ impl Group {
         &self.joining
     }
 
-    /// Takes a server into the group, at the primary. It gets the data first, and then a number.
+    /// `GROUP ADD`: makes the primary await a server. The server gets the data first, and enters the list
+    /// only when it has caught up (see `readmit`).
     pub fn add(&mut self, address: Address, now: Mono) -> Result<(), &'static str> {
         self.now = now;
         let list = self.list().ok_or("this server belongs to no group")?;
@@ -142,7 +167,7 @@ impl Group {
         Ok(())
     }
 
-    /// Takes a member out of the group, at the primary. It must not be this one.
+    /// `GROUP REMOVE`: makes the primary take another member out of the list, or stop awaiting a server.
     pub fn remove(&mut self, address: &Address, now: Mono) -> Result<(), &'static str> {
         self.now = now;
         let list = self.list().cloned().ok_or("this server belongs to no group")?;
@@ -155,6 +180,8 @@ impl Group {
         if !self.may_change_members() {
             return Err("only the primary changes the members, one at a time");
         }
+        // The lease always counts the primary as one of the majority. Outside the list, it would hold a lease
+        // with one promise too few.
         if member.id == self.me() {
             return Err("hand the primary's place over first: FAILOVER");
         }
@@ -169,7 +196,7 @@ impl Group {
         self.forget_joined();
     }
 
-    /// Servers that are in the list now are not awaited any more.
+    /// Stops awaiting the servers that are in the list now.
     pub(crate) fn forget_joined(&mut self) {
         let Some(list) = self.newest_list().cloned() else { return };
         self.joining.retain(|address| list.at(address).is_none());

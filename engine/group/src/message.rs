@@ -1,4 +1,4 @@
-//! The messages between members, and the words in which `REPLCONF GROUP` carries them. Every message stands for itself:
+//! The messages between members, and their encoding as arguments of `REPLCONF GROUP`. Messages go one way:
 //! the answer to one is another message, on the answering member's own connection.
 //!
 //! ```text
@@ -12,58 +12,52 @@ use crate::{Address, GroupId, LogEnd, MemberId, MemberList, Past, Term};
 /// A message with what is known of its sender.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Envelope {
-    /// None before the sender belongs to a group.
+    /// The sender's group. `None` before it belongs to one.
     pub group: Option<GroupId>,
     pub from: MemberId,
-    /// The sender's address, for receivers whose list of members is older than the sender.
+    /// The sender's address, for receivers whose list of members lacks the sender.
     pub address: Option<Address>,
     /// The sender may lack something that it has acknowledged.
     pub is_short: bool,
     pub message: Message,
 }
 
+/// A message of the protocol.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Message {
-    /// From a server without a group: what its configuration says, and how much data it has.
+    /// A server without a group looks for one.
     Hello(Hello),
-    /// The answer of a member: the sender of the hello belongs to its group.
+    /// A member answers a hello: its sender belongs to this group.
     Welcome {
-        /// Of the hello.
+        /// The process that sent the hello.
         process: u64,
+        /// The receiver's number, or zero for a server that is only awaited.
         id: MemberId,
-        /// The receiver stands in a later term only.
+        /// The sender's term, which the receiver adopts.
         term: Term,
         list: MemberList,
-        /// The members that took part in the founding, with the numbers of their processes: they have not lost
-        /// anything.
+        /// The members that took part in the founding, with the numbers of their processes: they have not
+        /// lost anything.
         founders: Vec<(MemberId, u64)>,
     },
-    /// Would you vote for me in this term?
-    PreVote {
-        term: Term,
-        end: LogEnd,
-    },
+    /// A candidate, whose log ends at `end`, asks whether the receiver would vote for it in `term`.
+    PreVote { term: Term, end: LogEnd },
+    /// The answer to the pre-vote for `term`.
     PreVoteReply {
         term: Term,
         yes: bool,
-        /// The sender's own term and data.
+        /// The sender's current term. `end` and `past` describe the sender's log, for a recovery.
         own: Term,
         end: LogEnd,
         past: Past,
     },
-    RequestVote {
-        term: Term,
-        end: LogEnd,
-        reason: VoteReason,
-    },
-    Vote {
-        term: Term,
-    },
-    /// The receiver's term is over.
-    Outdated {
-        term: Term,
-    },
-    /// From the primary, many times a second. `round` counts them.
+    /// A candidate, whose log ends at `end`, has entered `term` and asks for the receiver's vote.
+    RequestVote { term: Term, end: LogEnd, reason: VoteReason },
+    /// The sender votes for the receiver.
+    Vote { term: Term },
+    /// The receiver's term is over: the sender has reached `term`.
+    Outdated { term: Term },
+    /// The primary asks for a promise. `round` numbers the heartbeats of its term.
     Heartbeat {
         term: Term,
         round: u64,
@@ -73,19 +67,13 @@ pub enum Message {
         /// What the primary knows of the members that answer it. Some releases do not say it.
         reports: Option<Vec<MemberReport>>,
     },
-    HeartbeatReply {
-        term: Term,
-        round: u64,
-    },
-    /// The sender has this term's stream up to here, as safely as it promises to keep it.
-    Holds {
-        term: Term,
-        offset: u64,
-    },
+    /// The sender has answered this heartbeat with a promise.
+    HeartbeatReply { term: Term, round: u64 },
+    /// An acknowledgement: the sender has stored this term's stream up to `offset`, as safely as its
+    /// configuration says.
+    Holds { term: Term, offset: u64 },
     /// An operator wants the sender to be the primary.
-    RequestPlace {
-        term: Term,
-    },
+    RequestPlace { term: Term },
     /// The primary wants the receiver to stand at once (Raft's TimeoutNow).
     TakeOver(Released),
 }
@@ -104,12 +92,14 @@ pub struct MemberReport {
 pub enum VoteReason {
     /// The primary is silent.
     Silence,
-    /// The primary has given its lease up: a voter that has answered none of its heartbeats after this one is free.
+    /// The primary has given its lease up: a voter that has answered none of its heartbeats after this one is
+    /// free.
     Released(Released),
     /// Too many members are short, and all have answered.
     Recovery,
 }
 
+/// What a server without a group says about itself.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Hello {
     /// A random number of the sender's process.
@@ -123,7 +113,8 @@ pub struct Hello {
     pub has_data: bool,
 }
 
-/// The last heartbeat of a primary before a planned failover.
+/// Names a heartbeat. In a handover it is the primary's last one: the promises for it, and for all earlier
+/// ones, are released.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Released {
     pub term: Term,
@@ -144,7 +135,7 @@ impl Envelope {
         words
     }
 
-    /// None for words that are no message of this protocol.
+    /// Parses the words after `REPLCONF GROUP`. Returns `None` if they are no message of this protocol.
     pub fn parse<'a>(words: impl IntoIterator<Item = &'a [u8]>) -> Option<Envelope> {
         let mut words = Words(words.into_iter());
         let group = match words.text()? {
@@ -267,7 +258,8 @@ impl Message {
                 past: Past(words.pairs(|term| Some(Term(term)))?),
             },
             "REQUESTVOTE" => {
-                let (term, end) = (words.term()?, words.end()?);
+                let term = words.term()?;
+                let end = words.end()?;
                 let reason = match words.text() {
                     None => VoteReason::Silence,
                     Some("RECOVERY") => VoteReason::Recovery,
@@ -297,7 +289,8 @@ impl Message {
     }
 }
 
-/// `2:1000:1,3:900:0`: numbers, offsets, and whether they vote.
+/// Parses the reports of a heartbeat, such as `2:1000:1,3:900:0`: each member's number, its offset, and
+/// whether it votes.
 fn reports(text: &str) -> Option<Vec<MemberReport>> {
     let report = |text: &str| {
         let mut parts = text.splitn(3, ':');
@@ -307,10 +300,13 @@ fn reports(text: &str) -> Option<Vec<MemberReport>> {
     text.split(',').filter(|text| !text.is_empty()).map(report).collect()
 }
 
+/// Encodes pairs as `1:20,2:30`.
 fn joined<T>(pairs: &[(T, u64)], first: impl Fn(&T) -> u64) -> String {
     pairs.iter().map(|(one, other)| format!("{}:{other}", first(one))).collect::<Vec<_>>().join(",")
 }
 
+/// The remaining words of a message. Each method takes the next ones, and returns `None` if they are missing
+/// or invalid.
 struct Words<I>(I);
 
 impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
@@ -334,7 +330,7 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
         self.text().map(|word| word == "1")
     }
 
-    /// `1:20,2:30`
+    /// Parses pairs such as `1:20,2:30`.
     fn pairs<T>(&mut self, first: impl Fn(u64) -> Option<T>) -> Option<Vec<(T, u64)>> {
         let pair = |text: &str| {
             let (one, other) = text.split_once(':')?;

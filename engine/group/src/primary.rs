@@ -1,4 +1,9 @@
-//! The primary: its lease, the commit offset, membership changes, and planned failover (Raft's leadership transfer).
+//! The primary: its lease, the committed offset, changes of the list of members, and the handover (a planned
+//! failover, Raft's leadership transfer). The replica's side of acknowledgements and handovers is here too.
+//!
+//! In a handover the primary stops serving and waits until its successor has the whole stream. Then it gives
+//! its lease up, which releases the others from their promises, and tells the successor to stand at once. If
+//! the deadline passes without a new term, the primary goes on.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,32 +14,36 @@ use crate::lease::lease_duration;
 use crate::message::{Released, VoteReason};
 use crate::{Address, MemberId, MemberList, Message, Record, Term};
 
-/// Heartbeats whose answers can still make a lease.
+/// How many of the latest heartbeats are remembered. An answer to an older one makes no lease.
 const HEARTBEATS_REMEMBERED: usize = 32;
 
-/// Where no member can keep writes, the primary changes at most this often.
+/// The least time between two handovers for a failing disk. If all disks are full, the role would otherwise
+/// go round without a pause.
 const RESIGNATION_PERIOD: Nanos = Nanos::from_secs(5);
 
+/// The state of a primary, for one term.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leading {
+pub(crate) struct PrimaryState {
     term: Term,
-    /// Elected by all members, because too many were short: until all have the first record, only all make a majority.
-    pub(crate) by_all: bool,
-    /// The end of this term's first record. Nothing is committed before it is.
-    pub(crate) opening: Option<u64>,
-    /// The end of the latest record with another list of members.
-    pub(crate) changed_at: u64,
-    /// How far each of the others has this term's stream.
-    pub(crate) holds: BTreeMap<MemberId, u64>,
+    /// Whether this primary was elected in a recovery, and not all members have its opening yet.
+    pub(crate) is_recovery: bool,
+    /// The offset after this term's opening, once the server has written it.
+    pub(crate) opening_end: Option<u64>,
+    /// The offset after the latest record, which is the opening or a change of the list.
+    pub(crate) last_record_end: u64,
+    /// How far each whole member has acknowledged this term's stream (Raft's `matchIndex`).
+    pub(crate) match_offsets: BTreeMap<MemberId, u64>,
+    /// The number of the latest heartbeat.
     round: u64,
     pub(crate) next_heartbeat: Mono,
-    /// When the latest heartbeats were sent.
-    pub(crate) sent: VecDeque<(u64, Mono)>,
-    /// The last heartbeat that each of the others has answered.
-    pub(crate) heard: BTreeMap<MemberId, u64>,
+    /// The rounds of the latest heartbeats, and when each was sent.
+    pub(crate) sent_heartbeats: VecDeque<(u64, Mono)>,
+    /// The latest round that each whole member has answered.
+    pub(crate) acked_rounds: BTreeMap<MemberId, u64>,
     pub(crate) lease_until: Mono,
-    /// The member that takes over, once it has everything.
+    /// The member that is to take over, during a handover.
     pub(crate) successor: Option<Successor>,
+    /// When this member was elected.
     pub(crate) since: Mono,
     /// When the primary may next step down of its own accord.
     resigns_at: Mono,
@@ -43,87 +52,105 @@ pub(crate) struct Leading {
 #[derive(Clone, Debug)]
 pub(crate) struct Successor {
     id: MemberId,
-    /// The successor has been asked, and no heartbeat is sent any more.
+    /// Whether the primary has given its lease up and told the successor to stand.
     pub(crate) is_asked: bool,
+    /// When the primary gives the handover up, and serves again.
     deadline: Mono,
 }
 
-impl Leading {
-    pub fn new(term: Term, by_all: bool, now: Mono) -> Leading {
-        Leading {
+impl PrimaryState {
+    pub fn new(term: Term, is_recovery: bool, now: Mono) -> PrimaryState {
+        PrimaryState {
             term,
-            by_all,
+            is_recovery,
             next_heartbeat: now,
             lease_until: now,
             since: now,
             resigns_at: now + RESIGNATION_PERIOD,
-            ..Leading::default()
+            ..PrimaryState::default()
         }
     }
 
     pub fn record_written(&mut self, offset: u64) {
-        self.opening.get_or_insert(offset);
-        self.changed_at = offset;
+        self.opening_end.get_or_insert(offset);
+        self.last_record_end = offset;
     }
 
     pub fn has_lease(&self, now: Mono) -> bool {
         now < self.lease_until
     }
 
+    /// Requests wait without a lease, since another primary may exist. They also wait during a handover, so
+    /// that the successor can reach the end of the stream.
     pub fn service(&self, now: Mono) -> Service {
-        match self.successor.is_none() && self.has_lease(now) {
-            true => Service::Serves,
-            false => Service::Waits,
-        }
+        if self.successor.is_none() && self.has_lease(now) { Service::Serves } else { Service::Waits }
     }
 
-    /// A lease follows from the latest heartbeat that a majority has answered, this member included.
+    /// Extends the lease by the latest heartbeat that a majority has answered, this member included.
     fn renew_lease(&mut self, me: MemberId, list: &MemberList, timeout: Nanos) {
         let others = list.members.iter().filter(|member| member.id != me);
         let mut answered: Vec<u64> =
-            others.map(|member| self.heard.get(&member.id).copied().unwrap_or(0)).collect();
+            others.map(|member| self.acked_rounds.get(&member.id).copied().unwrap_or(0)).collect();
         answered.sort_unstable_by(|a, b| b.cmp(a));
+        // The primary itself is one of the majority, so it needs `majority - 1` others. The slowest of those
+        // is at index `majority - 2`. A list of one member needs no other.
         let Some(wanted) = list.majority().checked_sub(2) else {
-            return self.lease_until = self.lease_until.max(self.next_heartbeat + timeout);
+            self.lease_until = self.lease_until.max(self.next_heartbeat + timeout);
+            return;
         };
         let round = answered.get(wanted).copied().unwrap_or(0);
-        if let Some((_, sent_at)) = self.sent.iter().find(|(number, _)| *number == round) {
+        // The lease counts from when the heartbeat was sent, because no promise began before that. Counted
+        // from the answer's arrival, it would outlast the promise by as long as the answer was delayed.
+        if let Some((_, sent_at)) = self.sent_heartbeats.iter().find(|(number, _)| *number == round) {
             self.lease_until = self.lease_until.max(*sent_at + lease_duration(timeout));
         }
     }
 }
 
 impl Group {
-    /// Sends heartbeats, and notices that the majority is gone.
-    pub(crate) fn lead(&mut self) {
-        let (period, timeout, now) = (self.heartbeat_period(), self.options.timeout, self.now);
-        let Role::Primary(leading) = &mut self.role else { unreachable!("only a primary sends heartbeats") };
-        if now < leading.next_heartbeat {
+    /// Sends the next heartbeat when it is due. Before that, it ends a handover that took too long, and steps
+    /// down if the majority is gone.
+    pub(crate) fn tick_primary(&mut self) {
+        let period = self.heartbeat_period();
+        let timeout = self.options.timeout;
+        let now = self.now;
+        let Role::Primary(primary) = &mut self.role else { unreachable!("only a primary sends heartbeats") };
+        if now < primary.next_heartbeat {
             return;
         }
-        leading.next_heartbeat = now + period;
-        if leading.successor.as_ref().is_some_and(|successor| successor.deadline <= now) {
-            leading.successor = None;
-            leading.lease_until = now;
+        primary.next_heartbeat = now + period;
+        // Requests wait during a handover. Without the deadline, a successor that has failed would stop the
+        // group for good.
+        if primary.successor.as_ref().is_some_and(|successor| successor.deadline <= now) {
+            primary.successor = None;
+            // The lease may have ended long ago, with the release. The check below counts from now, so that
+            // the members have time to answer new heartbeats.
+            primary.lease_until = now;
             self.warning("No member has taken over: this one goes on as the primary");
         }
-        let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
-        if now >= leading.lease_until + timeout && leading.successor.is_none() {
-            // Others may hear this member although it does not hear them. Its heartbeats would prevent an election.
+        let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };
+        // A primary that has had no lease for a whole `group-timeout` steps down. Otherwise:
+        // 1. A's messages still reach B and C, but theirs do not reach A. So A can serve nothing.
+        // 2. B and C renew their promises with each heartbeat, and never elect another primary.
+        if now >= primary.lease_until + timeout && primary.successor.is_none() {
             self.warning("This member has lost the majority of its group");
             self.step_down();
-            self.promise.stands_at = now + self.jitter();
+            self.promise.election_deadline = now + self.jitter();
             return;
         }
-        if leading.successor.as_ref().is_some_and(|successor| successor.is_asked) {
+        // Another heartbeat would get new promises, which the release does not cover, and their givers would
+        // refuse the successor.
+        if primary.successor.as_ref().is_some_and(|successor| successor.is_asked) {
             return;
         }
-        leading.round += 1;
-        leading.sent.push_back((leading.round, now));
-        if leading.sent.len() > HEARTBEATS_REMEMBERED {
-            leading.sent.pop_front();
+        primary.round += 1;
+        primary.sent_heartbeats.push_back((primary.round, now));
+        if primary.sent_heartbeats.len() > HEARTBEATS_REMEMBERED {
+            primary.sent_heartbeats.pop_front();
         }
-        let (term, round, committed) = (leading.term, leading.round, self.committed);
+        let term = primary.term;
+        let round = primary.round;
+        let committed = self.committed;
         let reports = Some(self.watch_members());
         let message = Message::Heartbeat { term, round, committed, timeout_ms: timeout.as_millis(), reports };
         for member in self.others() {
@@ -134,92 +161,136 @@ impl Group {
         }
     }
 
-    pub(crate) fn heard(&mut self, from: MemberId, is_short: bool, term: Term, round: u64) {
-        let (me, timeout) = (self.me(), self.options.timeout);
+    /// Counts a member's promise towards the lease.
+    pub(crate) fn handle_heartbeat_reply(&mut self, from: MemberId, is_short: bool, term: Term, round: u64) {
+        let me = self.me();
+        let timeout = self.options.timeout;
+        // The answers of a short member make no lease, because it may have forgotten a later term:
+        // 1. C elects B in term 2, while A, the primary of term 1, is cut off.
+        // 2. C loses its disk, rejoins through A, and answers A's heartbeats.
+        // 3. A has a lease, and serves reads that miss B's writes.
         let is_voter = |list: &&MemberList| !is_short && list.get(from).is_some();
         let Some(list) = self.list().filter(is_voter).cloned() else { return };
-        if let Role::Primary(leading) = &mut self.role
-            && leading.term == term
-            && round <= leading.round
+        // Rounds begin anew in each term, so an answer of another term would be taken for a promise that was
+        // never given. A round that was never sent would hide the member's real answers, since the highest
+        // one counts.
+        if let Role::Primary(primary) = &mut self.role
+            && primary.term == term
+            && round <= primary.round
         {
-            let last = leading.heard.entry(from).or_default();
+            let last = primary.acked_rounds.entry(from).or_default();
             *last = round.max(*last);
-            leading.renew_lease(me, &list, timeout);
+            primary.renew_lease(me, &list, timeout);
         }
     }
 
-    /// A member has this term's stream up to `offset`.
-    pub(crate) fn holds(&mut self, from: MemberId, is_short: bool, term: Term, offset: u64) {
+    /// Handles a member's acknowledgement that it has stored this term's stream up to `offset`.
+    pub(crate) fn handle_ack(&mut self, from: MemberId, is_short: bool, term: Term, offset: u64) {
         let is_member = self.list().is_some_and(|list| list.get(from).is_some());
+        // An acknowledgement of another term is about other bytes:
+        // 1. B acknowledges offset 150 to A in term 1, and the message is delayed.
+        // 2. A discards that part of its stream in term 2, and writes other bytes there as the primary of
+        //    term 3.
+        // 3. The message arrives, and A commits a write that only A has.
+        //
+        // No healthy member acknowledges more than the primary has written.
         if !self.is_primary() || term != self.term() || offset > self.end.offset {
             return;
         }
         self.note_offset(from, offset);
-        // A server that joins has no number, or one that is no longer in the list.
+        // A short member, or a server that is joining, commits nothing. Its progress only shows when it can
+        // be given a number.
         if is_short || !is_member {
             return self.readmit(from, offset);
         }
-        if let Role::Primary(leading) = &mut self.role {
-            let last = leading.holds.entry(from).or_default();
+        if let Role::Primary(primary) = &mut self.role {
+            let last = primary.match_offsets.entry(from).or_default();
             *last = offset.max(*last);
         }
-        self.count_committed();
+        self.advance_commit();
         self.transfer_leadership();
     }
 
-    /// Committed is what a majority of the newest list has, once that includes this term's first record. What earlier
-    /// terms have written is committed by the record behind it.
-    pub(crate) fn count_committed(&mut self) {
-        let (me, secured) = (self.me(), self.secured);
+    /// Advances the committed offset to what a majority of the list in force has stored.
+    pub(crate) fn advance_commit(&mut self) {
+        let me = self.me();
+        let durable_offset = self.durable_offset;
         let Some(list) = self.list().cloned() else { return };
-        let Role::Primary(leading) = &self.role else { return };
-        let held = |id: MemberId| match id == me {
-            true => secured,
-            false => leading.holds.get(&id).copied().unwrap_or(0),
+        let Role::Primary(primary) = &self.role else { return };
+        let held = |id: MemberId| {
+            if id == me { durable_offset } else { primary.match_offsets.get(&id).copied().unwrap_or(0) }
         };
         let mut ends: Vec<u64> = list.members.iter().map(|member| held(member.id)).collect();
         ends.sort_unstable_by(|a, b| b.cmp(a));
-        let needed = if leading.by_all { ends.len() } else { list.majority() };
+        // After a recovery, the members may remember different lists and numbers. They all have to get the
+        // opening, which settles both, before majorities count again.
+        let needed = if primary.is_recovery { ends.len() } else { list.majority() };
         let reached = ends[needed - 1];
-        if leading.opening.is_some_and(|opening| reached >= opening) && reached > self.committed {
-            // Only now has the election been of use.
-            (self.committed, self.failed_elections) = (reached, 0);
-            if let Role::Primary(leading) = &mut self.role
-                && std::mem::take(&mut leading.by_all)
+        // What earlier terms wrote is committed only together with this term's opening (figure 8 of the Raft
+        // paper). Otherwise:
+        // 1. A writes x in term 1. B is elected in term 2 and writes its opening. Neither reaches another
+        //    member.
+        // 2. A is elected in term 3 and copies x to C, but not yet its own opening. It takes x for committed.
+        // 3. A fails. B's log ends in term 2 and C's in term 1, so C elects B, and x is discarded.
+        if primary.opening_end.is_some_and(|opening_end| reached >= opening_end) && reached > self.committed {
+            self.committed = reached;
+            // The election timeout is reset only by a commit. A primary that is deposed before its first
+            // commit shows that the timeout is still too short.
+            self.failed_elections = 0;
+            if let Role::Primary(primary) = &mut self.role
+                && std::mem::take(&mut primary.is_recovery)
             {
                 self.notice("All members have elected this one together, and have its data");
-                self.change(|stored| (stored.is_short, stored.recovers_in) = (false, None));
+                self.update_stored(|stored| {
+                    stored.is_short = false;
+                    stored.recovers_in = None;
+                });
             }
         }
     }
 
-    /// Whether the list of members may change: one change at a time, and none before this primary's first record is
-    /// committed. Else two majorities could exist that have no member in common.
+    /// Whether this member is the primary, and may write another list of members now.
+    ///
+    /// The latest record has to be committed first. Two lists that differ in one member have no disjoint
+    /// majorities, but lists that are further apart do:
+    ///
+    /// 1. The primary A adds D and then E, and is cut off with them. They are three of five.
+    /// 2. B and C have neither change, and elect B as two of three. Both primaries commit writes.
+    ///
+    /// That includes the opening, because an earlier primary may have left a change behind:
+    ///
+    /// 1. In a group of A, B, C and D, the primary A adds E. Only E gets the record.
+    /// 2. B is elected, removes A at once, and commits writes with C, as two of three.
+    /// 3. A is elected by D and E, as three of five, and lacks those writes.
+    ///
+    /// During a handover the list stays as it is, because a record would leave the successor behind.
     pub fn may_change_members(&self) -> bool {
         match &self.role {
-            Role::Primary(leading) => {
-                leading.opening.is_some()
-                    && leading.successor.is_none()
-                    && self.committed >= leading.changed_at
+            Role::Primary(primary) => {
+                primary.opening_end.is_some()
+                    && primary.successor.is_none()
+                    && self.committed >= primary.last_record_end
             }
             _ => false,
         }
     }
 
+    /// Asks the server to write a record with a new list of members.
     pub(crate) fn write_list(&mut self, list: MemberList) {
         assert!(self.may_change_members(), "asked by the caller");
         let group = self.group().expect("a primary has a group");
-        if let Role::Primary(leading) = &mut self.role {
-            // Until the record is in the stream.
-            leading.changed_at = u64::MAX;
+        if let Role::Primary(primary) = &mut self.role {
+            // The record's offset is not known until the server has written it. No second change may begin
+            // meanwhile.
+            primary.last_record_end = u64::MAX;
         }
         self.events.push_back(GroupEvent::Write(Record { group, term: self.term(), list }));
     }
 
     // --- Planned failover ---
 
-    /// Begins a planned failover to a member that has everything, or to this one of them. Requests wait until then, but
-    /// not beyond the returned time.
+    /// Begins a handover to the member at `to`, or else to the one that has acknowledged most. Requests wait
+    /// until it is done, but not beyond the returned deadline.
     pub fn give_up(
         &mut self,
         to: Option<&Address>,
@@ -228,32 +299,33 @@ impl Group {
     ) -> Result<Mono, &'static str> {
         self.now = now;
         let list = self.list().cloned().ok_or("this server belongs to no group")?;
-        let Role::Primary(leading) = &self.role else { return Err("this member is not the primary") };
+        let Role::Primary(primary) = &self.role else { return Err("this member is not the primary") };
         let others = list.members.iter().filter(|member| member.id != self.me());
         let wanted = others.filter(|member| to.is_none_or(|to| member.address == *to)).collect::<Vec<_>>();
         if wanted.is_empty() {
             return Err("no other member has this address");
         }
         let candidates = wanted.into_iter().filter(|member| !self.is_silent(&member.address));
-        let held = candidates.filter_map(|member| Some((member, *leading.holds.get(&member.id)?)));
-        // Of members that have the same, one that has just spoken is alive.
+        let held = candidates.filter_map(|member| Some((member, *primary.match_offsets.get(&member.id)?)));
+        // Among members with equal offsets, the one that was heard from last is the most likely to be alive.
         let furthest = held.max_by_key(|(member, offset)| (*offset, self.spoke_at(&member.address)));
-        let id = furthest.ok_or("no such member follows the stream, and answers")?.0.id;
-        let Role::Primary(leading) = &mut self.role else { unreachable!("looked at above") };
+        let (member, _) = furthest.ok_or("no such member follows the stream, and answers")?;
+        let id = member.id;
+        let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };
         let deadline = now + timeout.unwrap_or(Nanos(self.options.timeout.0 * 2));
-        leading.successor = Some(Successor { id, is_asked: false, deadline });
+        primary.successor = Some(Successor { id, is_asked: false, deadline });
         self.transfer_leadership();
         Ok(deadline)
     }
 
-    /// This primary cannot keep writes, and fails over to a member that may.
+    /// Reports that this primary's disk takes no writes. It hands over to another member, whose disk may.
     pub fn resign(&mut self, now: Mono) {
         self.now = now;
-        let Role::Primary(leading) = &mut self.role else { return };
-        if leading.successor.is_some() || now < leading.resigns_at {
+        let Role::Primary(primary) = &mut self.role else { return };
+        if primary.successor.is_some() || now < primary.resigns_at {
             return;
         }
-        leading.resigns_at = now + RESIGNATION_PERIOD;
+        primary.resigns_at = now + RESIGNATION_PERIOD;
         match self.give_up(None, None, now) {
             Ok(_) => self.warning("This primary's disk takes no writes: another member takes over"),
             Err(reason) => {
@@ -264,23 +336,29 @@ impl Group {
         }
     }
 
+    /// Tells the successor to stand, once it has the whole stream. Before that, members that are further
+    /// ahead would refuse their votes.
     fn transfer_leadership(&mut self) {
         let end = self.end.offset;
-        let Role::Primary(leading) = &mut self.role else { return };
-        let has_all = |id: &MemberId| leading.holds.get(id).is_some_and(|offset| *offset >= end);
-        let Some(successor) = leading.successor.as_mut().filter(|it| !it.is_asked && has_all(&it.id)) else {
+        let Role::Primary(primary) = &mut self.role else { return };
+        let has_all = |id: &MemberId| primary.match_offsets.get(id).is_some_and(|offset| *offset >= end);
+        let Some(successor) = &mut primary.successor else { return };
+        if successor.is_asked || !has_all(&successor.id) {
             return;
-        };
+        }
         successor.is_asked = true;
         let id = successor.id;
-        // Answers to earlier heartbeats are still on their way. The promises in them are released now, and make no lease.
-        leading.sent.clear();
-        leading.lease_until = self.now;
-        let released = Released { term: leading.term, round: leading.round };
+        // The lease ends here, and answers to the released heartbeats must not make another:
+        // 1. B's answer to round 7 is delayed. A releases round 7, and tells C to stand.
+        // 2. A's deadline passes and it goes on. Then the answer arrives, and gives A a lease.
+        // 3. B, which is released from that promise, elects C while A serves reads.
+        primary.sent_heartbeats.clear();
+        primary.lease_until = self.now;
+        let released = Released { term: primary.term, round: primary.round };
         self.send(id, Message::TakeOver(released));
     }
 
-    /// At a replica: asks the primary for a planned failover to this member.
+    /// Asks the primary to hand over to this replica.
     pub fn request_place(&mut self, now: Mono) -> Result<(), &'static str> {
         self.now = now;
         let term = self.term();
@@ -289,50 +367,68 @@ impl Group {
             Role::Primary(_) => return Err("this member is the primary already"),
             Role::Founding(_) | Role::Candidate(_) => None,
         };
-        self.send(
-            primary.ok_or("no primary is known: the group is about to elect one")?,
-            Message::RequestPlace { term },
-        );
+        let primary = primary.ok_or("no primary is known: the group is about to elect one")?;
+        self.send(primary, Message::RequestPlace { term });
         Ok(())
     }
 
-    pub(crate) fn place_requested(&mut self, from: MemberId, term: Term) {
-        let Some(address) = self.address_of(from).filter(|_| term == self.term()) else { return };
+    /// Begins a handover to the replica that has asked for one.
+    pub(crate) fn handle_failover_request(&mut self, from: MemberId, term: Term) {
+        // A delayed request was meant for the primary of another term, and must not depose this one.
+        if term != self.term() {
+            return;
+        }
+        let Some(address) = self.address_of(from) else { return };
         if let Err(reason) = self.give_up(Some(&address), None, self.now) {
             self.warning(format!("{address} cannot take over: {reason}"));
         }
     }
 
-    pub(crate) fn take_over(&mut self, from: MemberId, released: Released) {
+    /// Stands for election at once, if this member's current primary has chosen it as its successor.
+    pub(crate) fn handle_take_over(&mut self, from: MemberId, released: Released) {
         let follows = matches!(&self.role, Role::Replica(replica) if replica.primary == Some(from));
-        // The primary may not know yet that this member has lost data. Its own vote would count for data that is gone.
+        // A short member refuses, because without a pre-vote nothing else would stop it:
+        // 1. A commits a write with B's acknowledgement. C lacks the write.
+        // 2. B restarts without the write. A does not know that yet, and hands over to B.
+        // 3. B wins with its own vote and C's, and the write is lost.
         if follows && released.term == self.term() && !self.is_short() {
             self.notice("The primary hands its place over to this member");
-            self.ask_for_votes(VoteReason::Released(released));
+            self.stand_for_election(VoteReason::Released(released));
         }
     }
 
     // --- At a replica ---
 
-    /// Tells the primary how far this member has its stream, if that is news.
-    pub(crate) fn tell_primary(&mut self) {
-        let (secured, now, term) = (self.secured, self.now, self.term());
+    /// Acknowledges to the primary how far this member has stored its stream, if that is news.
+    ///
+    /// What is merely applied does not count: the primary would commit a write that this member loses in a
+    /// crash after which it still counts as whole.
+    pub(crate) fn send_ack(&mut self) {
+        let durable_offset = self.durable_offset;
+        let now = self.now;
+        let term = self.term();
         let Role::Replica(replica) = &mut self.role else { return };
-        let Some(primary) = replica.primary.filter(|_| replica.is_streaming && secured > replica.told) else {
+        let Some(primary) = replica.primary else { return };
+        // Before this member has synchronised, its offset may count bytes that the primary does not have.
+        if !replica.is_streaming || durable_offset <= replica.acked_offset {
             return;
-        };
-        (replica.told, replica.told_at) = (secured, now);
-        self.send_when_stored(primary, Message::Holds { term, offset: secured });
+        }
+        replica.acked_offset = durable_offset;
+        replica.acked_at = now;
+        // The term and the records have to be on the disk first. A member that forgot the term in a crash
+        // could follow a deposed primary again, and discard what it has acknowledged here.
+        self.send_when_stored(primary, Message::Holds { term, offset: durable_offset });
     }
 
-    /// The last message may have been lost.
-    pub(crate) fn repeat_holds(&mut self) {
+    /// Repeats the last acknowledgement, at most once in a heartbeat period. If it was lost and no further
+    /// write came, the reply to the last write would wait for ever.
+    pub(crate) fn repeat_ack(&mut self) {
         let period = self.heartbeat_period();
         if let Role::Replica(replica) = &mut self.role
-            && self.now.since(replica.told_at) >= period
+            && self.now.since(replica.acked_at) >= period
         {
-            replica.told = 0;
-            self.tell_primary();
+            replica.acked_offset = 0;
+            self.send_ack();
         }
     }
 }

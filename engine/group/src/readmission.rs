@@ -1,46 +1,69 @@
-//! Members that have lost data. Such a member counts for nothing: it neither votes nor stands, and what it holds makes
-//! no majority. The primary brings it in sync and gives it a new number. When that record is committed without its
-//! help, and it has the record, it counts again. Being in sync alone is not enough: the member may have voted in this
-//! term before, and does not know it.
+//! How a short member becomes whole again, and how a new server gets its number.
+//!
+//! The primary brings the member in sync, and then writes a list in which it has a new number. When that
+//! record is committed without the member's help, and the member has stored it, the member counts again.
+//! Being in sync is not enough, because the member has also forgotten its votes:
+//!
+//! 1. C elects B in term 2, while A, the primary of term 1, is cut off. B and C commit writes.
+//! 2. C loses its disk, and synchronises with A, which knows nothing of term 2.
+//! 3. C counts again. A and C are a majority that lacks the writes of term 2.
+//!
+//! With the rule, A needs B to commit the new number, and B refuses because it is in a later term.
 
 use crate::MemberId;
 use crate::group::{Group, Role};
 
 impl Group {
-    /// At the primary: a short member has the stream up to `offset`.
+    /// Makes this primary give a new number to a short member, or an awaited server, that has the stream up
+    /// to `offset`.
     pub(crate) fn readmit(&mut self, from: MemberId, offset: u64) {
+        // The server has to catch up first. A new member may enlarge the majority, and writes that needed its
+        // acknowledgement would wait until it had loaded everything. A member repeats its acknowledgement, so
+        // a change that is not allowed now is made later.
         if offset < self.committed || !self.may_change_members() {
             return;
         }
         let Some(list) = self.list() else { return };
         let joining = self.sender.as_ref().map(|(_, address)| address);
         let joining = joining.filter(|address| self.joining.contains(address));
+        // A short member goes on acknowledging under its old number. Once the list lacks that number, nothing
+        // is found here, so the member is renumbered only once.
         if let Some(address) = list.get(from).map(|member| &member.address).or(joining).cloned() {
             let list = list.with(address);
             self.write_list(list);
         }
     }
 
-    /// At the member: whether its new number is committed.
-    pub(crate) fn readmitted(&mut self) {
+    /// Makes this replica take its new number, and become whole, once the record with that number is
+    /// committed and stored here.
+    pub(crate) fn check_readmission(&mut self) {
         let Some(stored) = &self.stored else { return };
+        // A whole member needs a new number only if it was removed and added again.
         if !stored.is_short && self.list().is_none_or(|list| list.get(stored.id).is_some()) {
             return;
         }
         let Role::Replica(_) = &self.role else { return };
         let own = &stored.address;
-        let (committed, secured) = (self.committed, self.secured);
+        let committed = self.committed;
+        let durable_offset = self.durable_offset;
+        // Numbers only grow, so a higher one at this address is the new one. The record must be stored here
+        // too: with it, this member has every write that its lost copy can have helped to commit.
         let given = stored.records.iter().find_map(|(record, _, end)| {
             let member = record.list.at(own).filter(|member| member.id > stored.id)?;
-            (*end <= committed && *end <= secured).then_some(member.id)
+            (*end <= committed && *end <= durable_offset).then_some(member.id)
         });
-        // The members that have elected a primary together all count from its first record on.
+        // After a recovery the members keep their numbers. They are whole once its opening is committed.
         let opening = stored.records.iter().find(|(record, ..)| Some(record.term) == stored.recovers_in);
-        let recovered = opening.filter(|(_, _, end)| *end <= committed && *end <= secured).map(|_| stored.id);
+        let recovered =
+            opening.filter(|(_, _, end)| *end <= committed && *end <= durable_offset).map(|_| stored.id);
         if let Some(id) = given.or(recovered) {
             self.notice(format!("This member has all data again, and votes as number {}", id.0));
-            self.change(|stored| (stored.id, stored.is_short, stored.recovers_in) = (id, false, None));
-            self.store();
+            self.update_stored(|stored| {
+                stored.id = id;
+                stored.is_short = false;
+                stored.recovers_in = None;
+            });
+            self.start_store();
         }
     }
 }

@@ -9,8 +9,9 @@ use crate::MemberList;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash)]
 pub struct Term(pub u64);
 
-/// How far a term may be ahead of a member's own. A member that was away for ten years, while the others held elections
-/// without a pause, is no further behind. A message with a later term is none of a healthy member.
+/// How far a term in a message may be ahead of a member's own. A member that was away for years, while the
+/// others held elections without a pause, is no further behind. So a later term cannot come from a healthy
+/// member.
 const TERMS_AHEAD_MAX: u64 = 1 << 32;
 
 impl Term {
@@ -19,27 +20,30 @@ impl Term {
         Term(self.0.saturating_add(1))
     }
 
-    /// Whether a member in this term may have to adopt `other`.
+    /// Whether elections can plausibly have led from this term to `other`.
     pub fn can_lead_to(self, other: Term) -> bool {
         other.0 <= self.0.saturating_add(TERMS_AHEAD_MAX)
     }
 }
 
-/// Names one group for good.
+/// A random number that the founder draws, and that identifies the group for good.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct GroupId(pub u128);
 
-/// How far a member's data goes. Terms are compared first: a long end of an earlier term, which was never committed, is
-/// behind a shorter history of a later one.
+/// The end of a member's log. Terms are compared first, because offsets alone would lose writes:
+///
+/// 1. A, the primary of term 1, is cut off and writes up to offset 500. None of it is committed.
+/// 2. B is elected in term 2, commits other writes up to offset 200 with C, and fails.
+/// 3. A returns with the higher offset. C elects it, and discards the committed writes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash)]
 pub struct LogEnd {
-    /// Of the last record that was applied.
+    /// The term of the last record that was applied.
     pub term: Term,
     pub offset: u64,
 }
 
-/// An entry of the stream: the first one of a term, or a changed list of members. It is one argument of `REPLCONF
-/// GETACK`, which other servers take for a question.
+/// An entry of the stream: the opening of a term, or a changed list of members. It travels as the argument of
+/// `REPLCONF GETACK`, so a replica outside the group merely answers with an acknowledgement.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Record {
     pub group: GroupId,

@@ -1,12 +1,13 @@
-//! What an operator may know of a group: which members answer, how far they have the stream, whether they vote, and for
-//! whom the group waits. The primary knows it, and its heartbeats tell the others. Each change is one line in the log.
+//! What an operator may know of a group: which members answer, how far they have the stream, whether they
+//! vote, and for whom the group waits. The primary knows it, and its heartbeats tell the others. Each change
+//! is one line in the log.
 
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
 use crate::{Address, Member, MemberId, MemberList, MemberReport};
 
-/// A member as this one knows it.
+/// A member's state, as far as the reporting member knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberStatus {
     pub member: Member,
@@ -15,33 +16,35 @@ pub struct MemberStatus {
     pub offset: Option<u64>,
 }
 
+/// Whether a member answers the primary, and votes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberState {
-    /// It answers the primary, and votes.
+    /// The member answers the primary, and votes.
     Online,
-    /// It answers, and has no vote until it has all data.
+    /// The member answers, but is short.
     WithoutVote,
-    /// It does not answer the primary.
+    /// The member does not answer the primary.
     Silent,
-    /// This member knows no primary, or one that does not say it.
+    /// The reporting member knows no primary, or one whose heartbeats carry no reports.
     Unknown,
 }
 
-/// What another member has said last.
+/// When another member was last heard from, and what it said about itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contact {
     at: Mono,
     is_short: bool,
-    /// How far it has this primary's stream.
+    /// How far the member has acknowledged this primary's stream.
     offset: u64,
-    /// The log says that it does not answer.
+    /// Whether the log has said that the member does not answer.
     is_missed: bool,
 }
 
 impl Group {
     /// The members, as far as this one knows them.
     pub fn members(&self) -> Vec<MemberStatus> {
-        let (me, primary) = (self.me(), self.primary().map(|member| member.id));
+        let me = self.me();
+        let primary = self.primary().map(|member| member.id);
         let status = |member: &Member| {
             let (state, offset) = match self.report_of(member) {
                 _ if member.id == me && self.is_short() => (MemberState::WithoutVote, Some(self.end.offset)),
@@ -59,7 +62,7 @@ impl Group {
         self.list().into_iter().flat_map(|list| &list.members).map(status).collect()
     }
 
-    /// Members without which there is no primary.
+    /// The silent servers for which an election or the founding waits.
     pub fn awaited(&self) -> &[Address] {
         &self.awaited
     }
@@ -69,14 +72,18 @@ impl Group {
         self.is_removed
     }
 
+    /// What is known of a member that answers: first-hand at the primary, and from its heartbeats at a
+    /// replica.
     fn report_of(&self, member: &Member) -> Option<MemberReport> {
         match &self.role {
             Role::Primary(_) if member.id == self.me() => {
                 Some(MemberReport { id: member.id, offset: self.end.offset, has_vote: true })
             }
             Role::Primary(_) => {
-                let contact =
-                    self.contacts.get(&member.address).filter(|_| !self.is_silent(&member.address))?;
+                let contact = self.contacts.get(&member.address)?;
+                if self.is_silent(&member.address) {
+                    return None;
+                }
                 Some(MemberReport { id: member.id, offset: contact.offset, has_vote: !contact.is_short })
             }
             Role::Replica(Replica { primary: Some(_), .. }) => {
@@ -86,10 +93,12 @@ impl Group {
         }
     }
 
-    /// Whether a member has said nothing for longer than it should. This is for operators: no election depends on it.
+    /// Whether a member has said nothing for two `group-timeout`s. This serves operators and the choice of a
+    /// successor. No vote depends on it.
     pub(crate) fn is_silent(&self, address: &Address) -> bool {
         let spoke = self.contacts.get(address).map(|contact| contact.at);
-        let since = if let Role::Primary(leading) = &self.role { Some(leading.since) } else { None };
+        // Replicas do not talk to each other, so a new primary counts silence only from its election.
+        let since = if let Role::Primary(primary) = &self.role { Some(primary.since) } else { None };
         let timeout = Nanos(self.options.timeout.0.saturating_mul(2));
         spoke.max(since).is_none_or(|at| self.now.since(at) >= timeout)
     }
@@ -98,18 +107,19 @@ impl Group {
         self.contacts.get(address).map_or(Mono(0), |contact| contact.at)
     }
 
-    /// A member that this one knows has spoken.
-    pub(crate) fn met(&mut self, address: Address, is_short: bool) {
+    /// Notes that a message has come from the member at `address`.
+    pub(crate) fn record_contact(&mut self, address: Address, is_short: bool) {
         let now = self.now;
         let first = Contact { at: now, is_short, offset: 0, is_missed: false };
         let contact = self.contacts.entry(address.clone()).or_insert(first);
-        (contact.at, contact.is_short) = (now, is_short);
+        contact.at = now;
+        contact.is_short = is_short;
         if std::mem::take(&mut contact.is_missed) {
             self.notice(format!("The member {address} answers again"));
         }
     }
 
-    /// At the primary: a member has the stream up to `offset`.
+    /// Notes a member's acknowledged offset for the primary's reports, also if the member is short.
     pub(crate) fn note_offset(&mut self, from: MemberId, offset: u64) {
         let address = self.address_of(from);
         if let Some(contact) = address.and_then(|address| self.contacts.get_mut(&address)) {
@@ -117,7 +127,7 @@ impl Group {
         }
     }
 
-    /// At the primary: notices which members do not answer any more, and returns those that do.
+    /// Logs which members have stopped answering the primary, and returns the reports of those that answer.
     pub(crate) fn watch_members(&mut self) -> Vec<MemberReport> {
         let own = self.own_address().cloned();
         let Some(list) = self.list().cloned() else { return Vec::new() };
@@ -132,8 +142,8 @@ impl Group {
         list.members.iter().filter_map(|member| self.report_of(member)).collect()
     }
 
-    /// Says who is missing, when there is no primary because of that.
-    pub(crate) fn tell_awaited(&mut self, awaited: Vec<Address>) {
+    /// Notes the servers for which an election or the founding waits, and logs them when they change.
+    pub(crate) fn set_awaited(&mut self, awaited: Vec<Address>) {
         if self.awaited != awaited && !awaited.is_empty() {
             let names = awaited.iter().map(Address::to_string).collect::<Vec<_>>().join(" and ");
             self.warning(match self.group() {
@@ -144,9 +154,10 @@ impl Group {
         self.awaited = awaited;
     }
 
-    /// Says who has joined or left the group.
-    pub(crate) fn tell_change(&mut self, before: Option<&MemberList>) {
-        let Some((before, list)) = before.zip(self.list().cloned()) else { return };
+    /// Logs who has joined or left the group since the list `before`.
+    pub(crate) fn log_list_change(&mut self, before: Option<&MemberList>) {
+        let Some(before) = before else { return };
+        let Some(list) = self.list().cloned() else { return };
         let missing_in = |list: &MemberList, other: &MemberList| {
             let addresses = list.members.iter().map(|member| member.address.clone());
             addresses.filter(|address| other.at(address).is_none()).collect::<Vec<_>>()
@@ -159,12 +170,14 @@ impl Group {
         }
     }
 
-    /// Says it once when the group has gone on without this member.
+    /// Notices that the group goes on without this member, and logs that once.
     pub(crate) fn notice_removal(&mut self) {
         let follows =
             matches!(&self.role, Role::Replica(Replica { primary: Some(_), .. }) | Role::Primary(_));
         let own = self.own_address().zip(self.newest_list());
         let is_listed = own.is_none_or(|(own, list)| list.at(own).is_some());
+        // A server that is being added follows the primary before the list has it, so it does not count as
+        // removed.
         let is_removed = !is_listed && !follows;
         if is_removed && !self.is_removed {
             self.warning("This server is no member of its group any more, and serves nobody. GROUP ADD at the primary takes it \

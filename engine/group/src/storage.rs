@@ -1,5 +1,7 @@
-//! Nothing leaves that rests on what the disk does not have yet. `group.conf` is written as a whole, one text after the
-//! other; a message waits for the text that holds what it says.
+//! Schedules the writes of `group.conf`, and holds messages back until what they say is on the disk.
+//!
+//! The file is always written as a whole, one write at a time. Each write has a number, its **generation**. A
+//! held message waits for the first generation that includes all changes made before the message.
 
 use std::collections::VecDeque;
 
@@ -11,17 +13,18 @@ const RETRY_DELAY: Nanos = Nanos::from_millis(200);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Storage {
-    /// There are changes that no text has been made of.
+    /// Whether there are changes that no write has begun to store.
     is_dirty: bool,
-    /// The number of the latest text.
+    /// The number of the latest write that has begun.
     generation: u64,
     is_writing: bool,
     retry_at: Mono,
+    /// The held messages, oldest first, each with the generation that it waits for.
     pub(crate) waiting: VecDeque<(u64, Address, Envelope)>,
 }
 
 impl Storage {
-    pub fn change(&mut self) {
+    pub fn mark_dirty(&mut self) {
         self.is_dirty = true;
     }
 
@@ -32,15 +35,19 @@ impl Storage {
 
     /// Holds the message back until everything that has changed so far is on the disk.
     pub fn hold(&mut self, to: Address, message: Envelope) {
+        // The write that is under way lacks the changes made since it began. If there are any, the next write
+        // is needed.
         let needed = self.generation + u64::from(self.is_dirty);
-        // While the disk takes nothing, the same is said again and again. The last word counts.
+        // A message replaces an earlier one of its kind to the same member. Otherwise the queue would grow
+        // without bound while the disk takes nothing.
         let kind = std::mem::discriminant(&message.message);
         self.waiting
             .retain(|(_, other, earlier)| *other != to || std::mem::discriminant(&earlier.message) != kind);
         self.waiting.push_back((needed, to, message));
     }
 
-    /// Whether a text has to be written now. If so, it counts as being written.
+    /// Begins a write if one is needed and allowed now, and returns whether it did. Writes never overlap, so
+    /// that an older content cannot replace a newer one.
     pub fn begin(&mut self, now: Mono) -> bool {
         if !self.is_dirty || self.is_writing || now < self.retry_at {
             return false;
@@ -51,7 +58,7 @@ impl Storage {
         true
     }
 
-    /// The text is on the disk: returns the messages that may leave.
+    /// Ends the write, and returns the messages that may leave now.
     pub fn written(&mut self) -> Vec<(Address, Envelope)> {
         assert!(self.is_writing, "a text was being written");
         self.is_writing = false;
@@ -59,6 +66,7 @@ impl Storage {
         self.waiting.drain(..count).map(|(_, to, message)| (to, message)).collect()
     }
 
+    /// Ends a write that has failed. Its messages wait for the next one.
     pub fn failed(&mut self, now: Mono) {
         self.is_writing = false;
         self.is_dirty = true;

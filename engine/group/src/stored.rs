@@ -5,49 +5,56 @@ use std::str::FromStr;
 
 use crate::{Address, GroupId, LogEnd, MemberId, MemberList, Record, Term};
 
-/// The records that are remembered. The newest of them tells the list of members; the others tell how far a member
-/// still has the newest history when all have lost some of their data.
+/// How many records are remembered. The newest tells the list of members. The others tell where earlier terms
+/// begin, which a recovery needs to compare logs.
 const RECORDS_MAX: usize = 32;
 
-/// No group gets here by elections.
+/// A term that no group reaches by elections.
 const TERM_MAX: Term = Term(1 << 62);
 
-/// What survives when the process ends without an order.
+/// Which of the data that a member has acknowledged survives a crash.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Kept {
+    /// Nothing is certain to survive: there is no append-only file.
     Nothing,
-    /// What has been written, until the machine with this boot id starts again.
+    /// The data is written but not synced. It survives unless the machine, which has this boot id, restarts.
     WhileMachineRuns(String),
-    /// What has been synced.
+    /// The data is synced before it is acknowledged.
     Everything,
 }
 
+/// The content of `group.conf`.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct Stored {
     pub group: GroupId,
-    /// Zero for a member that has not been given a number yet.
+    /// This member's number, or zero if it has not been given one yet.
     pub id: MemberId,
     /// This member's own address in the list.
     pub address: Address,
     pub term: Term,
     /// The member that has got this one's vote in `term`.
     pub vote: Option<MemberId>,
+    /// Whether this member may lack something that it has acknowledged.
     pub is_short: bool,
-    /// `group-timeout`, for which the process has made promises.
+    /// The `group-timeout` under which the process gives promises. The next process waits that long before it
+    /// votes.
     pub timeout_ms: u64,
     pub kept: Kept,
-    /// The member's data at its orderly end. None while it runs.
+    /// The end of the member's data when it stopped in an orderly way. `None` while it runs, and after a
+    /// crash.
     pub ended_at: Option<LogEnd>,
-    /// The processes that have founded the group with this one. They have lost nothing, however late they join.
+    /// The processes that have founded the group with this one. They have lost nothing, however late they
+    /// join.
     pub founders: Vec<(MemberId, u64)>,
-    /// The term in which all members vote, because too many are short.
+    /// The term of the recovery in which this member has voted, until it is whole again.
     pub recovers_in: Option<Term>,
-    /// In the order of the stream, with the offsets before and after each.
+    /// The latest records in the order of the stream, each with the offsets at which it begins and ends.
     pub records: Vec<(Record, u64, u64)>,
 }
 
 impl Stored {
-    /// A record has been applied. Records that the stream does not have any more are gone.
+    /// Adds a record that has been applied. Records that reach beyond its beginning, or have a later term,
+    /// belong to a history that this member has discarded, and are dropped.
     pub fn remember(&mut self, record: Record, begin: u64, end: u64) {
         self.records.retain(|(earlier, _, before)| *before <= begin && earlier.term <= record.term);
         self.records.push((record, begin, end));
@@ -55,7 +62,8 @@ impl Stored {
         self.records.drain(..surplus);
     }
 
-    /// The list of members that is in force for data that ends here. Records beyond the end do not count.
+    /// The list of members that is in force for a log that ends at `end`. Records beyond the end do not
+    /// count, because the log has lost them. If that leaves none, the oldest one is the best that is known.
     pub fn list_at(&self, end: LogEnd) -> Option<&MemberList> {
         let is_there =
             |(record, _, after): &&(Record, u64, u64)| record.term <= end.term && *after <= end.offset;
@@ -63,14 +71,18 @@ impl Stored {
         newest.map(|(record, ..)| &record.list)
     }
 
-    /// Gives a term up that only a wrong message can have named, and returns it. Else there could be no later one. This
-    /// member may have voted since the last term that is known, so it has to come back as one that has lost its data.
+    /// Replaces a term that only a wrong message can have named by that of the last record, and returns the
+    /// wrong one. Earlier releases stored such terms, after which no election was possible.
+    ///
+    /// The member becomes short, because it may have voted in the terms that it now enters again.
     pub fn take_back_impossible_term(&mut self) -> Option<Term> {
         let known = self.records.last().map_or(Term(0), |(record, ..)| record.term);
         if self.term <= TERM_MAX || known.can_lead_to(self.term) {
             return None;
         }
-        (self.vote, self.is_short, self.recovers_in) = (None, true, None);
+        self.vote = None;
+        self.is_short = true;
+        self.recovers_in = None;
         Some(std::mem::replace(&mut self.term, known))
     }
 
@@ -136,12 +148,13 @@ impl FromStr for Stored {
             let (name, value) = line.split_once(' ').unwrap_or((line, ""));
             stored.read(name, value).ok_or_else(|| format!("the line '{line}' is not understood"))?;
         }
+        // A file that was cut off may lack the latest records, and must not pass for a complete one.
         if has_ended { Ok(stored) } else { Err("its end is missing".to_owned()) }
     }
 }
 
 impl Stored {
-    /// Takes one line; None if it is not understood.
+    /// Applies one line of the file. Returns `None` if it is not understood.
     fn read(&mut self, name: &str, value: &str) -> Option<()> {
         let mut words = value.split(' ');
         let mut number = || words.next()?.parse::<u64>().ok();
@@ -165,7 +178,8 @@ impl Stored {
             "founder" => self.founders.push((MemberId(u32::try_from(number()?).ok()?), number()?)),
             "recovers" => self.recovers_in = Some(Term(number()?)),
             "record" => {
-                let (begin, end) = (number()?, number()?);
+                let begin = number()?;
+                let end = number()?;
                 self.records.push((words.next()?.parse().ok()?, begin, end));
             }
             _ => return None,
