@@ -8,8 +8,8 @@
 //!   ...[ 16 KiB block ][ one 3 MB value ][ block ][ tail ]
 //! ```
 //!
-//! Blocks have a position in one queue instead of a reference count: the owner passes the position of the
-//! slowest reader to `trim`. The readable part begins exactly at `first`; memory is freed block by block.
+//! The backlog does not know its readers: its owner passes the offset of the slowest one to `trim`. The
+//! readable part begins exactly at `first`, but memory is freed block by block.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -18,9 +18,11 @@ use bytes::{Bytes, BytesMut};
 
 use crate::ReplOffset;
 
-/// Small appends are collected into blocks of this size; larger ones become blocks of their own without a copy.
+/// Small appends are collected into blocks of this size; larger ones become blocks of their own without a
+/// copy.
 const BLOCK_BYTES: usize = 16 * 1024;
 
+/// The bytes of the stream between two offsets.
 #[derive(Debug)]
 pub struct Backlog {
     limit_bytes: u64,
@@ -65,16 +67,20 @@ impl Backlog {
         self.limit_bytes
     }
 
-    /// Takes effect at the next [`trim`](Self::trim).
+    /// Sets how many bytes are kept for replicas that may reconnect. The limit takes effect at the next
+    /// [`trim`](Self::trim).
     pub fn set_limit(&mut self, limit_bytes: u64) {
         self.limit_bytes = limit_bytes;
     }
 
+    /// Whether the stream can be read from `position`. The end counts too: a replica there has missed
+    /// nothing.
     pub fn contains(&self, position: ReplOffset) -> bool {
         self.first <= position && position <= self.end
     }
 
-    /// Memory in use. It may exceed [`len`](Self::len) by the part of the oldest block that is no longer readable.
+    /// The memory in use. It exceeds [`len`](Self::len) by the part of the oldest block that is no longer
+    /// readable, and by the free space of the tail.
     pub fn memory_bytes(&self) -> u64 {
         let oldest = self.blocks.front().map_or(self.tail_start(), |block| block.start);
         self.end.bytes_since(oldest) + (self.tail.capacity() - self.tail.len()) as u64
@@ -101,6 +107,8 @@ impl Backlog {
     pub fn trim(&mut self, slowest: Option<ReplOffset>) {
         let within_limit = ReplOffset(self.end.0.saturating_sub(self.limit_bytes));
         let first = slowest.map_or(within_limit, |slowest| slowest.min(within_limit));
+        // The beginning never moves back, even if the limit has grown: the bytes before it may have been
+        // freed.
         self.first = self.first.max(first);
         while self.blocks.front().is_some_and(|block| block.end() <= self.first) {
             self.blocks.pop_front();

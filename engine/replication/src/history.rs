@@ -1,5 +1,5 @@
-//! Replication ids and offsets, and the pair of ids with which replicas continue after a failover without a full
-//! synchronisation (PSYNC2).
+//! Replication ids and offsets, and the pair of ids with which replicas continue after a failover without a
+//! full synchronisation (PSYNC2).
 
 use std::fmt;
 
@@ -19,8 +19,9 @@ pub struct Position {
     pub offset: ReplOffset,
 }
 
-/// Where two histories part: the last position that both contain. Each is given as its replication ids, with the offset
-/// at which each ends.
+/// Finds where two histories part: the last position that both contain. Each history is given as its
+/// replication ids, with the offset at which each ends. An id has one writer, so two histories that share it
+/// agree up to the lower of their two ends.
 pub fn last_common_position(one: &[Position], other: &[Position]) -> Option<Position> {
     let common = one.iter().filter_map(|own| {
         let same = other.iter().find(|theirs| theirs.id == own.id)?;
@@ -88,6 +89,13 @@ impl History {
     }
 
     /// Whether `wanted` is a point of this history, under its current or its earlier id.
+    ///
+    /// The earlier id lets the other replicas continue after a failover. It counts only up to the offset at
+    /// which it ended here:
+    ///
+    /// 1. P writes up to offset 150 under the id `a`. S gets all of it, and R only up to 120.
+    /// 2. R is promoted, and writes up to 200 under the id `b`.
+    /// 3. S continues at R from `a:150`. It keeps 30 bytes that R never had, and misses R's first 30.
     pub fn contains(&self, wanted: Position) -> bool {
         let has_current_id = wanted.id == self.id && wanted.offset <= self.offset;
         let has_earlier_id =
@@ -95,7 +103,7 @@ impl History {
         has_current_id || has_earlier_id
     }
 
-    /// The history continues under another id. Only the latest earlier id is kept.
+    /// Continues the history under another id. Only the latest earlier id is kept, as in Redis.
     pub fn change_id(&mut self, id: ReplId) {
         assert_ne!(id, self.id, "the new id differs from the old one");
         self.secondary = Some(self.position());
@@ -144,8 +152,9 @@ mod tests {
 
     #[test]
     fn a_history_keeps_one_earlier_id() {
-        let (a, b, c) =
-            (ReplId::from_random([1; 20]), ReplId::from_random([2; 20]), ReplId::from_random([3; 20]));
+        let a = ReplId::from_random([1; 20]);
+        let b = ReplId::from_random([2; 20]);
+        let c = ReplId::from_random([3; 20]);
         let mut history = History { id: a, offset: ReplOffset(100), secondary: None };
         history.change_id(b);
         history.offset = ReplOffset(150);
@@ -161,7 +170,8 @@ mod tests {
     fn histories_part_after_the_last_common_position() {
         let at = |id: u8, offset| Position { id: ReplId::from_random([id; 20]), offset: ReplOffset(offset) };
         // The old primary went on to 150 under id 1; the new one took over at 120, and is at 200 under id 2.
-        let (old, new) = ([at(1, 150)], [at(2, 200), at(1, 120)]);
+        let old = [at(1, 150)];
+        let new = [at(2, 200), at(1, 120)];
         assert_eq!(last_common_position(&old, &new), Some(at(1, 120)));
         assert_eq!(last_common_position(&new, &old), Some(at(1, 120)));
         // It was promoted itself before it heard of the new one.

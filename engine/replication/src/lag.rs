@@ -4,9 +4,11 @@
 //!   time     t0        t1 t2              t3
 //!   offset   o0--------o1-o2--------------o3-------- end
 //! ```
+//!
 //! A sample stores the time at which the byte after its offset was written. There is at most one sample per
-//! millisecond; when there are more than [`SAMPLES_MAX`], older ones are removed. So an age is exact to a
-//! millisecond for writes of the last two seconds, and to one percent before that. It is never too small.
+//! millisecond, and when there are more than [`SAMPLES_MAX`], the older ones are thinned out. So an age is
+//! exact to a millisecond for writes of the last two seconds, and to one per cent before that. It is never
+//! too small, because an offset between two samples gets the time of the older one.
 
 use std::collections::VecDeque;
 
@@ -14,14 +16,15 @@ use squall_clock::{Mono, Nanos};
 
 use crate::ReplOffset;
 
-/// About a hundred kilobytes.
+/// How many samples are kept before they are thinned out. They take about a hundred kilobytes.
 const SAMPLES_MAX: usize = 4096;
 const RESOLUTION: Nanos = Nanos::from_millis(1);
 /// Younger samples are never removed.
 const EXACT_AGE_MAX: Nanos = Nanos::from_secs(2);
-/// Among older samples, a gap is at most this part of its age.
+/// Thinning leaves no gap that is longer than its age divided by this number.
 const SAMPLES_PER_AGE: u64 = 100;
 
+/// Remembers when the parts of the stream were written.
 #[derive(Debug, Default)]
 pub(crate) struct LagTracker {
     samples: VecDeque<Sample>,
@@ -61,6 +64,7 @@ impl LagTracker {
 
     /// Drops samples before `offset`, which no replica needs any more.
     pub fn forget_before(&mut self, offset: ReplOffset) {
+        // The last sample at or before `offset` stays, because it gives the age of the bytes that follow it.
         while self.samples.get(1).is_some_and(|second| second.offset <= offset) {
             self.samples.pop_front();
         }
@@ -70,11 +74,16 @@ impl LagTracker {
     pub fn lag(&self, position: ReplOffset, end: ReplOffset, now: Mono) -> Lag {
         let bytes = end.bytes_since(position);
         let after = self.samples.partition_point(|sample| sample.offset <= position);
-        let Some(sample) = self.samples.get(after.saturating_sub(1)).filter(|_| bytes > 0) else {
+        let Some(sample) = self.samples.get(after.saturating_sub(1)) else {
             return Lag { bytes, ..Lag::default() };
         };
+        // A replica that lacks nothing has no lag, however long ago the last write was.
+        if bytes == 0 {
+            return Lag::default();
+        }
         let (next_offset, next_commands) =
             self.samples.get(after).map_or((end, self.commands), |next| (next.offset, next.commands));
+        // Between two samples, the commands are assumed to be of equal length.
         let span = next_offset.bytes_since(sample.offset).max(1);
         let share =
             u128::from(next_commands - sample.commands) * u128::from(position.bytes_since(sample.offset));
@@ -133,7 +142,8 @@ mod tests {
         assert!(tracker.samples.len() <= SAMPLES_MAX);
         for behind in [1, 10, 1_000, 2_000, 5_000, 60_000, 600_000, 3_000_000] {
             let lag = tracker.lag(ReplOffset((end - behind) * 10), ReplOffset(end * 10), at(end * 1_000));
-            let (exact, given) = (behind, lag.age.as_millis());
+            let exact = behind;
+            let given = lag.age.as_millis();
             assert!(given >= exact && given - exact <= 1 + exact / 100, "{exact} ms, given as {given} ms");
             assert!(lag.commands.abs_diff(behind) <= 1 + behind / 100, "{behind}, given as {}", lag.commands);
             if behind <= 2_000 {
@@ -145,7 +155,9 @@ mod tests {
     #[test]
     fn forgotten_samples_are_removed() {
         let mut tracker = LagTracker::default();
-        (0..100).for_each(|number| tracker.record(ReplOffset(number), 1, at(number * 2_000)));
+        for number in 0..100 {
+            tracker.record(ReplOffset(number), 1, at(number * 2_000));
+        }
         tracker.forget_before(ReplOffset(90));
         assert_eq!(tracker.samples.len(), 10);
         let lag = tracker.lag(ReplOffset(90), ReplOffset(100), at(200_000));

@@ -10,7 +10,7 @@ use crate::{Lag, ReplOffset};
 /// A replica in INFO and ROLE.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaInfo {
-    /// Its address for clients and for Sentinel. The port is zero if it has named none.
+    /// The replica's address for clients and for Sentinel. The port is zero if it has named none.
     pub address: Address,
     /// `wait_bgsave`, `send_bulk` or `online`.
     pub state: &'static str,
@@ -21,30 +21,33 @@ pub struct ReplicaInfo {
     pub lag: Option<Lag>,
 }
 
+/// A connection that has sent REPLCONF or PSYNC.
 #[derive(Debug)]
 pub(super) struct AttachedReplica {
     pub(super) address: Address,
     pub(super) capabilities: Capabilities,
     pub(super) dataset_options: DatasetOptions,
     pub(super) phase: Phase,
-    /// The offset up to which it has applied the stream. `None` before its first acknowledgement, when it may
-    /// not even have loaded the dataset.
-    pub(super) acknowledged: Option<ReplOffset>,
-    /// The offset up to which its append-only file is on disk, for WAITAOF. `None` before it has reported one.
+    /// The offset up to which the replica has applied the stream. `None` before its first acknowledgement,
+    /// when it may not even have loaded the dataset.
+    pub(super) acked_offset: Option<ReplOffset>,
+    /// The offset up to which the replica's append-only file is on disk, for WAITAOF. `None` before it has
+    /// reported one.
     pub(super) durable_offset: Option<ReplOffset>,
-    /// The offset up to which it has secured the stream on request.
+    /// The offset up to which the replica has secured the stream on request: see [`crate::ToSecure`].
     pub(super) secured_offset: Option<ReplOffset>,
-    pub(super) acknowledged_at: Mono,
-    /// When it last sent anything, or read a part of the dataset.
+    pub(super) acked_at: Mono,
+    /// When the replica last sent anything, or read a part of the dataset.
     pub(super) last_heard: Mono,
     pub(super) over_soft_limit_since: Option<Mono>,
-    /// Set from the dataset transfer until the replica has caught up.
+    /// The state of the write throttle, from the beginning of the dataset until the replica has caught up.
     pub(super) throttle: Option<Throttle>,
 }
 
+/// What a replica has announced with `REPLCONF capa`.
 #[derive(Clone, Copy, Default, Debug)]
 pub(super) struct Capabilities {
-    /// It belongs to a site.
+    /// The replica belongs to a site.
     pub(super) site: bool,
     /// The replica can read a dataset of unknown length (`$EOF`).
     pub(super) eof: bool,
@@ -64,7 +67,7 @@ pub(super) struct DatasetOptions {
     /// The replica disconnects after the dataset, so no stream is kept for it.
     pub(super) rdb_only: bool,
     pub(super) without_keys: bool,
-    /// The format of Valkey 9.
+    /// The replica reads the format of Valkey 9.
     pub(super) valkey_format: bool,
 }
 
@@ -74,8 +77,8 @@ pub(super) enum Phase {
     Handshake,
     /// The replica waits for a dataset. `psync` is false for `SYNC`, whose reply has no replication id.
     WaitingForSnapshot { since: Mono, psync: bool },
-    /// The replica's history has parted from this server's. The stream since then is read for the keys that differ, as
-    /// far as `read`.
+    /// The replica's history has parted from this server's. The stream since then is read for the keys that
+    /// differ, as far as `read`.
     Rewinding { read: ReplOffset },
     /// The dataset of offset `start` is being made or sent; the stream after it is kept.
     SendingDataset { start: ReplOffset },
@@ -93,10 +96,10 @@ impl AttachedReplica {
             capabilities: Capabilities::default(),
             dataset_options: DatasetOptions::default(),
             phase: Phase::Handshake,
-            acknowledged: None,
+            acked_offset: None,
             durable_offset: None,
             secured_offset: None,
-            acknowledged_at: now,
+            acked_at: now,
             last_heard: now,
             over_soft_limit_since: None,
             throttle: None,
@@ -105,9 +108,10 @@ impl AttachedReplica {
 
     /// Whether the replica waits for a dataset with these properties.
     pub(super) fn waits_for(&self, without_keys: bool, valkey_format: bool) -> bool {
-        let DatasetOptions { without_keys: skips_keys, valkey_format: reads_valkey_format, .. } =
-            self.dataset_options;
-        self.waits_for_snapshot() && (skips_keys, reads_valkey_format) == (without_keys, valkey_format)
+        let wanted = self.dataset_options;
+        self.waits_for_snapshot()
+            && wanted.without_keys == without_keys
+            && wanted.valkey_format == valkey_format
     }
 
     /// Whether the replica has sent PSYNC: INFO's `connected_slaves` counts it then.
@@ -126,17 +130,19 @@ impl AttachedReplica {
 
     /// Whether the replica has applied everything before `offset`.
     pub(super) fn has_applied(&self, offset: ReplOffset) -> bool {
-        self.is_online() && self.acknowledged.is_some_and(|acknowledged| acknowledged >= offset)
+        self.is_online() && self.acked_offset.is_some_and(|acknowledged| acknowledged >= offset)
     }
 
     pub(super) fn waits_for_snapshot(&self) -> bool {
         matches!(self.phase, Phase::WaitingForSnapshot { .. })
     }
 
-    /// The first byte of the stream that it still has to be sent; `None` if no stream is kept for it.
+    /// The offset from which the backlog has to keep the stream for this replica. One that still waits for a
+    /// dataset needs none, because the dataset will include all writes until it begins.
     pub(super) fn needs_stream_from(&self) -> Option<ReplOffset> {
         match self.phase {
             Phase::Handshake | Phase::WaitingForSnapshot { .. } => None,
+            // Such a connection never reads the stream, which would pile up for nothing.
             _ if self.dataset_options.rdb_only => None,
             Phase::SendingDataset { start } | Phase::AwaitingFirstAck { start } => Some(start),
             Phase::Rewinding { read } => Some(read),
@@ -154,7 +160,7 @@ impl AttachedReplica {
         ReplicaInfo {
             address: self.address.clone(),
             state,
-            acknowledged: self.acknowledged.unwrap_or_default(),
+            acknowledged: self.acked_offset.unwrap_or_default(),
             lag_seconds,
             lag: self.is_online().then_some(lag),
         }
@@ -162,6 +168,6 @@ impl AttachedReplica {
 
     /// The time since its last acknowledgement.
     pub(super) fn since_acknowledgement(&self, now: Mono) -> Nanos {
-        now.since(self.acknowledged_at)
+        now.since(self.acked_at)
     }
 }

@@ -3,9 +3,9 @@
 //! stream it passes on to its replicas.
 //!
 //! The server makes the dataset's bytes, moves bytes to and from sockets, and replies to commands. `replconf`
-//! parses REPLCONF and PSYNC, `full_sync` decides which replica gets what, `rewind` takes back a replica whose history
-//! has parted from this server's, `securing` asks replicas to make the stream durable, `write_throttle` slows clients'
-//! writes down so that synchronisations finish, `timers` does what is due.
+//! parses REPLCONF and PSYNC, `full_sync` decides which replica gets what, `rewind` takes back a replica
+//! whose history has parted from this server's, `securing` asks replicas to make the stream durable,
+//! `write_throttle` slows clients' writes down so that synchronisations finish, `timers` does what is due.
 
 mod attached_replica;
 mod full_sync;
@@ -59,10 +59,10 @@ pub struct PrimaryOptions {
     pub diskless_delay: Nanos,
     /// `repl-diskless-sync-max-replicas`: with this many replicas the delay ends early; zero: never.
     pub diskless_replicas_max: usize,
-    /// Only members of a group may follow the stream. A replica from outside could be promoted without every
-    /// acknowledged write.
+    /// Whether only members of this shard's group may follow the stream.
     pub members_only: bool,
-    /// Whether the stream has the records of a site, which other servers would ignore.
+    /// Whether this server belongs to a site: one of several primaries in different places that merge their
+    /// writes. Its stream has records for the merging, which other servers would ignore.
     pub in_site: bool,
 }
 
@@ -104,17 +104,19 @@ pub enum ReplconfReply {
     SendAck,
 }
 
+/// This server's history and backlog, and the replicas that follow it.
 #[derive(Debug)]
 pub struct Primary {
     options: PrimaryOptions,
     history: History,
-    /// The ends of earlier ids, where more than one is known.
+    /// Further earlier ids of this history, each with the offset at which it ends. A group has one for each
+    /// term, while `history` keeps only the last.
     earlier: Vec<Position>,
     /// `None` until the first replica asks for a synchronisation; until then the bytes of the history are not
     /// counted.
     backlog: Option<Backlog>,
     lag_tracker: LagTracker,
-    /// The end and the length of the latest write that is longer than the backlog's limit.
+    /// The end and the length of the latest write that is at least as long as the backlog's limit.
     oversized_write: Option<(ReplOffset, u64)>,
     replicas: BTreeMap<ReplicaKey, AttachedReplica>,
     /// The transfer that is running, if any.
@@ -181,9 +183,13 @@ impl Primary {
         self.backlog.as_ref().map(|_| self.history.position())
     }
 
-    /// The dataset loaded at start has this position, so this server can continue from there as a replica. As
-    /// a primary it has to be promoted before its first write: replicas may have writes under the old id that
-    /// it lost in a crash.
+    /// Resumes the history of the dataset that was loaded at the start, so that this server can continue from
+    /// `position` as a replica. To be a primary, it has to be promoted first, which changes the id.
+    /// Otherwise:
+    ///
+    /// 1. P writes up to offset 200, and R gets all of it.
+    /// 2. P crashes, loads a snapshot of offset 100, and writes other commands up to 250 under the same id.
+    /// 3. R continues from 200, and the two differ without noticing.
     pub fn restore(&mut self, position: Position) {
         assert!(self.backlog.is_none(), "the history has not been used yet");
         self.history = History { id: position.id, offset: position.offset, secondary: None };
@@ -191,13 +197,13 @@ impl Primary {
         self.start_backlog();
     }
 
-    /// From now on the stream comes from this server's primary.
+    /// Makes this server a replica: from now on only its primary adds to the history.
     pub fn follow(&mut self) {
         self.following = true;
     }
 
-    /// The dataset was replaced by that of the primary, whose history is now this server's. Its replicas have
-    /// a dataset of another history, so they are disconnected.
+    /// Takes over the primary's history, after its dataset has replaced this server's. This server's own
+    /// replicas are disconnected, because the new stream does not continue the dataset that they have.
     pub fn adopt_history(&mut self, position: Position, now: Mono) {
         assert!(self.following, "this server is a replica");
         self.detach_all("its primary took over another history");
@@ -206,17 +212,23 @@ impl Primary {
         self.without_replicas_since = now;
     }
 
-    /// The dataset is deleted, so no position of its history is valid any more.
-    pub fn dataset_lost(&mut self, own: ReplId, now: Mono) {
+    /// Ends the history, because its dataset has been deleted. If the position were kept, this server could
+    /// later continue from it, and claim to be in sync without any of the earlier keys.
+    pub fn dataset_lost(&mut self, fresh_id: ReplId, now: Mono) {
         assert!(self.following, "this server is a replica");
         self.detach_all("its dataset is about to be replaced");
-        self.history = History { id: own, offset: self.history.offset, secondary: None };
+        self.history = History { id: fresh_id, offset: self.history.offset, secondary: None };
         self.backlog = None;
         self.without_replicas_since = now;
     }
 
-    /// The primary continues this server's history under another id. The replicas have to reconnect to learn
-    /// it; otherwise the old id would stand for two histories.
+    /// Continues the history under the id that this server's primary has announced.
+    ///
+    /// The replicas are disconnected, because they learn an id only from the reply to PSYNC. Otherwise:
+    ///
+    /// 1. S follows R. R changes from P to a promoted server, whose history continues under a new id.
+    /// 2. S gets the new primary's writes through R, but counts them under P's id.
+    /// 3. S later continues at P, which has other writes at those offsets.
     pub fn change_replication_id(&mut self, id: ReplId) {
         assert!(self.following && self.backlog.is_some(), "this server is a replica with a history");
         if id != self.history.id {
@@ -225,14 +237,22 @@ impl Primary {
         }
     }
 
-    /// This server becomes a primary: the history continues under a new id, and the old id is kept for its past.
-    pub fn promote(&mut self, own: ReplId, now: Mono) {
+    /// Makes this server a primary. The history continues under a new id, because the old primary may have
+    /// written more under the old one. Otherwise:
+    ///
+    /// 1. P has written up to offset 150, and R has 120.
+    /// 2. R is promoted, keeps the id, and writes up to 200.
+    /// 3. P returns as a replica and continues from 150. The two differ between 120 and 150 for good.
+    ///
+    /// The replicas are disconnected so that they learn the new id. They can continue under the old one.
+    pub fn promote(&mut self, fresh_id: ReplId, now: Mono) {
         assert!(self.following, "this server is a replica");
         self.following = false;
         self.detach_all("this server became a primary");
         match self.backlog {
-            Some(_) => self.history.change_id(own),
-            None => self.history = History::new(own),
+            Some(_) => self.history.change_id(fresh_id),
+            // Without a backlog no bytes were counted, so there is no past that a replica could continue.
+            None => self.history = History::new(fresh_id),
         }
         self.without_replicas_since = now;
         self.next_ping = now + self.options.ping_period;
@@ -242,31 +262,34 @@ impl Primary {
         );
     }
 
-    /// The earlier ids of this history, with the offsets up to which they are valid. Replicas that have any of them can
-    /// continue.
+    /// Sets the earlier ids of this history, each with the offset at which it ends. A member of a group that
+    /// has missed several elections can then still continue.
     pub fn set_earlier(&mut self, earlier: Vec<Position>) {
         self.earlier = earlier;
     }
 
-    /// This server is no primary any more, and its replicas have to find the new one.
+    /// Disconnects all replicas, so that they look for the new primary.
     pub fn detach_replicas(&mut self) {
         self.detach_all("this server is no longer the primary");
     }
 
-    /// This server was told to follow a primary, but has received nothing from it: its own history continues.
+    /// Takes back an order to follow a primary from which nothing was received. Nobody else has written to
+    /// this history, so it keeps its id. A new one would push out the earlier id, which replicas may still
+    /// need.
     pub fn resume_as_primary(&mut self) {
         assert!(self.following, "this server is a replica");
         self.following = false;
     }
 
-    /// While a replica has to reach the end of the history, no PING is added.
+    /// Stops or resumes the PINGs in the stream. They stop during a planned failover: each would move the end
+    /// that the successor has to reach, and could leave this server ahead of it.
     pub fn suppress_pings(&mut self, suppressed: bool) {
         self.suppresses_pings = suppressed;
     }
 
-    /// `DEBUG CHANGE-REPL-ID`: forgets the earlier id.
-    pub fn reset_replication_id(&mut self, own: ReplId) {
-        self.history.id = own;
+    /// `DEBUG CHANGE-REPL-ID`: takes a new id and forgets the earlier one.
+    pub fn reset_replication_id(&mut self, fresh_id: ReplId) {
+        self.history.id = fresh_id;
         self.history.secondary = None;
     }
 
@@ -278,19 +301,25 @@ impl Primary {
     }
 
     /// Appends `commands` whole commands to the stream, in the order of execution.
+    ///
+    /// That is needed even while no replica is attached. One that returned would otherwise find the offset
+    /// unchanged, and continue without the writes that it has missed.
     pub fn feed(&mut self, bytes: Bytes, commands: u64, now: Mono) {
         self.feed_parts([bytes], commands, now);
     }
 
-    /// The same for bytes that lie in several buffers.
+    /// Like [`Primary::feed`], for commands whose bytes lie in several buffers.
     pub fn feed_parts(&mut self, parts: impl IntoIterator<Item = Bytes>, commands: u64, now: Mono) {
         let Some(backlog) = &mut self.backlog else { return };
         self.now = now;
         self.lag_tracker.record(backlog.end(), commands, now);
         let start = backlog.end();
-        parts.into_iter().for_each(|part| backlog.append(part));
+        for part in parts {
+            backlog.append(part);
+        }
         let length = backlog.end().bytes_since(start);
         self.history.offset = backlog.end();
+        // Such a write is exempt from the output limit: see `oversized_write_for`.
         if length >= self.options.backlog_bytes {
             self.oversized_write = Some((self.history.offset, length));
         }
@@ -298,8 +327,11 @@ impl Primary {
         self.trim_backlog();
     }
 
-    /// Asks all replicas to acknowledge what they have applied (for WAIT). One call per turn is enough for
-    /// all waiting clients. Not allowed at a replica, since the stream is not its own.
+    /// Asks all replicas to acknowledge what they have applied (for WAIT). One call per turn of the event
+    /// loop is enough for all waiting clients.
+    ///
+    /// The request is a command of the stream, so only a primary may make it. At a replica it would shift the
+    /// offsets against those of its primary.
     pub fn request_acknowledgements(&mut self, now: Mono) {
         assert!(!self.following, "a replica adds nothing to the stream");
         self.feed(Bytes::from_static(b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"), 1, now);
@@ -323,7 +355,7 @@ impl Primary {
         }
     }
 
-    /// `count` bytes from `stream_slices` were sent to the replica.
+    /// Reports that `count` bytes from `stream_slices` have been sent to the replica.
     pub fn stream_written(&mut self, key: ReplicaKey, count: usize) {
         let Some(replica) = self.replicas.get_mut(&key) else { return };
         let Phase::Online { sent } = &mut replica.phase else {
@@ -342,7 +374,7 @@ impl Primary {
 
     // --- Messages of replicas ---
 
-    /// `REPLCONF` from `host`; the sender need not be a replica.
+    /// Handles `REPLCONF` from `host`. The sender need not be a replica.
     pub fn replconf(
         &mut self,
         key: ReplicaKey,
@@ -364,10 +396,12 @@ impl Primary {
         result.map(|()| reply)
     }
 
-    /// Stores an option. Options after PSYNC are ignored, because the synchronisation depends on them.
+    /// Stores an option that a connection has announced.
     fn apply_option(&mut self, key: ReplicaKey, host: &str, option: ReplconfOption, now: Mono) {
         let address = Address { host: host.to_owned(), port: 0 };
         let replica = self.replicas.entry(key).or_insert_with(|| AttachedReplica::new(address, now));
+        // Options after PSYNC are ignored, because the synchronisation was chosen by them. A late `rdb-only`,
+        // for example, would let the backlog drop bytes that the replica is still being sent.
         if replica.is_attached() {
             return;
         }
@@ -389,26 +423,32 @@ impl Primary {
         }
     }
 
+    /// Handles `REPLCONF ACK`.
     fn acknowledge(&mut self, key: ReplicaKey, acknowledgement: Acknowledgement, now: Mono) {
         let Acknowledgement { applied, durable, secured } = acknowledgement;
         let Some(replica) = self.replicas.get_mut(&key).filter(|replica| replica.is_attached()) else {
             return;
         };
         replica.last_heard = now;
+        // The first acknowledgement shows that the replica has found the end of the dataset, so the stream
+        // may follow. The acknowledgement is then handled again, as that of an online replica.
         if let Phase::AwaitingFirstAck { start } = replica.phase {
             if replica.dataset_options.rdb_only {
                 return self.detach(key, "it has the dataset, which was all it asked for");
             }
             replica.phase = Phase::Online { sent: start };
-            replica.acknowledged = Some(start);
-            replica.acknowledged_at = now;
+            replica.acked_offset = Some(start);
+            replica.acked_at = now;
             let message =
                 format!("replica {} has the dataset and reads the stream from {start}", replica.address);
             self.log(LogLevel::Notice, message);
             return self.acknowledge(key, acknowledgement, now);
         }
+        // Before a replica is online, its offsets may belong to another history.
         let Phase::Online { sent } = replica.phase else { return };
-        replica.acknowledged_at = now;
+        replica.acked_at = now;
+        // A replica cannot have more than it was sent. If the claim were believed, WAIT would count the
+        // replica for writes that it never got.
         let claimed = applied.max(durable).max(secured);
         if claimed.is_some_and(|claimed| claimed > sent) {
             let claimed = claimed.unwrap_or_default();
@@ -416,16 +456,18 @@ impl Primary {
                 format!("it acknowledged offset {claimed} but was only sent the stream up to {sent}");
             return self.detach(key, &reason);
         }
-        replica.acknowledged = replica.acknowledged.max(applied);
+        // A field that is absent from this acknowledgement keeps its earlier value.
+        replica.acked_offset = replica.acked_offset.max(applied);
         replica.durable_offset = replica.durable_offset.max(durable);
         replica.secured_offset = replica.secured_offset.max(secured);
         let online = self.replicas.values().filter(|replica| replica.is_online());
-        if let Some(slowest) = online.map(|replica| replica.acknowledged.unwrap_or_default()).min() {
+        if let Some(slowest) = online.map(|replica| replica.acked_offset.unwrap_or_default()).min() {
             self.lag_tracker.forget_before(slowest);
         }
     }
 
-    /// The replica has read some of what precedes the stream: replies, or the dataset.
+    /// Reports that the replica has read `count` bytes of what precedes the stream: replies, or the dataset.
+    /// That counts as a sign of life, since a replica need not send anything during a long transfer.
     pub fn dataset_written(&mut self, key: ReplicaKey, count: usize, now: Mono) {
         self.record_activity(key, now);
         if self.replicas.get(&key).is_some_and(AttachedReplica::is_receiving_dataset) {
@@ -433,14 +475,14 @@ impl Primary {
         }
     }
 
-    /// The replica has sent something, such as newlines while it loads.
+    /// Reports that the replica has sent something, such as the newlines that it sends while it loads.
     pub fn record_activity(&mut self, key: ReplicaKey, now: Mono) {
         if let Some(replica) = self.replicas.get_mut(&key) {
             replica.last_heard = now;
         }
     }
 
-    /// The connection was closed.
+    /// Reports that the connection of a replica has ended.
     pub fn connection_closed(&mut self, key: ReplicaKey, now: Mono) {
         self.now = now;
         if let Some(replica) = self.replicas.remove(&key).filter(AttachedReplica::is_attached) {
@@ -460,7 +502,7 @@ impl Primary {
         let attached = self.replicas.iter().filter(|(_, replica)| replica.is_attached());
         let end = self.history.offset;
         attached.map(move |(key, replica)| {
-            let lag = self.lag_tracker.lag(replica.acknowledged.unwrap_or_default(), end, now);
+            let lag = self.lag_tracker.lag(replica.acked_offset.unwrap_or_default(), end, now);
             (*key, replica.info(lag, now))
         })
     }
@@ -471,12 +513,15 @@ impl Primary {
         self.replicas.values().filter(move |replica| replica.has_applied(end)).map(|replica| &replica.address)
     }
 
-    /// How many replicas have applied everything before `offset`: the reply to WAIT.
+    /// How many replicas have applied everything before `offset`: the reply to WAIT. What was merely sent
+    /// does not count, because it is lost with the connection.
     pub fn count_acknowledged(&self, offset: ReplOffset) -> usize {
         self.replicas.values().filter(|replica| replica.has_applied(offset)).count()
     }
 
-    /// How many replicas have everything before `offset` on disk: the reply to WAITAOF.
+    /// How many replicas have everything before `offset` on disk: the reply to WAITAOF. A replica that has
+    /// reported nothing about its disk does not count even for offset zero, where the writes from before the
+    /// first replica lie.
     pub fn count_durable(&self, offset: ReplOffset) -> usize {
         let has_it = |replica: &&AttachedReplica| {
             replica.is_online() && replica.durable_offset.is_some_and(|end| end >= offset)
@@ -486,6 +531,8 @@ impl Primary {
 
     /// How many replicas have sent an acknowledgement within `lag_max` (`min-replicas-max-lag`).
     pub fn good_replicas(&self, lag_max: Nanos, now: Mono) -> usize {
+        // `has_applied(0)` asks for any acknowledged offset at all. A replica that was sent the dataset but
+        // is still loading it cannot take over.
         let is_good = |replica: &&AttachedReplica| {
             replica.has_applied(ReplOffset(0)) && replica.since_acknowledgement(now) <= lag_max
         };
@@ -509,6 +556,8 @@ impl Primary {
         self.backlog = Some(Backlog::new(self.history.offset, self.options.backlog_bytes));
     }
 
+    /// Shrinks the backlog to its limit, but keeps what any replica has yet to be sent. The backlog is the
+    /// replicas' only output buffer for the stream.
     fn trim_backlog(&mut self) {
         let slowest = self.replicas.values().filter_map(AttachedReplica::needs_stream_from).min();
         if let Some(backlog) = &mut self.backlog {
@@ -524,6 +573,7 @@ impl Primary {
         }
     }
 
+    /// Closes the connection of a replica, and forgets it.
     fn detach(&mut self, key: ReplicaKey, reason: &str) {
         let replica = self.replicas.remove(&key).expect("only an attached replica is detached");
         self.log(

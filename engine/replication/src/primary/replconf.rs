@@ -17,7 +17,8 @@ pub enum SyncRequest {
     /// `PSYNC`: to continue from a position. `None`: the replica has no position (`? -1`), or named one that
     /// cannot exist.
     Psync(Option<Position>),
-    /// `PSYNC ... REWIND`: the replica gives up what it has after this position. It wants the keys that differ since.
+    /// `PSYNC ... REWIND`: the replica gives up what it has after this position, and wants the keys that
+    /// differ.
     Rewind(Position),
 }
 
@@ -66,7 +67,9 @@ pub enum ReplconfError {
     UnknownFilter(String),
     /// A filtered dataset is only sent with `$EOF`.
     FilterNeedsEof,
+    /// The shard is a group, and the replica is none of its members.
     NotAMember,
+    /// This server belongs to a site, and the replica does not.
     NotOfSite,
 }
 
@@ -98,7 +101,8 @@ pub(super) fn parse_options(
     }
     let mut at = 1;
     while at < args.len() {
-        let (option, value) = (args.at(at), args.at(at + 1));
+        let option = args.at(at);
+        let value = args.at(at + 1);
         at += 2;
         let parsed = match option.to_ascii_lowercase().as_slice() {
             b"ack" => {
@@ -134,7 +138,8 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"ip-address" if value.len() >= ADDRESS_BYTES_MAX => {
             return Err(ReplconfError::AddressTooLong { bytes: value.len() });
         }
-        // INFO shows it among fields that commas divide.
+        // INFO shows the address among fields that commas and `=` divide, in lines. Such a character would
+        // let a replica forge fields.
         b"ip-address"
             if value
                 .iter()
@@ -152,6 +157,7 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"version" => {
             ReplconfOption::ReadsValkeyFormat(major_version(value).is_some_and(|number| number >= 9))
         }
+        // An unknown capability is no error, so that newer replicas can follow this server.
         b"capa" => ReplconfOption::Other,
         b"rdb-only" => match parse_integer(value).ok_or(ReplconfError::NotAnInteger)? {
             wanted @ (0 | 1) => ReplconfOption::RdbOnly(wanted == 1),
@@ -162,7 +168,8 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
     })
 }
 
-/// `rdb-filter-only` lists the wanted parts: an empty list means everything, `functions` means no keys.
+/// Whether the value of `rdb-filter-only` leaves the keys out. It lists the wanted parts: an empty list means
+/// everything, and `functions` means no keys.
 fn excludes_keys(value: &[u8]) -> Result<bool, ReplconfError> {
     let mut without_keys = false;
     for word in value.split(|byte| *byte == b' ').filter(|word| !word.is_empty()) {

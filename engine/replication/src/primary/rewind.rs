@@ -1,13 +1,20 @@
-//! Takes back a replica whose history has parted from this server's: an old primary that had taken writes which the
-//! new one never got. It names the keys that it has changed since then, and gets those and the keys that have changed
-//! here. Nothing else of the dataset is sent.
+//! The rewind of a replica whose history has parted from this server's:
+//!
+//! 1. P takes writes that R never gets, and fails.
+//! 2. R is promoted, and takes other writes.
+//! 3. P returns as a replica of R. It cannot continue, but its dataset is mostly right.
+//!
+//! P names the keys that it has changed since the last common position. R finds the keys that it has changed
+//! itself by reading its backlog from there, and sends the current state of both sets. All other keys are
+//! equal already.
 //!
 //! ```text
-//!   replica                                             primary
-//!   PSYNC <its id> <its offset + 1>                 ->
-//!                                                   <-  +DIVERGED <id>:<end> ...            the ids of this history
-//!   PSYNC <last common id> <offset + 1> REWIND keys ->
-//!                                                   <-  +REWIND <id> <offset>, $<length>, commands that set the keys
+//! replica                                            primary
+//! PSYNC <its id> <its offset + 1>                 ->
+//!                                                 <- +DIVERGED <id>:<end> ...   (the ids of its history)
+//! PSYNC <last common id> <offset + 1> REWIND keys ->
+//!                                                 <- +REWIND <id> <offset>
+//!                                                    $<length>, and commands that set the keys
 //! ```
 //!
 //! Redis and Valkey know none of this, and get the whole dataset.
@@ -31,11 +38,12 @@ impl Primary {
         ids
     }
 
-    /// Whether a replica at `wanted` may have a part of this history that it can go back to.
+    /// Whether to offer a rewind to a replica at `wanted`. A replica whose position *is* in this history has
+    /// only fallen behind the backlog, and a rewind would need the same missing bytes.
     pub(super) fn may_rewind(&self, key: ReplicaKey, wanted: Position) -> bool {
         let replica = &self.replicas[&key];
         let can_rewind = replica.capabilities.rewind && !replica.dataset_options.rdb_only;
-        can_rewind && self.backlog.is_some() && !self.knows(wanted)
+        can_rewind && self.backlog.is_some() && !self.history_contains(wanted)
     }
 
     /// The reply that shows where this history differs.
@@ -44,8 +52,11 @@ impl Primary {
         format!("DIVERGED{}", ids.collect::<String>())
     }
 
+    /// Whether a rewind to `from` is possible. The backlog has to reach back to it, because only the stream
+    /// tells which keys have changed here since.
     pub(super) fn can_rewind_to(&self, from: Position) -> bool {
-        self.knows(from) && self.backlog.as_ref().is_some_and(|backlog| backlog.contains(from.offset))
+        self.history_contains(from)
+            && self.backlog.as_ref().is_some_and(|backlog| backlog.contains(from.offset))
     }
 
     pub(super) fn begin_rewind(&mut self, key: ReplicaKey, from: Position) {
@@ -66,34 +77,37 @@ impl Primary {
         self.replicas.get(&key).is_some_and(|replica| matches!(replica.phase, Phase::Rewinding { .. }))
     }
 
-    /// The stream before `read` has been read for the keys that differ.
+    /// Reports that the server has searched the stream up to `read` for changed keys, so the backlog need not
+    /// keep that part for this replica.
     pub fn rewind_read(&mut self, key: ReplicaKey, read: ReplOffset) {
         let replica = self.replicas.get_mut(&key).expect("it waits for the keys");
         replica.phase = Phase::Rewinding { read };
         self.trim_backlog();
     }
 
-    /// `changes` are the keys that differ, as they are now. The stream follows them.
+    /// Sends `changes`, the commands that set the differing keys to their state at the current offset. The
+    /// stream follows from that offset.
     pub fn finish_rewind(&mut self, key: ReplicaKey, changes: Bytes, now: Mono) {
         let Position { id, offset } = self.history.position();
         let replica = self.replicas.get_mut(&key).expect("it waits for the keys");
         replica.phase = Phase::Online { sent: offset };
         replica.last_heard = now;
-        replica.acknowledged_at = now;
+        replica.acked_at = now;
         self.counts.partial_accepted += 1;
         let mut bytes = BytesMut::from(format!("+REWIND {id} {offset}\r\n${}\r\n", changes.len()).as_bytes());
         bytes.extend_from_slice(&changes);
         self.send(key, bytes);
     }
 
-    /// The keys that differ cannot be told, or are too many: the replica gets the whole dataset.
+    /// Falls back to a full synchronisation, because the differing keys cannot be told or are too many.
     pub fn give_up_rewind(&mut self, key: ReplicaKey, reason: &str, now: Mono) {
         self.now = now;
         self.log(
             LogLevel::Notice,
             format!("replica {} gets the whole dataset: {reason}", self.replicas[&key].address),
         );
-        let own = self.history.id;
-        self.wait_for_snapshot(key, SyncRequest::Psync(None), own, now);
+        // A rewind needs a backlog, so there is one, and the history keeps its id.
+        let id = self.history.id;
+        self.wait_for_snapshot(key, SyncRequest::Psync(None), id, now);
     }
 }

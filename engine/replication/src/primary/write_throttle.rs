@@ -1,7 +1,9 @@
 //! Slows clients' writes down until a synchronising replica has caught up. While a dataset is sent, the
-//! stream behind it waits in memory. If a replica lost its connection for exceeding
-//! `client-output-buffer-limit` then, it would need the dataset again, exceed the limit again, and never
-//! finish.
+//! stream behind it waits in memory. Without the throttle:
+//!
+//! 1. R needs a full synchronisation, and clients go on writing at P.
+//! 2. The waiting stream exceeds `client-output-buffer-limit`, and P disconnects R.
+//! 3. R needs the dataset again, and the same happens, for ever.
 //!
 //! So a replica that is catching up keeps its connection as long as it makes progress. The stream that waits
 //! for it still stays within the limit, because clients' writes have to wait when more than an allowance is
@@ -16,11 +18,12 @@
 //!                the dataset is sent, and      the stream follows: clients may
 //!                the allowance grows with it   write half of what the replica reads
 //! ```
-//! A dataset that is written to a file first is not sent meanwhile, so its allowance begins at a half. Below
-//! the allowance no client waits. A replica that reads less than [`PROGRESS_BYTES_MIN`] in
-//! [`PROGRESS_TIMEOUT`] while clients wait loses its connection after all. A server that is a replica itself
-//! cannot slow its primary's clients down, so there the limit applies as usual; and wherever
-//! `repl-throttle-writes` is off.
+//!
+//! Below the allowance no client waits. A dataset that is written to a file first is not sent meanwhile, so
+//! its allowance cannot grow, and begins at a half.
+//!
+//! A replica that reads less than [`PROGRESS_BYTES_MIN`] in [`PROGRESS_TIMEOUT`] while clients wait loses its
+//! connection after all. Otherwise one stuck replica would stop all writes.
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -31,22 +34,24 @@ use super::{Framing, Primary, ReplicaKey};
 /// How many bytes a replica has to read within the timeout while clients wait for it.
 const PROGRESS_BYTES_MIN: u64 = 64 * 1024;
 const PROGRESS_TIMEOUT: Nanos = Nanos::from_secs(5);
-/// The allowance is at least this part of the limit.
+/// The allowance is at least the limit divided by this number.
 const ALLOWANCE_DIVISOR: u64 = 4;
-/// When at most this part of the limit waits, the replica has caught up, and the usual limits apply.
+/// When no more than the limit divided by this number waits, the replica has caught up, and the usual limits
+/// apply.
 const IN_SYNC_DIVISOR: u64 = 8;
 
 /// The state of a replica that is catching up.
 #[derive(Debug)]
 pub(super) struct Throttle {
-    /// The allowance begins with this part of the limit.
+    /// The allowance begins at the limit divided by this number.
     initial_divisor: u64,
     /// Estimated length of the dataset.
     dataset_bytes: u64,
     sent_bytes: u64,
     /// The allowance while the stream is sent; it falls as the replica reads.
     ceiling: Option<u64>,
-    /// Since when clients have had to wait, and how many bytes had been sent then.
+    /// While clients wait: when the current period of `PROGRESS_TIMEOUT` began, and `sent_bytes` at that
+    /// time.
     last_progress: Option<(Mono, u64)>,
 }
 
@@ -57,6 +62,9 @@ impl Throttle {
         Throttle { initial_divisor, dataset_bytes, sent_bytes: 0, ceiling: None, last_progress: None }
     }
 
+    /// How many bytes of the stream may wait before clients have to. The allowance grows with the share of
+    /// the dataset that has been sent. If all of it were granted at once, clients would use it up early and
+    /// then stand still for the rest of the transfer.
     fn allowance(&self, limit: u64) -> u64 {
         let first = limit / self.initial_divisor;
         let sent = u128::from(self.sent_bytes.min(self.dataset_bytes));
@@ -66,18 +74,21 @@ impl Throttle {
 }
 
 impl Primary {
-    /// A replica has read `count` bytes of the dataset or of the stream.
+    /// Notes that a replica has read `count` bytes of the dataset or of the stream.
     pub(super) fn record_progress(&mut self, key: ReplicaKey, count: u64) {
         let limit = self.stream_limit();
         let end = self.history.offset;
         let Some(replica) = self.replicas.get_mut(&key) else { return };
-        let (pending, online) = (replica.pending(end), replica.is_online());
+        let pending = replica.pending(end);
+        let online = replica.is_online();
         let Some(throttle) = &mut replica.throttle else { return };
         throttle.sent_bytes += count;
         if !online {
             return;
         }
         let ceiling = throttle.ceiling.unwrap_or_else(|| pending.clamp(limit / ALLOWANCE_DIVISOR, limit));
+        // For two bytes that the replica reads, clients may write one. So they never stand still, and the
+        // replica still gains on them.
         throttle.ceiling = Some(ceiling.saturating_sub(count / 2).max(limit / ALLOWANCE_DIVISOR));
         if pending <= limit / IN_SYNC_DIVISOR {
             replica.throttle = None;
@@ -98,12 +109,13 @@ impl Primary {
     /// The replicas for which clients wait although they make too little progress.
     pub(super) fn stalled_replicas(&mut self, now: Mono) -> Vec<ReplicaKey> {
         let limit = self.stream_limit();
-        let (end, can_throttle) = (self.history.offset, self.can_throttle());
+        let end = self.history.offset;
+        let can_throttle = self.can_throttle();
         let is_sending = self.is_sending_dataset();
         let mut stalled = Vec::new();
         for (key, replica) in &mut self.replicas {
             let pending = replica.pending(end);
-            // A dataset that is not being sent yet cannot be read.
+            // A dataset that is not being sent yet cannot be read, so the delay is not the replica's fault.
             let can_progress = is_sending || !replica.is_receiving_dataset();
             let Some(throttle) = &mut replica.throttle else { continue };
             if !can_throttle || !can_progress || pending <= throttle.allowance(limit) {
@@ -131,6 +143,9 @@ impl Primary {
         allowance.is_some_and(|allowance| replica.pending(self.history.offset) > allowance)
     }
 
+    /// Whether clients' writes can be slowed down. A server that is a replica itself has no hold on its
+    /// primary's clients, so there the output limit has to apply as usual. Without a hard limit there is
+    /// nothing to stay below.
     fn can_throttle(&self) -> bool {
         !self.following && self.options.throttles_writes && self.options.output_limit.hard_bytes > 0
     }

@@ -9,11 +9,13 @@ use squall_resp::encode_command;
 use super::ReplicaOptions;
 use crate::{Position, ReplId, ReplOffset};
 
-/// Longest line of a handshake; a peer that sends a longer one is no primary.
+/// The longest line of a handshake. A peer that sends a longer one is no primary, and must not fill the
+/// memory.
 pub(super) const LINE_BYTES_MAX: usize = 4096;
 
-/// `REPLCONF expect-node <identity>` begins every link within a cluster. Another node answers with the error code
-/// [`WRONG_NODE`] and closes the connection. Any other error comes from a server that does not know the option.
+/// `REPLCONF expect-node <identity>` begins every link within a cluster. Another node answers with the error
+/// code [`WRONG_NODE`] and closes the connection. Any other error comes from a server that does not know the
+/// option.
 pub const EXPECT_NODE: &str = "expect-node";
 pub const WRONG_NODE: &str = "WRONGNODE";
 
@@ -58,7 +60,8 @@ pub(super) enum HandshakeReply {
     Pong {
         wants_password: bool,
     },
-    /// The reply to AUTH or to an option of REPLCONF; `is_last`: PSYNC may follow. An unknown option is no error.
+    /// The reply to AUTH or to an option of REPLCONF; `is_last`: PSYNC may follow. An unknown option is no
+    /// error.
     OptionAnswered {
         warning: Option<String>,
         is_last: bool,
@@ -78,7 +81,7 @@ impl Handshake {
         Handshake { expected: VecDeque::from([PendingReply::Ping]) }
     }
 
-    /// All commands before PSYNC, sent at once; the replies come in the same order.
+    /// Encodes all commands between PING and PSYNC, to be sent at once. The replies come in the same order.
     pub(super) fn auth_and_replconf(&mut self, options: &ReplicaOptions) -> Bytes {
         let mut bytes = BytesMut::new();
         let mut add = |reply, words: &[&[u8]]| {
@@ -149,12 +152,15 @@ impl Handshake {
                     quoted(&line)
                 ));
             }
+            // This node is not the primary that the cluster has named, and its dataset must not replace this
+            // one. Any other error only means that the server does not know the option.
             PendingReply::ExpectNode if line[1..].starts_with(WRONG_NODE.as_bytes()) => {
                 return Err("another node answers at its address".to_owned());
             }
             PendingReply::Auth | PendingReply::ExpectNode => {
                 HandshakeReply::OptionAnswered { warning: None, is_last: self.expected.is_empty() }
             }
+            // An older primary may not know an option. Replication works without it.
             PendingReply::Replconf(option) => {
                 let refused = line.starts_with(b"-");
                 let warning =
@@ -170,9 +176,10 @@ impl Handshake {
 pub(super) fn take_line(input: &mut BytesMut) -> Result<Option<Bytes>, String> {
     loop {
         let Some(end) = input.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n') else {
-            return match input.len() >= LINE_BYTES_MAX {
-                true => Err(format!("it sent {LINE_BYTES_MAX} bytes without the end of a line")),
-                false => Ok(None),
+            return if input.len() >= LINE_BYTES_MAX {
+                Err(format!("it sent {LINE_BYTES_MAX} bytes without the end of a line"))
+            } else {
+                Ok(None)
             };
         };
         let mut line = input.split_to(end + 1);
@@ -192,15 +199,19 @@ pub(super) fn quoted(line: &[u8]) -> String {
     format!("\"{}\"", line[..line.len().min(SHOWN_BYTES_MAX)].escape_ascii())
 }
 
-/// A primary that requires a password, or does not allow this user to ping, is running all the same.
+/// Parses the reply to PING. It is sent before AUTH, so a refusal for lack of rights also shows a running
+/// primary.
 fn parse_ping_reply(line: &[u8]) -> Result<HandshakeReply, String> {
     let accepted = [&b"+"[..], b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted"];
-    match accepted.iter().any(|start| line.starts_with(start)) {
-        true => Ok(HandshakeReply::Pong { wants_password: line.starts_with(b"-NOAUTH") }),
-        false => Err(format!("it answered {} to PING", quoted(line))),
+    if accepted.iter().any(|start| line.starts_with(start)) {
+        Ok(HandshakeReply::Pong { wants_password: line.starts_with(b"-NOAUTH") })
+    } else {
+        Err(format!("it answered {} to PING", quoted(line)))
     }
 }
 
+/// Parses the reply to PSYNC. `+CONTINUE` and `+DIVERGED` are valid only if the request named a position:
+/// without one there is no dataset that the stream could continue.
 fn parse_psync_reply(line: &[u8], with_position: bool) -> Result<HandshakeReply, String> {
     let unexpected = || format!("it answered {} to PSYNC", quoted(line));
     let mut words = line.split(|byte| *byte == b' ');
@@ -221,10 +232,11 @@ fn parse_psync_reply(line: &[u8], with_position: bool) -> Result<HandshakeReply,
     }
 }
 
-/// A replication id and an offset, and perhaps more words.
+/// Parses a replication id and an offset, and ignores any further words.
 fn parse_position(text: &[u8], separator: u8) -> Option<Position> {
     let mut words = text.split(|byte| *byte == separator);
-    let (id, offset) = (words.next().and_then(ReplId::parse)?, words.next().and_then(parse_offset)?);
+    let id = words.next().and_then(ReplId::parse)?;
+    let offset = words.next().and_then(parse_offset)?;
     Some(Position { id, offset })
 }
 

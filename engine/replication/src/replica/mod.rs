@@ -11,11 +11,11 @@
 //! stream or loaded a whole dataset. A primary that does not answer has refused nothing, so the position is
 //! dropped only when the primary itself names another one.
 //!
-//! A primary that hands its role to one of its replicas (FAILOVER) becomes a replica of that server, and sends
-//! `PSYNC ... FAILOVER` to promote it ([`Replica::with_failover`]).
+//! A primary that hands its role to one of its replicas (FAILOVER) becomes a replica of that server, and
+//! sends `PSYNC ... FAILOVER` to promote it ([`Replica::with_failover`]).
 //!
-//! If this server has taken writes that its new primary never got, their histories have parted. Then it names the keys
-//! that it has changed since, and the transfer brings only the keys that differ.
+//! If this server has taken writes that its new primary never got, their histories have parted. Then it names
+//! the keys that it has changed since, and the transfer brings only the keys that differ.
 //!
 //! The bytes of the stream stay in the connection's input buffer until the server has applied them. What was
 //! received but not applied is lost with the connection, and the primary sends it again.
@@ -40,15 +40,19 @@ pub use self::options::ReplicaOptions;
 use self::transfer::{Transfer, TransferPart};
 use crate::{Position, ReplId, ReplOffset};
 
-/// Different lines that are remembered, so that the log does not repeat them.
-const TOLD_MAX: usize = 32;
+/// How many different lines are remembered, so that the log does not repeat them.
+const LOGGED_MAX: usize = 32;
 /// Time between two acknowledgements, and between two newlines while a dataset is received.
 const KEEPALIVE_PERIOD: Nanos = Nanos::from_secs(1);
 /// How soon applied bytes are acknowledged. The primary knows this server's lag with that precision.
 const ACK_DELAY_MAX: Nanos = Nanos::from_millis(100);
 /// The first acknowledgement after a dataset is repeated until the stream comes: after this time, then after
-/// twice the last one, up to `KEEPALIVE_PERIOD`. A primary that forks ignores acknowledgements until it has
-/// noticed the end of its child process, and sends no stream before it has received one.
+/// twice the last one, up to `KEEPALIVE_PERIOD`. A Redis primary needs that:
+///
+/// 1. P ignores R's first acknowledgement, because it has not yet noticed the end of the child process that
+///    sent the dataset. It sends no stream without one.
+/// 2. R's next acknowledgement comes a second later. If R is promoted within that second, it has none of the
+///    writes since its dataset.
 const FIRST_ACK_REPEAT: Nanos = Nanos::from_millis(20);
 /// Delay after data that could not be used: the next attempt costs the primary a whole dataset, and may fail
 /// in the same way.
@@ -76,8 +80,8 @@ pub enum ReplicaEvent {
     /// The primary's history is another one; its ids and their ends are given. The answer is `rewind` or
     /// `request_dataset`.
     Diverged(Vec<Position>),
-    /// A dataset follows, which has this position. With `only_changes`, commands follow that turn this server's dataset
-    /// into it.
+    /// A dataset follows, which has this position. With `only_changes`, commands follow that turn this
+    /// server's dataset into it.
     SnapshotBegins {
         position: Position,
         length_bytes: Option<u64>,
@@ -106,6 +110,7 @@ pub enum LinkState {
     Connected,
 }
 
+/// This server's link to its primary.
 #[derive(Debug)]
 pub struct Replica {
     options: ReplicaOptions,
@@ -113,11 +118,12 @@ pub struct Replica {
     position: Option<Position>,
     state: State,
     failover_state: FailoverState,
-    /// The primary is this server itself: after this connection there is no other.
+    /// Whether the configured primary has turned out to be this server itself. No further connection is
+    /// opened then.
     follows_itself: bool,
     /// When the primary last sent anything on this connection.
     last_heard: Mono,
-    /// Length of the input that was parsed already, and is incomplete.
+    /// How many bytes were left in the input after the last call. Only bytes beyond these are new.
     unparsed_bytes: usize,
     next_keepalive: Mono,
     /// Delay until the acknowledgement of the dataset is repeated; `None` once the stream has come.
@@ -130,16 +136,17 @@ pub struct Replica {
     secured_offset: Option<ReplOffset>,
     /// Since when the link has not been streaming.
     down_since: Mono,
-    /// What the log has about attempts to get the stream since it came last. An attempt follows each second, and the
-    /// same lines would.
-    told: Vec<String>,
+    /// The lines that have been logged since the link was last streaming. A failing attempt is repeated each
+    /// second, and would log the same lines each time.
+    logged: Vec<String>,
     events: VecDeque<ReplicaEvent>,
 }
 
-/// Whether this server has to ask its primary to become one.
+/// The progress of `PSYNC ... FAILOVER`, with which a former primary asks its successor to take over.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum FailoverState {
     NotNeeded,
+    /// The request has not been sent, so the successor is certainly still a replica.
     Pending,
     Sent,
     /// The connection ended before the reply, so the request may or may not have arrived.
@@ -172,7 +179,7 @@ impl Replica {
             durable_offset: None,
             secured_offset: None,
             down_since: now,
-            told: Vec::new(),
+            logged: Vec::new(),
             events: VecDeque::new(),
         }
     }
@@ -197,6 +204,7 @@ impl Replica {
 
     // --- The connection ---
 
+    /// Reports that the connection of [`ReplicaEvent::Connect`] is open, and begins the handshake.
     pub fn connected(&mut self, now: Mono) {
         assert!(matches!(self.state, State::Connecting { .. }), "a connection was requested");
         self.last_heard = now;
@@ -214,9 +222,12 @@ impl Replica {
         self.state = State::Idle { retry_at: now + self.options.retry_delay };
     }
 
-    /// Bytes from the primary. Consumes the handshake and the dataset; the stream stays in `input` until the
-    /// server applies it. `input` may contain bytes of an earlier call, which do not count as a sign of life.
+    /// Handles bytes from the primary. The handshake and the dataset are taken out of `input`. The stream
+    /// stays there until the server applies it.
     pub fn data(&mut self, input: &mut BytesMut, now: Mono) {
+        // Only new bytes are a sign of life. Otherwise:
+        // 1. The link dies silently in the middle of a command, whose first half stays in `input`.
+        // 2. The server passes `input` again and again, the timeout never fires, and R never reconnects.
         if input.len() > self.unparsed_bytes {
             self.last_heard = now;
             self.ack_repeat_delay = None;
@@ -236,23 +247,29 @@ impl Replica {
         self.unparsed_bytes = input.len();
     }
 
-    /// The primary or the network closed the connection.
+    /// Reports that the primary or the network has closed the connection.
     pub fn connection_closed(&mut self, now: Mono) {
         let was_streaming = self.is_streaming();
         self.log(LogLevel::Warning, format!("the connection to the primary {} is lost", self.primary_name()));
-        // After a working link the next attempt follows at once; a link that never worked may be refused each time.
+        // After a working link the next attempt follows at once, while the primary's backlog still reaches
+        // back. A link that never worked may be refused each time, and must not spin.
         let retry_at = if was_streaming { now } else { now + self.options.retry_delay };
         self.wait_for_retry(retry_at, now);
     }
 
+    /// Runs the timers that are due: the next connection, the timeout, and signs of life.
     pub fn timeout(&mut self, now: Mono) {
         match &self.state {
             State::Idle { retry_at } if *retry_at <= now => self.connect(now),
             State::Idle { .. } => {}
+            // The position is kept. Silence is no refusal, and forgetting it would turn a pause of the
+            // primary into a full synchronisation.
             _ if self.silence_deadline() <= now => {
                 self.disconnect("it has been silent for longer than repl-timeout", now)
             }
             State::Connecting { .. } | State::Handshake(_) => {}
+            // There is no offset to acknowledge yet. Newlines keep the primary from timing out during a long
+            // load.
             State::Transfer(_) if self.next_keepalive <= now => {
                 self.next_keepalive = now + KEEPALIVE_PERIOD;
                 self.events.push_back(ReplicaEvent::Send(Bytes::from_static(b"\n")));
@@ -272,58 +289,62 @@ impl Replica {
 
     // --- What the server has applied ---
 
-    /// The dataset of `SnapshotBegins` has replaced the old one.
+    /// Reports that the dataset of `SnapshotBegins` has replaced the old one.
     pub fn dataset_loaded(&mut self, now: Mono) {
         let State::Transfer(transfer) = &self.state else { panic!("a dataset was received") };
         self.position = Some(transfer.position());
-        // The append-only file still has the old dataset.
+        // The append-only file still holds the old dataset. If its offset were reported for the new history,
+        // WAITAOF would count writes that are not on this disk.
         self.durable_offset = None;
         self.ack_repeat_delay = Some(FIRST_ACK_REPEAT);
         self.start_streaming(now);
     }
 
-    /// The dataset cannot be used. This server keeps its old dataset and position.
+    /// Reports that the dataset cannot be used. This server keeps its old dataset and position.
     pub fn dataset_refused(&mut self, reason: &str, now: Mono) {
         assert!(matches!(self.state, State::Transfer(_)), "a dataset was received");
         self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
     }
 
-    /// The history of `Diverged` or `SnapshotBegins` must not replace this server's.
+    /// Reports that the history of `Diverged` or `SnapshotBegins` must not replace this server's, for example
+    /// because the primary has returned with older data.
     pub fn history_refused(&mut self, reason: &str, now: Mono) {
-        // The primary may have said something wrong since, which ended the connection.
+        // The server answers events later. Meanwhile an invalid reply may have ended the connection.
         if matches!(self.state, State::Handshake(_) | State::Transfer(_)) {
             self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
         }
     }
 
-    /// The old dataset was deleted to make room for the one that is being received.
+    /// Reports that the old dataset was deleted to make room for the new one. If the transfer fails now, this
+    /// server must not ask to continue from a position whose keys are gone.
     pub fn forget_position(&mut self) {
         assert!(matches!(self.state, State::Transfer(_)), "a dataset is being received");
         self.position = None;
     }
 
-    /// The primary's history parted from this server's at `from`. `keys` have changed here since; each follows the number
-    /// of its database.
+    /// Answers `Diverged` by asking for a rewind to `from`, where the histories parted. `keys` have changed
+    /// here since, and each follows the number of its database.
     pub fn rewind(&mut self, from: Position, keys: &[&[u8]]) {
-        // The primary may have said something wrong since, which ended the connection.
+        // An invalid reply may have ended the connection since the event.
         let State::Handshake(handshake) = &mut self.state else { return };
         handshake.expect_rewind();
-        let (id, next) = (from.id.to_string(), from.offset.next_byte().to_string());
+        let id = from.id.to_string();
+        let next = from.offset.next_byte().to_string();
         let mut words = vec![&b"PSYNC"[..], id.as_bytes(), next.as_bytes(), b"REWIND"];
         words.extend(keys);
         self.log(LogLevel::Notice, format!("the histories parted at {from}"));
         self.send_command(&words);
     }
 
-    /// The primary's history is another one, and this server needs its whole dataset.
+    /// Answers `Diverged` by asking for the whole dataset.
     pub fn request_dataset(&mut self) {
-        // The primary may have said something wrong since, which ended the connection.
+        // An invalid reply may have ended the connection since the event.
         let State::Handshake(handshake) = &mut self.state else { return };
         handshake.expect_psync(false, false);
         self.send_command(&[b"PSYNC", b"?", b"-1"]);
     }
 
-    /// The connection leads to this server itself. It will be refused, and no other is opened.
+    /// Reports that the connection leads to this server itself. It will be refused, and no other is opened.
     pub fn follows_itself(&mut self) {
         self.follows_itself = true;
     }
@@ -335,21 +356,23 @@ impl Replica {
         }
     }
 
-    /// The stream continues at the current position under another replication id.
+    /// Changes the replication id at the current position: see [`ReplicaOptions::renamed_by_stream`].
     pub fn rename(&mut self, id: ReplId) {
         assert!(self.is_streaming(), "the link is streaming");
         self.position.as_mut().expect("a stream has a position").id = id;
     }
 
-    /// The first `len` bytes of `input` have been applied: whole units, each a command or MULTI to EXEC.
-    /// Returns them for this server's own backlog.
+    /// Reports that the first `len` bytes of `input` have been applied, and returns them for this server's
+    /// own backlog. They have to be whole units: a position inside a transaction would let the next
+    /// connection continue with its second half.
     pub fn applied(&mut self, input: &mut BytesMut, len: usize, now: Mono) -> Bytes {
         let unit = input.split_to(len).freeze();
         self.note_applied(len, input.len(), now);
         unit
     }
 
-    /// The same if the caller has taken the bytes off the input, of which `unparsed_bytes` are left.
+    /// Like [`Replica::applied`], for a caller that has taken the bytes off the input itself.
+    /// `unparsed_bytes` are left there.
     pub fn note_applied(&mut self, len: usize, unparsed_bytes: usize, now: Mono) {
         assert!(self.is_streaming(), "the link is streaming");
         self.next_keepalive = self.next_keepalive.min(now + ACK_DELAY_MAX);
@@ -359,8 +382,9 @@ impl Replica {
         self.unparsed_bytes = unparsed_bytes;
     }
 
-    /// The stream is invalid. What was applied may not be the primary's history either, so the next
-    /// synchronisation is a full one.
+    /// Reports that the stream is invalid, or that one of its commands has failed here. The position is
+    /// dropped, so the next synchronisation is a full one: the dataset may differ from the primary's already,
+    /// and a partial one would bring the same bytes again.
     pub fn stream_broken(&mut self, reason: &str, now: Mono) {
         assert!(self.is_streaming(), "the link is streaming");
         self.position = None;
@@ -389,17 +413,20 @@ impl Replica {
 
     /// `master_last_io_seconds_ago`; `None` without a working link.
     pub fn since_last_io(&self, now: Mono) -> Option<Nanos> {
-        matches!(self.state, State::Transfer(_) | State::Streaming).then(|| now.since(self.last_heard))
+        match self.state {
+            State::Transfer(_) | State::Streaming => Some(now.since(self.last_heard)),
+            _ => None,
+        }
     }
 
     /// The time since a part of the stream was applied, PING included; `None` without a stream.
     pub fn since_last_applied(&self, now: Mono) -> Option<Nanos> {
-        self.is_streaming().then(|| now.since(self.applied_at))
+        if self.is_streaming() { Some(now.since(self.applied_at)) } else { None }
     }
 
     /// `master_link_down_since_seconds`.
     pub fn down_for(&self, now: Mono) -> Option<Nanos> {
-        (!self.is_streaming()).then(|| now.since(self.down_since))
+        if self.is_streaming() { None } else { Some(now.since(self.down_since)) }
     }
 
     /// How many bytes of the dataset were received, and its length if that is known.
@@ -419,17 +446,28 @@ impl Replica {
         self.events.push_back(ReplicaEvent::Connect { host: host.clone(), port: *port });
     }
 
+    /// Handles the next reply of the handshake, and returns whether there was a valid one.
     fn handshake_data(&mut self, input: &mut BytesMut, now: Mono) -> bool {
         let State::Handshake(handshake) = &mut self.state else { unreachable!("checked by the caller") };
-        let read = handshake.read(input).inspect_err(|reason| self.fail_handshake(reason, now));
-        let Ok(Some(reply)) = read else { return false };
-        self.handle_reply(reply, now);
-        true
+        match handshake.read(input) {
+            Ok(Some(reply)) => {
+                self.handle_reply(reply, now);
+                true
+            }
+            Ok(None) => false,
+            Err(reason) => {
+                self.fail_handshake(&reason, now);
+                false
+            }
+        }
     }
 
-    /// A server that refuses the handshake before it was asked to take over cannot have done so.
+    /// Ends the connection after a refusal in the handshake.
     fn fail_handshake(&mut self, reason: &str, now: Mono) {
         self.disconnect(reason, now);
+        // A successor that was never asked cannot have taken over, so this server can safely be the primary
+        // again, and need not hold writes for ever. Once the request has been sent, that could make two
+        // primaries.
         if self.failover_state == FailoverState::Pending {
             self.events.push_back(ReplicaEvent::FailoverRefused(reason.to_owned()));
         }
@@ -437,6 +475,7 @@ impl Replica {
 
     fn handle_reply(&mut self, reply: HandshakeReply, now: Mono) {
         match reply {
+            // Every further command would be refused. Ending here lets the log name the cause.
             HandshakeReply::Pong { wants_password: true } if self.options.password.is_none() => {
                 self.fail_handshake("it asks for a password: set 'masterauth'", now);
             }
@@ -485,20 +524,24 @@ impl Replica {
     }
 
     fn send_psync(&mut self) {
-        let (id, next) = match self.position {
+        let (id, next_byte) = match self.position {
             Some(position) => (position.id.to_string(), position.offset.next_byte().to_string()),
             None => ("?".to_owned(), "-1".to_owned()),
         };
         let with_failover = self.failover_state != FailoverState::NotNeeded;
         let State::Handshake(handshake) = &mut self.state else { unreachable!("PSYNC ends a handshake") };
         handshake.expect_psync(self.position.is_some(), with_failover);
-        let words: [&[u8]; 4] = [b"PSYNC", id.as_bytes(), next.as_bytes(), b"FAILOVER"];
+        let words: [&[u8]; 4] = [b"PSYNC", id.as_bytes(), next_byte.as_bytes(), b"FAILOVER"];
         self.send_command(if with_failover { &words } else { &words[..3] });
+        // From here on the successor may have taken over. `Unanswered` stays as it is, so that
+        // `refuse_failover` still knows of the earlier attempt.
         if self.failover_state == FailoverState::Pending {
             self.failover_state = FailoverState::Sent;
         }
     }
 
+    /// Ends a pending failover as a success. Any positive reply to `PSYNC ... FAILOVER` shows that the
+    /// successor has taken over.
     fn accept_failover(&mut self) {
         if self.failover_state != FailoverState::NotNeeded {
             self.failover_state = FailoverState::NotNeeded;
@@ -506,24 +549,31 @@ impl Replica {
         }
     }
 
-    /// If the connection ended before an earlier reply, that reply may have been positive. Then a server that
-    /// says that it is a primary already has taken over.
+    /// Handles an error in reply to `PSYNC ... FAILOVER`. After an unanswered attempt, "already a primary"
+    /// means success. Otherwise:
+    ///
+    /// 1. P sends the request, and R takes over. The connection ends before the reply.
+    /// 2. P asks again, and R refuses because it is a primary already.
+    /// 3. P takes its role back, and both accept writes.
     fn refuse_failover(&mut self, reason: String, now: Mono) {
         let has_taken_over =
             self.failover_state == FailoverState::Unanswered && reason.contains(ALREADY_PRIMARY);
         self.disconnect(&format!("it answered {reason} to PSYNC FAILOVER"), now);
-        match has_taken_over {
-            true => self.accept_failover(),
-            false => self.events.push_back(ReplicaEvent::FailoverRefused(reason)),
+        if has_taken_over {
+            self.accept_failover()
+        } else {
+            self.events.push_back(ReplicaEvent::FailoverRefused(reason))
         }
     }
 
+    /// Handles the next part of the dataset, and returns whether there was a valid one.
     fn transfer_data(&mut self, input: &mut BytesMut, now: Mono) -> bool {
         let State::Transfer(transfer) = &mut self.state else { unreachable!("checked by the caller") };
         let event = match transfer.read(input) {
             Ok(None) => return false,
             Ok(Some(TransferPart::Header { length_bytes })) => {
-                let (position, only_changes) = (transfer.position(), transfer.has_only_changes());
+                let position = transfer.position();
+                let only_changes = transfer.has_only_changes();
                 ReplicaEvent::SnapshotBegins { position, length_bytes, only_changes }
             }
             Ok(Some(TransferPart::Bytes(bytes))) => ReplicaEvent::SnapshotBytes(bytes),
@@ -539,8 +589,10 @@ impl Replica {
 
     fn start_streaming(&mut self, now: Mono) {
         self.applied_at = now;
-        self.told.clear();
+        self.logged.clear();
         self.state = State::Streaming;
+        // An answer from an earlier connection may belong to another primary's history, and must not pass for
+        // an answer to this one's requests.
         self.secured_offset = None;
         self.acknowledge(now);
     }
@@ -559,15 +611,19 @@ impl Replica {
 
     fn wait_for_retry(&mut self, retry_at: Mono, now: Mono) {
         self.ack_repeat_delay = None;
+        // Only the end of a working link starts this clock, and each such end starts it anew. Failovers judge
+        // the age of this server's data by it, so failed attempts must not make the data look fresh.
         if self.is_streaming() {
             self.down_since = now;
         }
+        // The request may have arrived although its reply has not: see `refuse_failover`.
         if self.failover_state == FailoverState::Sent {
             self.failover_state = FailoverState::Unanswered;
         }
         self.state = State::Idle { retry_at: if self.follows_itself { Mono(u64::MAX) } else { retry_at } };
     }
 
+    /// When the primary will have been silent for too long.
     fn silence_deadline(&self) -> Mono {
         match self.state {
             State::Connecting { since } => since + self.options.handshake_timeout,
@@ -582,15 +638,16 @@ impl Replica {
         self.events.push_back(ReplicaEvent::Send(bytes.freeze()));
     }
 
+    /// Logs a line, unless it has been logged since the link was last streaming.
     fn log(&mut self, level: LogLevel, message: String) {
-        if self.told.contains(&message) {
+        if self.logged.contains(&message) {
             return;
         }
         if !self.is_streaming() {
-            if self.told.len() >= TOLD_MAX {
-                self.told.clear();
+            if self.logged.len() >= LOGGED_MAX {
+                self.logged.clear();
             }
-            self.told.push(message.clone());
+            self.logged.push(message.clone());
         }
         self.events.push_back(ReplicaEvent::Log { level, message });
     }

@@ -23,12 +23,18 @@ pub struct ReplicaOptions {
     pub handshake_timeout: Nanos,
     /// Delay between a failure of the link and the next attempt.
     pub retry_delay: Nanos,
-    /// The replication id changes with a unit of the stream, and the server says when ([`super::Replica::rename`]). Otherwise
-    /// it changes as soon as the primary lets this replica continue.
+    /// Whether the replication id changes with a unit of the stream ([`super::Replica::rename`]), and not as
+    /// soon as the primary lets this replica continue. Members of a group need that, because their id names
+    /// their term, by which elections compare logs:
+    ///
+    /// 1. R is far behind. It gets `+CONTINUE` from the primary of term 2, takes its id, and loses the link.
+    /// 2. R's log seems to end in term 2. It is elected over S, which has all of term 1, and acknowledged
+    ///    writes are lost.
     pub renamed_by_stream: bool,
     /// The site that this server belongs to.
     pub site: Option<String>,
-    /// In a cluster: the identity of the node that has to answer at this address.
+    /// In a cluster: the identity of the node that has to answer at this address. Otherwise a new, empty node
+    /// at the address of the former primary would empty this replica too.
     pub expected_node: Option<String>,
     /// Whether this server answers its primary's requests to secure the stream: see [`crate::ToSecure`].
     pub secures_on_request: bool,

@@ -43,7 +43,8 @@ pub(super) enum TransferPart {
 }
 
 impl Transfer {
-    /// `only_changes`: it is no dataset, but what turns this server's dataset into it.
+    /// Expects the dataset of `position`. With `only_changes` it is a rewind: the bytes are commands that
+    /// turn this server's dataset into that one.
     pub(super) fn new(position: Position, only_changes: bool) -> Transfer {
         let state = TransferState::Header;
         Transfer { position, only_changes, state, received_bytes: 0, length_bytes: None }
@@ -77,7 +78,8 @@ impl Transfer {
                     Ok(self.complete())
                 }
                 Some(len) => Ok(self.take(input, len)),
-                // The last bytes may be the beginning of the mark.
+                // The last bytes may be the beginning of the mark. If they were passed on as data, the mark
+                // would never be found.
                 None => {
                     let len = input.len().saturating_sub(MARK_BYTES - 1);
                     Ok(self.take(input, len))
@@ -95,8 +97,9 @@ impl Transfer {
             Some(mark) => TransferState::UntilMark { mark: mark.try_into().map_err(|_| unexpected())? },
             None => {
                 let length = std::str::from_utf8(framing).ok().and_then(|digits| digits.parse().ok());
-                self.length_bytes = Some(length.ok_or_else(unexpected)?);
-                TransferState::Length { left: length.unwrap_or_default() }
+                let length = length.ok_or_else(unexpected)?;
+                self.length_bytes = Some(length);
+                TransferState::Length { left: length }
             }
         };
         Ok(Some(TransferPart::Header { length_bytes: self.length_bytes }))
@@ -104,7 +107,10 @@ impl Transfer {
 
     fn take(&mut self, input: &mut BytesMut, len: usize) -> Option<TransferPart> {
         self.received_bytes += len as u64;
-        (len > 0).then(|| TransferPart::Bytes(input.split_to(len).freeze()))
+        if len == 0 {
+            return None;
+        }
+        Some(TransferPart::Bytes(input.split_to(len).freeze()))
     }
 
     fn complete(&mut self) -> Option<TransferPart> {
@@ -121,8 +127,10 @@ mod tests {
     /// Reads `wire` in pieces of `piece` bytes; returns the dataset, and what is left for the stream.
     fn read_in_pieces(wire: &[u8], piece: usize) -> Result<(Vec<u8>, Vec<u8>), String> {
         let position = Position { id: ReplId::from_random([1; 20]), offset: ReplOffset(5) };
-        let (mut transfer, mut input) = (Transfer::new(position, false), BytesMut::new());
-        let (mut dataset, mut ended) = (Vec::new(), false);
+        let mut transfer = Transfer::new(position, false);
+        let mut input = BytesMut::new();
+        let mut dataset = Vec::new();
+        let mut ended = false;
         for bytes in wire.chunks(piece) {
             input.extend_from_slice(bytes);
             while let Some(part) = transfer.read(&mut input)? {
