@@ -7,13 +7,14 @@ use squall_clock::Now;
 use crate::cluster::Cluster;
 use crate::durability::SavedState;
 use crate::event::Event;
-use crate::management::{Management, bury};
+use crate::management::{Management, add_tombstone};
 use crate::member::{JoinState, Member};
 use crate::members::Members;
 use crate::slots::SlotSet;
 use crate::wire::Ports;
 use crate::{Epoch, NodeId, ShardId};
 
+/// The outcome of a command. The error is the reply to the client, with its code.
 pub type OrderResult = Result<(), Cow<'static, str>>;
 
 impl Cluster {
@@ -29,28 +30,31 @@ impl Cluster {
         Ok(())
     }
 
-    /// CLUSTER FORGET. A failed primary with slots and a healthy replica cannot be forgotten: voters need its
-    /// entry to judge the election of its successor.
+    /// CLUSTER FORGET.
     pub fn forget(&mut self, id: NodeId, now: Now) -> OrderResult {
         self.now = now;
         if id == self.my_id() {
             return Err("ERR I tried hard but I can't forget myself...".into());
         }
         let Some(node) = self.members.get(id) else {
-            return match self.forgotten.contains_key(&id) {
-                true => Ok(()),
-                false => Err(format!("ERR Unknown node {id}").into()),
+            return if self.forgotten.contains_key(&id) {
+                Ok(())
+            } else {
+                Err(format!("ERR Unknown node {id}").into())
             };
         };
         if self.members.me().primary == Some(id) {
             return Err("ERR Can't forget my master!".into());
         }
+        // An owner of slots cannot be forgotten while a replica could replace it:
+        // 1. A fails, and an operator tidies up with FORGET before A1 is elected.
+        // 2. The voters no longer know A1's primary, and refuse their votes for good.
         let has_successor = self.members.replicas_of(id).any(|replica| !replica.is_failed());
         if !node.slots.is_empty() && has_successor {
             return Err("ERR Can't forget a master with slots before its replica has taken them".into());
         }
         self.forget_member(id, now.mono + self.options.blacklist_ttl);
-        bury(self, id);
+        add_tombstone(self, id);
         self.save_if_due(false);
         Ok(())
     }
@@ -66,6 +70,7 @@ impl Cluster {
             return Err("ERR I can only replicate a master, not a replica.".into());
         }
         let me = self.members.me();
+        // The synchronisation would delete this primary's keys, and its slots would lose their owner.
         if me.is_primary() && (!me.slots.is_empty() || !is_empty) {
             return Err("ERR To set a master the node must be empty and without assigned slots.".into());
         }
@@ -89,12 +94,16 @@ impl Cluster {
         self.finish_command()
     }
 
+    /// Makes this node a primary without slots. It gets a new shard id, or the others would take it for a
+    /// primary of its former shard.
     pub(crate) fn become_empty_primary(&mut self) {
         self.manual_failover = None;
         self.election = None;
         let shard = ShardId::random(&mut self.rng);
         let me = self.members.me_mut();
-        (me.primary, me.migrate_to, me.shard) = (None, false, Some(shard));
+        me.primary = None;
+        me.migrate_to = false;
+        me.shard = Some(shard);
         // The open slots were those of its primary.
         self.migrating.clear();
         self.importing.clear();
@@ -134,7 +143,8 @@ impl Cluster {
         self.finish_command()
     }
 
-    /// CLUSTER BUMPEPOCH: returns the epoch, and whether it was raised. The highest epoch of the cluster stays.
+    /// CLUSTER BUMPEPOCH: takes a new epoch without a vote, unless this node has the highest one already.
+    /// Returns whether it did, and the epoch.
     pub fn bump_epoch(&mut self, now: Now) -> (bool, Epoch) {
         self.now = now;
         let mine = self.members.me().config_epoch;
@@ -166,14 +176,17 @@ impl Cluster {
     /// CLUSTER RESET. `is_empty`: this node has no keys, which a primary requires.
     pub fn reset(&mut self, hard: bool, is_empty: bool, now: Now) -> OrderResult {
         self.now = now;
-        // Under its old id, a managed node would be a member of two clusters.
+        // A managed node joins or founds a cluster again by itself. Under its old id it could be a member of
+        // two.
         let hard = hard || self.is_managed();
         let was_replica = !self.members.me().is_primary();
         if !was_replica && !is_empty {
             return Err("ERR CLUSTER RESET can't be called with master nodes containing keys".into());
         }
         let peers: Vec<NodeId> = self.members.peers().map(|node| node.id).collect();
-        peers.into_iter().for_each(|id| self.close_links_of(id));
+        for id in peers {
+            self.close_links_of(id);
+        }
         self.manual_failover = None;
         self.end_failover_pause();
         self.abandon_slot_migrations();
@@ -194,7 +207,7 @@ impl Cluster {
         self.election = None;
         self.drop_own_slots();
         self.forgotten.clear();
-        self.manage(Management::reset);
+        self.with_management(Management::reset);
         self.durability.cancel_deferred();
         if hard {
             self.durability.saved = SavedState::default();
@@ -213,6 +226,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Ends a command that has changed the table.
     pub(crate) fn finish_command(&mut self) -> OrderResult {
         self.durability.save_now();
         self.update_availability();
@@ -220,14 +234,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// This node, which has no slots, becomes a primary in a shard of its own. The server deletes the dataset.
+    /// Makes this node, which has no slots, a primary in a shard of its own. The server deletes the dataset.
     pub fn leave_shard(&mut self, now: Now) {
         self.now = now;
         self.group = None;
         self.set_server_facts(None, |_| (0, 0));
         self.abandon_slot_migrations();
         self.become_empty_primary();
-        // The others know it by the epoch of its former primary.
+        // The others know this node by the epoch of its former primary, and never lower a node's epoch. Only
+        // a higher one makes their tables agree with its own again.
         self.take_next_epoch();
         self.save_if_due(false);
     }

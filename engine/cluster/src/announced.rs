@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use crate::wire::Extension;
 
-/// An empty text and port zero mean "not set".
+/// The announced names and addresses of one node. An empty text and port zero mean "not set".
 #[derive(Clone, Eq, Debug, Default)]
 pub struct Announced {
     /// `cluster-announce-hostname`.
@@ -21,12 +21,13 @@ pub struct Announced {
     pub client_tls_port: u16,
     /// `availability-zone`, with `cluster-seeds`.
     pub zone: String,
-    /// With `shards`. Nodes of one host that have the same run in one process.
+    /// The port of the first node in the same process, for a server with `shards`. Nodes of one host with the
+    /// same value fail together, so the manager keeps copies apart.
     pub first_shard_port: u16,
 }
 
-/// Each message is compared, and its texts are mostly empty. `==` passes the dangling pointer of an empty string to
-/// `memcmp`, which is slow with it on processors with AVX-512. So bytes are compared one by one.
+/// Each message is compared, and its texts are mostly empty. `==` passes the dangling pointer of an empty
+/// string to `memcmp`, which is slow with it on processors with AVX-512. So bytes are compared one by one.
 impl PartialEq for Announced {
     fn eq(&self, other: &Announced) -> bool {
         let Announced {

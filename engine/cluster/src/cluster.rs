@@ -30,9 +30,11 @@ use crate::{Epoch, NodeId, ShardId};
 
 /// How often conditions are checked that change with time alone.
 pub(crate) const TICK: Nanos = Nanos::from_millis(100);
-/// After a broadcast, the queue of events keeps room for so many.
+/// The capacity to which the empty queue of events shrinks, so that one broadcast does not hold memory for
+/// good.
 const KEPT_EVENTS_MAX: usize = 64;
 
+/// One node's state in the protocol. See the crate's documentation for the calling contract.
 pub struct Cluster {
     pub(crate) options: Options,
     pub(crate) rng: ChaCha8Rng,
@@ -41,7 +43,9 @@ pub struct Cluster {
     /// Whether a peer has reached this node since the start, which confirms this node's address.
     pub(crate) is_address_confirmed: bool,
     pub(crate) members: Members,
+    /// The highest epoch that this node has seen.
     pub(crate) current_epoch: Epoch,
+    /// The last epoch in which this node has voted.
     pub(crate) last_vote_epoch: Epoch,
     pub(crate) durability: Durability,
     pub(crate) links: Links,
@@ -49,14 +53,15 @@ pub struct Cluster {
     pub(crate) availability: Availability,
     pub(crate) introduction: Introduction,
     pub(crate) election: Option<Election>,
-    /// No election before this time, because the last one was lost.
+    /// When the election that was started last expires. No automatic election begins before that.
     pub(crate) next_election_at: Mono,
     /// A manual failover, at the replica that takes over.
     pub(crate) manual_failover: Option<ManualFailover>,
     /// A manual failover, at the primary that is replaced.
     pub(crate) failover_pause: Option<FailoverPause>,
-    /// Open slots (SETSLOT MIGRATING and IMPORTING), each with the node at the other end.
+    /// The slots that are being given away key by key, each with its target.
     pub(crate) migrating: BTreeMap<Slot, NodeId>,
+    /// The slots that are being imported key by key, each with its source.
     pub(crate) importing: BTreeMap<Slot, NodeId>,
     /// Slot owners announced by this replica's primary, until the cluster confirms them or they expire.
     pub(crate) unconfirmed_owners: BTreeMap<Slot, UnconfirmedOwner>,
@@ -76,22 +81,23 @@ pub struct Cluster {
     pub(crate) sparse_gossip: SparseGossip,
     pub(crate) partial_mesh: PartialMesh,
     pub(crate) probes: ClusterProbes,
-    /// None unless this node's shard elects its primary itself.
+    /// This node's part in its group. `None` unless its shard is a group.
     pub(crate) group: Option<ShardGroup>,
     pub(crate) membership: Membership,
-    /// None during [`Cluster::manage`].
+    /// The state of a managed cluster. `None` only while [`Cluster::with_management`] has taken it out.
     pub(crate) management: Option<Box<Management>>,
     /// This node started as a primary with slots, and has not served them since.
     pub(crate) is_restarted_primary: bool,
     /// This replica has received its primary's data, and has not announced it yet.
     is_dataset_unannounced: bool,
-    /// This replica has changed its shard, and cannot follow its new primary yet.
+    /// This replica has changed its shard, but the server has not been told to follow the new primary yet.
+    /// Its dataset is still that of the former shard.
     pub has_foreign_data: bool,
     events: VecDeque<Event>,
 }
 
 impl Cluster {
-    /// A node without a nodes.conf, with a new id.
+    /// Creates a node that has no nodes.conf, with a new id.
     pub fn create(options: Options, seed: [u8; 32], now: Now) -> Cluster {
         let mut rng = ChaCha8Rng::from_seed(seed);
         let mut me = Member::new(NodeId::random(&mut rng), JoinState::Joined);
@@ -103,7 +109,7 @@ impl Cluster {
         cluster
     }
 
-    /// The node that nodes.conf describes.
+    /// Creates the node that the `text` of its nodes.conf describes.
     pub fn restore(
         options: Options,
         seed: [u8; 32],
@@ -113,6 +119,8 @@ impl Cluster {
         let mut rng = ChaCha8Rng::from_seed(seed);
         let saved = nodes_conf::parse(text, now)?;
         let mut cluster = Cluster::with_members(options, ChaCha8Rng::from_rng(&mut rng), saved.nodes, now);
+        // Earlier releases may have stored the huge epoch of a wrong message, after which no election is
+        // possible.
         cluster.current_epoch = saved.current_epoch.if_possible().unwrap_or_default();
         cluster.last_vote_epoch = saved.last_vote_epoch.if_possible().unwrap_or_default();
         cluster.membership = saved.management;
@@ -123,14 +131,16 @@ impl Cluster {
         if cluster.members.me().shard.is_none() {
             cluster.members.me_mut().shard = Some(ShardId::random(&mut rng));
         }
-        // A primary with replicas in nodes.conf may get new ones when it loses them.
+        // nodes.conf does not store `migrate_to`. Without deriving it here, a primary that loses its replicas
+        // after this restart would never get another one.
         let followed: Vec<NodeId> = cluster.members.iter().filter_map(|node| node.primary).collect();
         for id in followed {
             if let Some(primary) = cluster.members.get_mut(id) {
                 primary.migrate_to = true;
             }
         }
-        // If an operator wrote the file, `vars` may hold a lower epoch than some node's line.
+        // If an operator wrote the file, `vars` may hold a lower epoch than some node's line. An election
+        // would then take an epoch that loses against the existing claims.
         let highest = cluster.members.iter().map(|node| node.config_epoch).max().unwrap_or_default();
         cluster.current_epoch = cluster.current_epoch.max(highest);
         cluster.durability = Durability::new(cluster.state_to_save());
@@ -213,6 +223,7 @@ impl Cluster {
         deadlines.map_or(self.next_tick, |due| due.min(self.next_tick))
     }
 
+    /// Runs the timers that are due.
     pub fn timeout(&mut self, now: Now) {
         self.now = now;
         let is_tick = now.mono >= self.next_tick;
@@ -229,7 +240,7 @@ impl Cluster {
         self.save_if_due(is_tick);
     }
 
-    /// nodes.conf with that generation is on disk.
+    /// Reports that this generation of nodes.conf is on disk, and does what waited for it.
     pub fn persisted(&mut self, generation: u64, now: Now) {
         self.now = now;
         for deferred in self.durability.persisted(generation) {
@@ -245,7 +256,8 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// nodes.conf could not be written. The node keeps serving; votes and promotions wait until a save succeeds.
+    /// nodes.conf could not be written. The node keeps serving; votes and promotions wait until a save
+    /// succeeds.
     pub fn persist_failed(&mut self, generation: u64, reason: &str, now: Now) {
         self.now = now;
         self.probes.insert(ClusterProbe::ConfigSaveFailed);
@@ -258,6 +270,7 @@ impl Cluster {
     pub fn set_replication(&mut self, info: ReplicationInfo) {
         let me = self.members.me_mut();
         self.has_foreign_data &= !me.is_primary();
+        // The dataset of a former shard must not qualify this node for an election in its new one.
         self.replication = ReplicationInfo { has_synced: info.has_synced && !self.has_foreign_data, ..info };
         self.is_dataset_unannounced |= !me.is_primary() && me.repl_offset == 0 && info.offset > 0;
         me.repl_offset = info.offset;
@@ -282,10 +295,10 @@ impl Cluster {
         if is_watch_due {
             self.watch_members();
         }
-        self.tell_mesh(PartialMesh::tick);
+        self.with_mesh(PartialMesh::tick);
         if self.members.is_partial_mesh() {
-            self.tell_mesh(PartialMesh::review_links);
-        } else if self.is_table_due() {
+            self.with_mesh(PartialMesh::review_links);
+        } else if self.is_full_scan_due() {
             self.rebroadcast_failures();
         }
         self.poll_restarted_primary();
@@ -294,15 +307,16 @@ impl Cluster {
             // Other nodes do not redirect clients to a replica without data.
             self.announce();
         }
-        if self.is_table_due() {
+        if self.is_full_scan_due() {
             self.poll_group();
         }
         self.repeat_vote_request();
+        // A partial mesh skips the rest in most ticks, except at the manager.
         if !is_watch_due && !self.management().is_surveying() {
             return;
         }
-        self.manage(Management::tick);
-        if self.is_table_due() {
+        self.with_management(Management::tick);
+        if self.is_full_scan_due() {
             if !self.members.is_partial_mesh() {
                 self.track_orphaned_primaries();
                 self.migrate_to_orphan();
@@ -311,9 +325,12 @@ impl Cluster {
         }
     }
 
-    /// Dials, pings and suspects.
+    /// Runs failure detection: dials nodes without a link, pings silent ones, and suspects those that do not
+    /// answer.
     fn watch_members(&mut self) {
         self.note_calm();
+        // The shorter timeouts need voters that follow Squall's rules. A node of another server is never
+        // quiet, so it is enough to look at the restless ones.
         let voters = || self.members.restless_peers().filter(|node| node.is_voter());
         self.is_quick_failover = self.options.quick_failover
             && (self.members.is_partial_mesh() || voters().all(|node| node.is_squall));
@@ -324,7 +341,7 @@ impl Cluster {
         self.suspect_silent_members();
         self.poll_sparse_gossip();
         if self.members.is_partial_mesh() {
-            self.tell_mesh(PartialMesh::report_doubts);
+            self.with_mesh(PartialMesh::report_doubts);
         }
     }
 
@@ -337,6 +354,7 @@ impl Cluster {
         }
     }
 
+    /// What this node may say of itself once the next nodes.conf is on disk.
     pub(crate) fn state_to_save(&self) -> SavedState {
         let me = self.members.me();
         SavedState {
@@ -383,7 +401,8 @@ impl Cluster {
         self.log(LogLevel::Warning, message);
     }
 
-    /// The cluster's epoch only grows.
+    /// Raises the current epoch to `to`. It never falls, or an epoch could be used twice. An implausible one
+    /// is ignored, because it would leave no epochs for further elections.
     pub(crate) fn raise_epoch(&mut self, to: Epoch) {
         if to > self.current_epoch && self.current_epoch.can_lead_to(to) {
             self.current_epoch = to;
@@ -391,19 +410,25 @@ impl Cluster {
         }
     }
 
+    /// Tells the server to replicate `primary`, if its address is known. A change of shard is remembered
+    /// until then.
     pub(crate) fn push_follow(&mut self, primary: NodeId, same_shard: bool) {
         self.has_foreign_data |= !same_shard;
+        // A forgotten node has to set its keys aside first. A synchronisation would replace them, and they
+        // may be the last copy.
         if self.is_forgotten() {
             return;
         }
         if let Some(node) = self.members.get(primary).filter(|node| !node.host.is_empty()) {
-            let (host, port) = (node.host.clone(), node.ports.client);
+            let host = node.host.clone();
+            let port = node.ports.client;
             let same_shard = !std::mem::take(&mut self.has_foreign_data);
             self.push(Event::Follow { primary, host, port, same_shard });
         }
     }
 
-    /// Makes this node a replica of `primary`. Elections, manual failovers and slots of the old role end.
+    /// Makes this node a replica of `primary`, and ends whatever belonged to its former role. In particular
+    /// an election for the place of the former primary must not go on, or its votes would depose the new one.
     pub(crate) fn follow(&mut self, primary: NodeId) {
         assert_ne!(primary, self.my_id(), "a node does not replicate itself");
         self.election = None;
@@ -413,8 +438,8 @@ impl Cluster {
         self.end_failover_pause();
         self.durability.cancel_deferred();
         self.abandon_slot_migrations();
-        // A member replicates the group's new leader before the cluster has confirmed it, and is not told again which slots
-        // are open.
+        // A member of a group replicates its new leader before the cluster has confirmed that one, and is not
+        // told again which slots are open. So it keeps them.
         let open_slots = self.group.map(|_| (self.migrating.clone(), self.importing.clone()));
         self.drop_own_slots();
         (self.migrating, self.importing) = open_slots.unwrap_or_default();
@@ -424,7 +449,8 @@ impl Cluster {
         let me = self.members.me_mut();
         me.primary = Some(primary);
         me.migrate_to = false;
-        // Compared before `me.shard` changes: the dataset comes from the former shard.
+        // The shards are compared before `me.shard` changes. Afterwards they would always be equal, and the
+        // former shard's dataset would pass for a copy of the new one's.
         let same_shard = shard.is_some() && shard == me.shard;
         if shard.is_some() {
             me.shard = shard;
@@ -433,7 +459,7 @@ impl Cluster {
         self.push_follow(primary, same_shard);
     }
 
-    /// This node owns no slot any more, and transfers none.
+    /// Gives up all slots of this node, and forgets its open slots.
     pub(crate) fn drop_own_slots(&mut self) {
         let myself = self.my_id();
         self.members.release_slots(myself);

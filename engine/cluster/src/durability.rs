@@ -1,7 +1,13 @@
 //! Persist before announcing. What a node says of itself on the bus (epochs, role, slots) is what its
-//! nodes.conf holds on disk; votes, vote requests and new claims wait until they are written. Pings do not
-//! wait: with a slow disk they repeat the state that was saved last, so that the node does not count as
-//! failed.
+//! nodes.conf holds on disk. Votes, vote requests and new claims wait until they are written. Otherwise:
+//!
+//! 1. A1 wins an election and announces it. A follows A1, and clients write there.
+//! 2. A1 crashes before nodes.conf is written, and restarts as A's replica. No node claims the slots.
+//!
+//! Pings do not wait. With a slow disk they repeat the state that was saved last, so that the node does not
+//! count as failed.
+//!
+//! The file is written as a whole, one write at a time. Each write has a number, its **generation**.
 
 use std::collections::VecDeque;
 
@@ -47,7 +53,7 @@ pub(crate) enum Deferred {
 enum SaveUrgency {
     #[default]
     Nothing,
-    /// With the next tick: facts about other nodes.
+    /// The write can wait for the next tick. That is enough for facts about other nodes.
     Soon,
     Now,
 }
@@ -55,16 +61,18 @@ enum SaveUrgency {
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     urgency: SaveUrgency,
-    /// The number of the latest text of nodes.conf that was handed out.
+    /// The number of the latest write that has begun.
     generation: u64,
     /// Grows with every change that nodes.conf or clients can see.
     pub version: u64,
+    /// The state that is being written.
     in_flight: Option<SavedState>,
     retry_at: Mono,
     /// The last write has failed.
     pub is_failing: bool,
     /// The state on disk, which other nodes may be told.
     pub saved: SavedState,
+    /// The waiting actions, oldest first, each with the generation that it needs.
     deferred: VecDeque<(u64, Deferred)>,
 }
 
@@ -84,7 +92,7 @@ impl Durability {
         self.version += 1;
     }
 
-    /// Something changed that clients may see, but that nodes.conf does not hold.
+    /// Notes a change that clients may see, but that nodes.conf does not hold.
     pub fn bump_version(&mut self) {
         self.version += 1;
     }
@@ -107,6 +115,7 @@ impl Durability {
     /// Does `then` once the state at the end of the current call is on disk.
     pub fn defer(&mut self, then: Deferred) {
         self.save_now();
+        // A write that is under way began before this change, so only the next one counts.
         self.deferred.push_back((self.generation + 1, then));
     }
 
@@ -136,12 +145,13 @@ impl Durability {
         self.generation
     }
 
-    /// This generation is on disk. Returns the actions that waited for it, in order.
+    /// Notes that this generation is on disk, and returns the actions that waited for it, in order.
     pub fn persisted(&mut self, generation: u64) -> Vec<Deferred> {
         assert_eq!(generation, self.generation, "one generation is written at a time");
         let written = self.in_flight.take().expect("a save is in flight");
         self.version += u64::from(written.config_epoch != self.saved.config_epoch);
-        (self.saved, self.is_failing) = (written, false);
+        self.saved = written;
+        self.is_failing = false;
         let mut ready = Vec::new();
         while let Some((needed, deferred)) = self.deferred.front() {
             if *needed > generation {
@@ -153,7 +163,8 @@ impl Durability {
         ready
     }
 
-    /// Another node has this node's new epoch: the claims that are being written must not be announced.
+    /// Keeps the claim that is being written from being announced, because another node has turned out to
+    /// have its epoch. Two claims under one epoch could not be ordered. The next write has a new epoch.
     pub fn hold_back_claims(&mut self) {
         if let Some(written) = &mut self.in_flight {
             written.config_epoch = self.saved.config_epoch;
@@ -161,10 +172,12 @@ impl Durability {
         }
     }
 
-    /// The write failed: the deferred actions keep waiting, and the next attempt comes after a delay.
+    /// Notes that the write has failed. The deferred actions keep waiting, and the next attempt comes after a
+    /// delay.
     pub fn save_failed(&mut self, generation: u64, now: Mono) {
         assert_eq!(generation, self.generation, "one generation is written at a time");
-        (self.in_flight, self.is_failing) = (None, true);
+        self.in_flight = None;
+        self.is_failing = true;
         self.urgency = SaveUrgency::Now;
         self.retry_at = now + RETRY_DELAY;
         // What waited for the failed generation waits for the next, which contains the same changes.

@@ -14,6 +14,7 @@ use crate::wire::Published;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct BusLink(pub u64);
 
+/// What the server has to do, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event {
     /// Open a connection; the answer is `link_opened` or `link_closed`.
@@ -44,7 +45,8 @@ pub enum Event {
         primary: NodeId,
         host: String,
         port: u16,
-        /// This node's dataset comes from the primary's shard, though it may be older.
+        /// Whether this node's dataset comes from that primary's shard. If not, it is no copy of the shard's
+        /// data until it has synchronised.
         same_shard: bool,
     },
     /// Other nodes own these slots now: delete their keys.
@@ -53,7 +55,7 @@ pub enum Event {
     PauseWrites,
     /// The manual failover ended, with or without success.
     ResumeWrites,
-    /// A client published at another node.
+    /// A client has published a message at another node, which is a primary if `at_primary` is set.
     Published {
         published: Published,
         at_primary: bool,

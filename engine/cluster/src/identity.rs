@@ -1,5 +1,5 @@
-//! Ids of nodes, shards and migration jobs, and epochs. Their text form is the same on the bus, in nodes.conf and in
-//! replies; any other text is no id.
+//! Ids of nodes, shards and migration jobs, and epochs. Their text form is the same on the bus, in nodes.conf
+//! and in replies; any other text is no id.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,7 +18,9 @@ pub struct NodeId([u8; ID_TEXT_BYTES / 2]);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShardId([u8; ID_TEXT_BYTES / 2]);
 
-/// A cluster that runs itself: sixteen hexadecimal digits. The highest bit is set if the cluster is older than its id.
+/// The id of a managed cluster: sixteen hexadecimal digits. It is either drawn by the founder, or **made up**
+/// by the nodes of a cluster that existed before it got `cluster-seeds`. A made-up id has the highest bit
+/// set.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct ClusterId(pub u64);
 
@@ -34,19 +36,21 @@ pub struct BusSecret([u8; ID_TEXT_BYTES / 2]);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
-/// Epochs grow by one with each election. Only operators skip some.
+/// How far an epoch in a message may be ahead of this node's. Epochs grow by a few with each election, so no
+/// healthy cluster gets that far.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 48;
 
 impl Epoch {
     pub const ZERO: Epoch = Epoch(0);
 
-    /// Whether a cluster in this epoch may get to `other`. A message with a later one is wrong, and believing it would
-    /// leave no epoch for further elections.
+    /// Whether a cluster in this epoch may get to `other`. A message with a later one is wrong, and believing
+    /// it would leave no epoch for further elections.
     pub fn can_lead_to(self, other: Epoch) -> bool {
         other.0 <= self.0.saturating_add(EPOCHS_AHEAD_MAX)
     }
 
-    /// The epoch of a file, unless only a wrong message can have named it.
+    /// Returns an epoch that was read from a file, unless it is so high that only a wrong message can have
+    /// named it.
     pub fn if_possible(self) -> Option<Epoch> {
         Some(self).filter(|epoch| epoch.0 <= u64::MAX / 4)
     }
@@ -125,8 +129,9 @@ impl ShardId {
 }
 
 impl ClusterId {
-    /// In the header of a node without `cluster-seeds`, and of one that has no cluster yet.
+    /// What a node without `cluster-seeds` has in its header.
     pub const UNMANAGED: ClusterId = ClusterId(0);
+    /// What a managed node has in its header while it belongs to no cluster.
     pub const NONE_YET: ClusterId = ClusterId(1);
     const MADE_UP: u64 = 1 << 63;
 
@@ -142,6 +147,7 @@ impl ClusterId {
         self.0 & Self::MADE_UP != 0
     }
 
+    /// Returns the id, unless it is one of the two placeholders.
     pub(crate) fn if_any(self) -> Option<ClusterId> {
         (self > Self::NONE_YET).then_some(self)
     }
@@ -177,7 +183,7 @@ impl BusSecret {
     }
 }
 
-/// Takes the same time wherever the secrets differ.
+/// The comparison takes the same time wherever the secrets differ, so that its duration reveals nothing.
 impl PartialEq for BusSecret {
     fn eq(&self, other: &BusSecret) -> bool {
         self.0.iter().zip(&other.0).fold(0, |differences, (one, other)| differences | (one ^ other)) == 0
@@ -232,7 +238,8 @@ fn parse_id(text: &[u8]) -> Option<[u8; ID_TEXT_BYTES / 2]> {
     let mut bytes = [0; ID_TEXT_BYTES / 2];
     let mut seen = 0;
     for (byte, [high, low]) in bytes.iter_mut().zip(text.as_chunks().0) {
-        let (high, low) = (DIGIT_VALUES[usize::from(*high)], DIGIT_VALUES[usize::from(*low)]);
+        let high = DIGIT_VALUES[usize::from(*high)];
+        let low = DIGIT_VALUES[usize::from(*low)];
         seen |= high | low;
         *byte = high << 4 | low & 15;
     }
@@ -269,9 +276,12 @@ mod tests {
     #[test]
     fn ids_are_ordered_like_their_text() {
         let mut changed = [[7; ID_TEXT_BYTES / 2]; ID_TEXT_BYTES / 2 + 1];
-        (0..ID_TEXT_BYTES / 2).for_each(|index| changed[index][index] = if index % 2 == 0 { 6 } else { 200 });
+        for (index, bytes) in changed.iter_mut().enumerate().take(ID_TEXT_BYTES / 2) {
+            bytes[index] = if index % 2 == 0 { 6 } else { 200 };
+        }
         for (one, other) in changed.iter().flat_map(|one| changed.iter().map(move |other| (one, other))) {
-            let (one, other) = (NodeId::from_bytes(*one), NodeId::from_bytes(*other));
+            let one = NodeId::from_bytes(*one);
+            let other = NodeId::from_bytes(*other);
             assert_eq!(one.cmp(&other), one.text().cmp(&other.text()));
         }
     }

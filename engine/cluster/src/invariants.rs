@@ -1,4 +1,6 @@
-//! What holds for a node of a cluster between two turns, and from one turn to the next. Tests and the simulator check it.
+//! The invariants of the protocol, which tests and the simulator check after each turn (a pass of a server's
+//! event loop). They compare a node's state with its state after the previous turn. The text of each `ensure`
+//! is the rule, and the module that enforces it explains why.
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::{Mono, Nanos};
@@ -12,11 +14,11 @@ use crate::{Cluster, ClusterProbe, Epoch, JoinState, Member, NodeId, SlotSet, ma
 
 /// Larger tables are not compared entry by entry, which would take longer than the turn.
 const COMPARED_MEMBERS_MAX: usize = 16;
-/// `cluster_state` follows the table within so many ticks.
+/// Within how many ticks `cluster_state` has to follow the table.
 const STATE_LAG_TICKS_MAX: u64 = 12;
-/// Two healthy owners resolve an equal epoch within so many node timeouts.
+/// Within how many node timeouts two healthy owners have to resolve an equal epoch.
 const COLLISION_NODE_TIMEOUTS_MAX: u64 = 6;
-/// So many expired elections in a row at least double the timeout, unless it is long already.
+/// After this many expired elections in a row the timeout has to have doubled, unless it is long already.
 const ELECTIONS_PER_DOUBLING_MAX: u32 = 16;
 const LONG_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(60);
 
@@ -24,7 +26,7 @@ const LONG_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(60);
 #[derive(Default)]
 pub struct Observed {
     last: Option<Snapshot>,
-    /// In the order of `Members::in_places`. Empty if the table is large.
+    /// The table after the last turn, in the order of `Members::in_places`. Empty if the table is large.
     entries: Vec<Entry>,
     unconfirmed: Vec<NodeId>,
     forgotten: Vec<NodeId>,
@@ -35,8 +37,9 @@ pub struct Observed {
     attempts: Option<(Nanos, u32)>,
     /// The last owner that has claimed slots under this node's epoch.
     rival: Option<(NodeId, Epoch)>,
-    /// The last ticks at which the state was not ok without reason, and at which no epoch collided.
+    /// The last tick at which `cluster_state` was `fail`, or was rightly `ok`.
     justified_at: u64,
+    /// The last tick at which this node had no collision of epochs to resolve.
     unique_at: u64,
     management: management::Observed,
 }
@@ -63,7 +66,7 @@ struct Snapshot {
     is_restarted_primary: bool,
 }
 
-/// Its entry of any node.
+/// What the checks remember of one entry of the table.
 #[derive(Clone, Copy, PartialEq)]
 struct Entry {
     id: NodeId,
@@ -81,7 +84,7 @@ struct Entry {
 }
 
 impl Cluster {
-    /// To call after each turn. The error states the invariant that is violated.
+    /// Checks this node after a turn. The error states the invariant that is violated.
     pub fn check_invariants(&self, observed: &mut Observed) -> Checked {
         let received = self.messages_received.values().sum();
         let stamp = (self.now.mono, self.durability.version, received, self.members.len());
@@ -157,6 +160,7 @@ impl Entry {
     }
 }
 
+/// Checks that epochs only grow, and that a vote is given once and leaves only when it is on disk.
 fn check_votes(cluster: &Cluster, before: &Snapshot, after: &Snapshot, last_sent: &mut Epoch) -> Checked {
     ensure(
         after.current_epoch >= before.current_epoch && after.last_vote_epoch >= before.last_vote_epoch,
@@ -177,6 +181,7 @@ fn check_votes(cluster: &Cluster, before: &Snapshot, after: &Snapshot, last_sent
     Ok(())
 }
 
+/// Checks this node's candidacy and its manual failover.
 fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Checked {
     let members = &cluster.members;
     if let Some((old, new)) = before.failover_deadline.zip(after.failover_deadline) {
@@ -196,17 +201,21 @@ fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Che
             "voters hear of a failure before the request for their votes",
         )?;
     }
-    let Some(epoch) = election.epoch.filter(|_| after.election_epoch != before.election_epoch) else {
+    // The rest concerns an election that has started in this turn.
+    let Some(epoch) = election.epoch else { return Ok(()) };
+    if after.election_epoch == before.election_epoch {
         return Ok(());
-    };
+    }
     ensure(epoch > before.current_epoch, "each election has a new epoch")?;
     if let Some(group) = cluster.group {
-        let (place, count) = (group.seat.0 as u64, group.seat.1.max(1) as u64);
+        let place = group.seat.0 as u64;
+        let count = group.seat.1.max(1) as u64;
         return ensure(epoch.0 % count == place % count, "the members of a group stand in different epochs");
     }
-    let Some(failed) = members.failed_since(election.primary).filter(|_| !election.is_manual) else {
+    let Some(failed) = members.failed_since(election.primary) else { return Ok(()) };
+    if election.is_manual {
         return Ok(());
-    };
+    }
     ensure(cluster.replication.has_synced, "only a replica with its shard's data stands by itself")?;
     let is_first = || members.owners().all(|owner| owner.id >= election.primary || !owner.is_failed());
     ensure(
@@ -224,7 +233,7 @@ fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Che
     )
 }
 
-/// However slow the votes are, they come in time for some election.
+/// Checks that the election timeout grows, so that even slow votes come in time for some election.
 fn check_backoff(
     cluster: &Cluster,
     before: &Snapshot,
@@ -249,9 +258,10 @@ fn check_backoff(
     Ok(())
 }
 
-/// `cluster_state`, and the majority on which it rests.
+/// Checks `cluster_state`, and the majority on which it rests.
 fn check_state(cluster: &Cluster, before: &Snapshot, justified_at: &mut u64) -> Checked {
-    let (members, tally) = (&cluster.members, cluster.members.tally());
+    let members = &cluster.members;
+    let tally = cluster.members.tally();
     let seats = tally.voters + members.awaiting_successor.len();
     ensure(2 * members.quorum() > seats, "any two majorities have a voter in common")?;
     let is_covered = members.assigned_slots() == SLOT_COUNT && tally.failed_owners == 0;
@@ -287,10 +297,13 @@ fn check_state(cluster: &Cluster, before: &Snapshot, justified_at: &mut u64) -> 
     )
 }
 
+/// Compares the table with that after the last turn, if it is small.
 fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed: &mut Observed) -> Checked {
-    let (nodes, me) = (cluster.members.in_places(), cluster.myself());
+    let nodes = cluster.members.in_places();
+    let me = cluster.myself();
     if nodes.len() > COMPARED_MEMBERS_MAX || cluster.members.is_partial_mesh() {
-        (observed.entries, observed.unique_at) = (Vec::new(), cluster.ticks);
+        observed.entries = Vec::new();
+        observed.unique_at = cluster.ticks;
         observed.forgotten.clear();
         return Ok(());
     }
@@ -322,7 +335,8 @@ fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed:
                 check_news(cluster, observed, &new)?;
             }
         }
-        (observed.entries, observed.own_slots) = (new, me.slots.clone());
+        observed.entries = new;
+        observed.own_slots = me.slots.clone();
     }
     let is_returning = |id: &NodeId| {
         cluster.forgotten.contains_key(id)
@@ -338,7 +352,7 @@ fn check_table(cluster: &Cluster, before: &Snapshot, after: &Snapshot, observed:
     Ok(())
 }
 
-/// Membership is closed. In a cluster that runs itself, seeds and the manager bring nodes, too.
+/// Checks that membership is closed. In a managed cluster, seeds and the manager bring nodes too.
 fn check_arrivals(cluster: &Cluster, observed: &Observed, was_met: bool) -> Checked {
     let had_handshake = observed.entries.iter().any(|entry| !entry.has_joined);
     for node in
@@ -385,9 +399,10 @@ fn check_granted_votes(cluster: &Cluster, old: &[Entry], new: &[Entry], before: 
     Ok(())
 }
 
-/// What messages have changed about the peers.
+/// Checks what messages have changed about the peers.
 fn check_news(cluster: &Cluster, observed: &mut Observed, new: &[Entry]) -> Checked {
-    let (old, me) = (&observed.entries[..], cluster.myself());
+    let old = &observed.entries[..];
+    let me = cluster.myself();
     // A handshake and the manager's table are believed as they are.
     let is_gossip = !cluster.is_managed() && old.iter().all(|entry| entry.has_joined);
     for (was, is) in old[1..].iter().filter_map(|was| Some((was, find(new, was.id)?))) {
@@ -417,15 +432,17 @@ fn check_news(cluster: &Cluster, observed: &mut Observed, new: &[Entry]) -> Chec
     Ok(())
 }
 
-/// Without `has_heard`, the turn was that of a timer or of an operator.
+/// Checks the changes of roles, slots and failure reports. Without `has_heard`, no message has come, and the
+/// turn was that of a timer or of an operator.
 fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_heard: bool) -> Checked {
     let old = &observed.entries[..];
-    let (my_old, my_new) = (old[0], new[0]);
+    let my_old = old[0];
+    let my_new = new[0];
     for was in &old[1..] {
         let Some(is) = find(new, was.id) else {
-            let is_heir =
+            let is_successor =
                 |it: &Entry| it.primary == Some(was.id) && !it.is_failed && find(new, it.id).is_some();
-            let is_needed = was.slots > 0 && old[1..].iter().any(is_heir);
+            let is_needed = was.slots > 0 && old[1..].iter().any(is_successor);
             ensure(has_heard || !is_needed, "an owner is not forgotten while a replica can replace it")?;
             continue;
         };
@@ -433,14 +450,16 @@ fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_hear
         if was.primary.is_some() && is.primary.is_some() && my_new.slots == my_old.slots {
             ensure(is.slots <= was.slots || !has_heard, "only primaries claim slots")?;
         }
-        if let Some(heir) = is.primary.and_then(|id| find(old, id)).filter(|it| it.primary == Some(was.id)) {
-            let has_won = find(new, heir.id).is_none_or(|it| it.config_epoch > heir.config_epoch);
+        if let Some(successor) =
+            is.primary.and_then(|id| find(old, id)).filter(|it| it.primary == Some(was.id))
+        {
+            let has_won = find(new, successor.id).is_none_or(|it| it.config_epoch > successor.config_epoch);
             ensure(
                 was.primary.is_some() || has_won || is.config_epoch > was.config_epoch,
                 "a primary and its replica swap roles only under a new epoch",
             )?;
         }
-        // By SETSLOT. After DELSLOTS and ADDSLOTS, the epoch is left to the operator.
+        // Only SETSLOT is judged. After DELSLOTS and ADDSLOTS, the epoch is left to the operator.
         let has_taken = my_new.slots == my_old.slots + 1 && cluster.probes.has(ClusterProbe::SlotMoved);
         if !has_heard && has_taken && is.slots < was.slots && my_old.primary.is_none() {
             ensure(
@@ -454,9 +473,9 @@ fn check_changes(cluster: &Cluster, observed: &Observed, new: &[Entry], has_hear
             ensure(has_expired, "a failure report counts until the other voters can have made theirs")?;
         }
     }
-    let heir = observed.own_slots.iter().next().and_then(|slot| cluster.owner(slot));
-    let is_replaced =
-        heir.is_some_and(|heir| heir.is_voter() && cluster.members.same_shard(heir.id, my_new.id));
+    let successor = observed.own_slots.iter().next().and_then(|slot| cluster.owner(slot));
+    let is_replaced = successor
+        .is_some_and(|successor| successor.is_voter() && cluster.members.same_shard(successor.id, my_new.id));
     ensure(
         !(has_heard && is_replaced && my_new.slots == 0 && my_new.primary.is_none()),
         "a primary follows the node of its shard that has taken its slots",

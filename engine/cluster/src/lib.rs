@@ -1,33 +1,63 @@
 //! Redis Cluster as one deterministic state machine ([`Cluster`]). Its input is the time and the bytes of the
-//! cluster bus; its output is messages and decisions ([`Event`]). It knows nothing of keys, and of replication only
-//! what [`ReplicationInfo`] says.
+//! cluster bus, and its output is messages and decisions ([`Event`]). It knows nothing of keys, and of
+//! replication only what [`ReplicationInfo`] says. The behaviour is that of Redis Cluster as documented, and
+//! as observed of redis-server 7.0.
 //!
-//! - `cluster`: the state machine and its calls; `event`: its output;
-//! - `identity`, `member`, `members`: ids; what is known of one node; the table of all nodes; `summary`: its
-//!   counts and indexes;
-//! - `slots`: sets and owners of hash slots, the rules for claims, SETSLOT;
-//! - `wire`: format of the bus messages; `links`: the bus connections; `gossip`: which node is sent what;
-//! - `failure`: PFAIL and FAIL; `availability`: `cluster_state`; `introduction`: whether the others know this node;
-//! - `election`: votes, automatic and manual failover; `replica_migration`: replicas that move to orphaned
-//!   primaries;
-//! - `shard_group`: shards whose nodes elect their primary among themselves;
-//! - `management`: a cluster that founds, grows and repairs itself; `partial_mesh`: what differs when it is large;
-//! - `durability`: what must be on disk before it is announced; `nodes_conf`: the file nodes.conf;
-//! - `slot_migration`: atomic migration of whole slots (CLUSTER MIGRATESLOTS);
-//! - `admin`: orders of operators; `status`: answers to CLUSTER INFO, NODES and the like; `probes`: rare events that
-//!   test runs should reach;
-//! - `old_names`: methods of release 0.1.0 that now belong to the parts of a cluster.
+//! # Terms
 //!
-//! How to call it: after any call, poll events until there are none, then wait for input, or until
-//! `poll_timeout`. The behaviour is that of Redis Cluster as documented, and as observed of redis-server 7.0.
+//! - Each key belongs to one of 16,384 **slots**. A **shard** is a **primary**, which owns slots, and its
+//!   **replicas**.
+//! - The **bus** is the connections between nodes. Each message begins with a **header**, in which the sender
+//!   describes itself. **Gossip** is what a ping or its answer says about other nodes.
+//! - The **table** ([`Members`]) is what this node knows of all nodes. **nodes.conf** is the file that keeps
+//!   it.
+//! - An **epoch** is a number that orders changes. The **current epoch** is the highest one that a node has
+//!   seen. A primary's **configuration epoch** is the one under which it last got slots.
+//! - A **claim** is the slots in a primary's header, with its configuration epoch. Of two claims for a slot,
+//!   the one with the higher epoch wins.
+//! - A **voter** is a primary that owns slots. A **majority** is always one of the voters.
+//! - A node is **suspected** (PFAIL) by a node that gets no answer from it, and **failed** (FAIL) once a
+//!   majority suspects it. It has **vanished** if another node answers at its address, as after the loss of
+//!   its disk.
+//! - A slot is **open** while an operator moves it key by key with CLUSTER SETSLOT.
+//! - A **tick** is the periodic work, every 100 ms. The **node timeout** is `cluster-node-timeout`.
 //!
-//! Invariants, of which `invariants` has the checks:
-//! - **One owner per slot**: a claim counts with its epoch, is accepted from primaries only, and never from a
+//! Three things go beyond Redis. A shard may be a **group**, which elects its primary itself (`shard_group`).
+//! A **managed** cluster founds, grows and repairs itself, directed by one node, the **manager**
+//! (`management`). A large managed cluster is a **partial mesh**, whose nodes open links only when they need
+//! them (`partial_mesh`).
+//!
+//! # The normal course
+//!
+//! 1. A node joins by a MEET, and gossip makes it known to all others (`gossip`, `links`).
+//! 2. Nodes ping each other. From the claims in the headers, each learns who owns which slot (`slots`).
+//! 3. When a primary stops answering, the voters suspect it. With a majority of reports it has failed
+//!    (`failure`), and `cluster_state` says that its slots are not served (`availability`).
+//! 4. Its best replica asks the voters for their votes in a new epoch. With a majority it becomes the
+//!    primary, and claims the slots under that epoch (`election`).
+//! 5. The former primary returns, sees the higher claim, and becomes a replica of its successor.
+//!
+//! Slots also move between shards, key by key (`slots`) or as a whole (`slot_migration`). `admin` and
+//! `status` serve the CLUSTER commands. `wire` is the format of the bus, and `nodes_conf` that of the file.
+//!
+//! # Invariants
+//!
+//! `invariants` has the checks.
+//!
+//! - **One owner per slot.** A claim counts with its epoch, is accepted from primaries only, and never from a
 //!   message older than the latest one of its sender.
 //! - **One vote per epoch**, on disk before it is sent. An epoch, a role and a slot are on disk before they
-//!   are claimed.
+//!   are claimed (`durability`).
 //! - **Replicas follow primaries only**, never a replica or themselves.
-//! - **Membership is closed**: a node joins by a MEET, an operator's or its own at a seed, or because members name it.
+//! - **Membership is closed.** A node joins by a MEET, an operator's or its own at a seed, or because members
+//!   name it.
+//!
+//! In the comments, A, B and C are primaries, and A1 and A2 are replicas of A. Numbered events show what
+//! would happen *without* the rule beside which they stand.
+//!
+//! # Calling contract
+//!
+//! After any call, poll events until there are none. Then wait for input, or until `poll_timeout`.
 #![forbid(unsafe_code)]
 
 mod admin;

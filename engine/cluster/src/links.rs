@@ -1,6 +1,6 @@
 //! The connections of the cluster bus. Each pair of nodes has two: each node opens one, sends its pings
-//! there, and gets the answers on the same connection. In a partial mesh a node opens its one when it has something
-//! to send. Unknown senders may only send small messages.
+//! there, and gets the answers on the same connection. In a partial mesh a node opens its one when it has
+//! something to send. Unknown senders may only send small messages.
 
 use std::collections::BTreeMap;
 
@@ -17,22 +17,25 @@ use crate::wire::{
 };
 use crate::{NodeId, wire};
 
-/// Largest message of a sender that is not yet known as a member: a MEET with gossip about the whole cluster fits.
+/// Largest message of a sender that is not yet known as a member: a MEET with gossip about the whole cluster
+/// fits.
 const UNKNOWN_SENDER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Least time that a handshake may take.
 const HANDSHAKE_TIMEOUT_MIN: Nanos = Nanos::from_secs(1);
-/// So many messages, or bytes, wait for a link to open. Further ones are dropped.
+/// How many messages, and how many bytes, may wait for a link to open. Further ones are dropped.
 const WAITING_MESSAGES_MAX: usize = 4_096;
 const WAITING_BYTES_MAX: usize = 16 << 20;
 
+/// A connection of the bus.
 #[derive(Debug)]
 pub struct Link {
-    /// An outbound link belongs to the node in `node` from the start, unless it asks a seed.
+    /// Whether this node has opened the link.
     pub direction: Direction,
-    /// The node at the other end, once it is known.
+    /// The node at the other end. An inbound link has it from the first header of a member. An outbound link
+    /// has it from the start, unless it only probes a seed.
     pub node: Option<NodeId>,
     pub created: Now,
-    /// When it has last carried a message.
+    /// When the link has last carried a message.
     pub used: Mono,
     /// The sender's role in the last header on this link, which holds for the light messages behind it.
     pub is_from_primary: bool,
@@ -109,6 +112,8 @@ impl Links {
         self.by_id.iter().map(|(id, link)| (*id, link))
     }
 
+    /// The host at which the sender of a header is reached: the one that it announces, or else the one that
+    /// its link comes from.
     pub fn advertised_host(&self, link: BusLink, header: &Header) -> String {
         if header.host.is_empty() {
             self.get(link).map(|link| link.peer_host.clone()).unwrap_or_default()
@@ -126,41 +131,49 @@ impl Links {
 }
 
 impl Cluster {
-    /// A connection to the bus port was accepted.
+    /// Reports that a connection to the bus port has been accepted.
     pub fn link_accepted(&mut self, peer_host: String, local_host: String, now: Now) -> BusLink {
         self.now = now;
         self.links.add(Direction::Inbound, peer_host, local_host, now)
     }
 
-    /// A requested connection is open.
+    /// Reports that the connection of an [`Event::Connect`] is open.
     pub fn link_opened(&mut self, id: BusLink, now: Now) {
         self.now = now;
         let Some(node) = self.links.get(id).and_then(|link| link.node) else {
-            return self.manage(|management, cluster| management.seed_link_opened(cluster, id));
+            return self.with_management(|management, cluster| management.seed_link_opened(cluster, id));
         };
         let Some(node) = self.members.get_mut(node) else { return };
         node.outbound_is_open = true;
         node.refused_since = None;
-        let (node_id, unanswered) = (node.id, node.ping_sent);
+        let node_id = node.id;
+        let unanswered = node.ping_sent;
         let meet = matches!(node.join_state, JoinState::Handshake { meet: true, .. });
-        // These are older than the ping.
+        // The waiting messages go first. They are older than the ping, and the peer would drop them after a
+        // header with a later epoch.
         for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default().messages {
             self.transmit(id, kind, bytes);
         }
         if unanswered.is_some() || !self.members.is_partial_mesh() {
             self.ping(node_id, if meet { wire::GossipKind::Meet } else { wire::GossipKind::Ping });
         }
-        // A ping that was lost with an earlier connection still counts: the node has been silent since then.
-        if let (Some(before), Some(node)) = (unanswered, self.members.get_mut(node_id)) {
+        // A ping that was lost with an earlier connection still counts. Otherwise a hung process whose host
+        // accepts connections would get a new timeout with each link, and never be suspected.
+        let node = self.members.get_mut(node_id);
+        if let Some(before) = unanswered
+            && let Some(node) = node
+        {
             node.ping_sent = Some(before);
         }
         self.save_if_due(false);
     }
 
+    /// Reports that a connection has ended, or could not be opened.
     pub fn link_closed(&mut self, id: BusLink, reason: CloseReason, now: Now) {
         self.now = now;
         let Some(link) = self.links.remove(id) else { return };
         let Some(node) = link.node.and_then(|node| self.members.get_mut(node)) else { return };
+        // The node may have a newer link by now, which the end of this one must not remove.
         if node.inbound_link == Some(id) {
             node.inbound_link = None;
         }
@@ -168,6 +181,7 @@ impl Cluster {
             let was_open = node.outbound_is_open;
             node.outbound_link = None;
             node.outbound_is_open = false;
+            // No ping can be sent without a link, so the silence counts from now.
             node.ping_sent.get_or_insert(now.mono);
             node.is_dialled_by_name = !was_open && !node.is_dialled_by_name;
             if reason == CloseReason::Refused {
@@ -188,6 +202,7 @@ impl Cluster {
         self.now = now;
         while let Some(link) = self.links.by_id.get_mut(&id) {
             link.used = now.mono;
+            // Any program can connect to the port. It must not make this node buffer half a gigabyte.
             let is_member = link.node.is_some_and(|node| self.members.joined(node).is_some());
             let bytes_max = if is_member { MESSAGE_BYTES_MAX } else { UNKNOWN_SENDER_BYTES_MAX };
             let len = match message_bytes(input, bytes_max) {
@@ -233,7 +248,8 @@ impl Cluster {
         };
         let is_partial_mesh = self.members.is_partial_mesh();
         let Some(known) = self.members.get_mut(node) else { return };
-        // A vote goes back over this link. Another one may have spoken in between, and be closed now.
+        // A vote goes back over the link that spoke last. Another link of the node may have spoken in
+        // between, and be closed by now.
         if is_partial_mesh {
             known.inbound_link = Some(id);
         }
@@ -248,15 +264,18 @@ impl Cluster {
         }
     }
 
+    /// Closes a link.
     pub(crate) fn close(&mut self, id: BusLink) {
         let Some(link) = self.links.remove(id) else { return };
         if let Some(node) = link.node.and_then(|node| self.members.get_mut(node)) {
             if node.outbound_link == Some(id) {
                 node.outbound_link = None;
                 node.outbound_is_open = false;
-                // Nobody answers there, or somebody else does.
+                // Nobody answers there, or somebody else does. So the next attempt tries the other of address
+                // and hostname.
                 node.is_dialled_by_name = !node.is_dialled_by_name;
             }
+            // As in `link_closed`, a newer link of the node stays.
             if node.inbound_link == Some(id) {
                 node.inbound_link = None;
             }
@@ -268,9 +287,12 @@ impl Cluster {
     pub(crate) fn close_links_of(&mut self, node: NodeId) {
         let ids = self.links.iter().filter(|(_, link)| link.node == Some(node)).map(|(id, _)| id);
         let ids: Vec<BusLink> = ids.collect();
-        ids.into_iter().for_each(|id| self.close(id));
+        for id in ids {
+            self.close(id);
+        }
     }
 
+    /// Opens a link to a node that has none, and expects an answer from it.
     pub(crate) fn dial(&mut self, id: NodeId) {
         let now = self.now;
         let Some(node) = self.members.get_mut(id) else { return };
@@ -304,9 +326,12 @@ impl Cluster {
     pub(crate) fn dial_unlinked(&mut self) {
         let unlinked = self.members.restless_peers().filter(|node| node.outbound_link.is_none());
         let unlinked: Vec<NodeId> = unlinked.map(|node| node.id).collect();
-        unlinked.into_iter().for_each(|id| self.dial(id));
+        for id in unlinked {
+            self.dial(id);
+        }
     }
 
+    /// Gives up handshakes that got no answer in time, so that a wrong address is not dialled for ever.
     pub(crate) fn drop_unanswered_handshakes(&mut self) {
         let timeout = self.options.node_timeout.max(HANDSHAKE_TIMEOUT_MIN);
         let now = self.now.mono;
@@ -335,7 +360,8 @@ impl Cluster {
         self.push(Event::Send { link, bytes });
     }
 
-    /// Sends on any open link of the node. Without one a partial mesh opens one, and a full mesh drops the message.
+    /// Sends on any open link of the node. Without one a partial mesh opens one, and a full mesh drops the
+    /// message.
     pub(crate) fn send_to(&mut self, node: NodeId, header: &Header, body: &Body) {
         match self.members.get(node).and_then(Member::any_link) {
             Some(link) => self.send_on(link, header, body),
@@ -343,22 +369,31 @@ impl Cluster {
         }
     }
 
-    /// A partial mesh uses the link that this node opens, since the peer may close its own at any time. So do published
-    /// messages in any mesh: over two links they would change their order.
+    /// Sends an encoded message to a node, opening a link if that is needed.
+    ///
+    /// In a full mesh most messages may take either link. A partial mesh uses only the link that this node
+    /// opens, since the peer may close its own at any time. So do published messages in any mesh, because
+    /// over two links they could overtake each other.
     fn send_encoded(&mut self, id: NodeId, kind: MessageKind, bytes: Bytes) {
         let Some(node) = self.members.get(id) else { return };
         let is_published = matches!(kind, MessageKind::Publish | MessageKind::PublishSharded);
         if node.outbound_is_open || !self.members.is_partial_mesh() && !is_published {
-            return node.any_link().into_iter().for_each(|link| self.transmit(link, kind, bytes.clone()));
+            if let Some(link) = node.any_link() {
+                self.transmit(link, kind, bytes.clone());
+            }
+            return;
         }
         let may_be_up =
             if self.members.is_partial_mesh() { !node.is_failed() } else { node.inbound_link.is_some() };
         if may_be_up && let Some(link) = self.open_link(id) {
-            // The peer takes a light or a long message only when it knows whose link this is.
+            // The peer takes a light or a long message only when it knows whose link this is. So the first
+            // published message is preceded by a PONG.
             let header = self.header().filter(|_| is_published && !self.links.waiting.contains_key(&link));
             let greeting = header.map(|header| encode(&header, &self.bare_pong()));
             let waiting = self.links.waiting.entry(link).or_default();
-            greeting.into_iter().for_each(|pong| waiting.push(MessageKind::Pong, pong));
+            if let Some(pong) = greeting {
+                waiting.push(MessageKind::Pong, pong);
+            }
             waiting.push(kind, bytes);
         }
     }
@@ -366,7 +401,9 @@ impl Cluster {
     /// Sends one message to each of these members.
     pub(crate) fn multicast(&mut self, body: &Body, receivers: impl IntoIterator<Item = NodeId>) {
         if let Some(bytes) = self.header().map(|header| encode(&header, body)) {
-            receivers.into_iter().for_each(|id| self.send_encoded(id, body.kind(), bytes.clone()));
+            for id in receivers {
+                self.send_encoded(id, body.kind(), bytes.clone());
+            }
         }
     }
 
@@ -376,7 +413,8 @@ impl Cluster {
         self.send_to_members(body.kind(), wanted, encoded);
     }
 
-    /// `encoded` is called only if there is a receiver.
+    /// Sends one message to each member for which `wanted` is true. `encoded` is called only if there is a
+    /// receiver.
     pub(crate) fn send_to_members(
         &mut self,
         kind: MessageKind,
@@ -388,15 +426,19 @@ impl Cluster {
         if !receivers.is_empty()
             && let Some(bytes) = encoded(self)
         {
-            receivers.into_iter().for_each(|id| self.send_encoded(id, kind, bytes.clone()));
+            for id in receivers {
+                self.send_encoded(id, kind, bytes.clone());
+            }
         }
     }
 
     /// How long the node has owed an answer to a ping without sending any data.
     pub(crate) fn silence_of(&self, node: &Member) -> Nanos {
         let Some(pinged) = node.ping_sent else { return Nanos::ZERO };
+        // Any message is a sign of life. The answer to the ping may be queued behind a lot of other data.
         let heard = node.data_received.unwrap_or(Mono(0));
-        // redis-server suspects a killed node no sooner than a silent one: it counts from when the next ping is due.
+        // With compatible timing, a killed node is suspected no sooner than a silent one, as in redis-server:
+        // its silence counts from when the next ping was due.
         let awaits_timeout = !self.options.quick_failover && node.refused_since.is_some();
         let ping_due = node
             .pong_received
@@ -405,13 +447,15 @@ impl Cluster {
         self.now.mono.since(pinged.max(heard).max(ping_due))
     }
 
-    pub(crate) fn tell(&mut self, node: NodeId, message: &Message) {
+    /// Sends a message of `management` to a node.
+    pub(crate) fn send_management(&mut self, node: NodeId, message: &Message) {
         if let Some(header) = self.header() {
             self.send_to(node, &header, &message.body());
         }
     }
 
-    pub(crate) fn tell_on(&mut self, link: BusLink, message: &Message) {
+    /// Sends a message of `management` on a link.
+    pub(crate) fn send_management_on(&mut self, link: BusLink, message: &Message) {
         if let Some(header) = self.header() {
             self.send_on(link, &header, &message.body());
         }

@@ -16,9 +16,9 @@ use crate::{BusSecret, Epoch, NodeId, ShardId};
 pub enum Health {
     #[default]
     Ok,
-    /// PFAIL: this node gets no answer from it.
+    /// PFAIL: this node gets no answer from the member.
     Suspected,
-    /// FAIL: the majority of primaries gets no answer from it.
+    /// FAIL: a majority of the voters gets no answer from the member.
     Failed { since: Mono },
 }
 
@@ -31,6 +31,7 @@ pub enum JoinState {
     Joined,
 }
 
+/// A vote of this node, remembered at the primary that the candidate wants to replace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Vote {
     pub candidate: NodeId,
@@ -39,7 +40,7 @@ pub struct Vote {
     pub is_forced: bool,
     /// How often the vote was renewed while another candidate was waiting.
     pub renewals: u32,
-    /// Earlier votes of this node since the primary failed.
+    /// How many votes this node has given before this one, since the primary failed.
     pub earlier_votes: u32,
     /// The latest candidate that was refused because of this vote, and when.
     pub other_candidate: Option<(NodeId, Mono)>,
@@ -48,6 +49,7 @@ pub struct Vote {
 /// Which gossip extensions a node can read. Other nodes drop messages with unknown extensions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Dialect {
+    /// No extensions.
     Plain,
     /// Extensions that Redis and Valkey read alike.
     Redis,
@@ -58,10 +60,12 @@ pub(crate) enum Dialect {
 impl Dialect {
     /// Valkey nodes read the light header, Redis nodes do not.
     fn new(reads_extensions: bool, is_squall: bool, reads_light: bool) -> Dialect {
-        match reads_extensions {
-            false => Dialect::Plain,
-            true if is_squall || reads_light => Dialect::Valkey,
-            true => Dialect::Redis,
+        if !reads_extensions {
+            Dialect::Plain
+        } else if is_squall || reads_light {
+            Dialect::Valkey
+        } else {
+            Dialect::Redis
         }
     }
 
@@ -75,32 +79,37 @@ impl Dialect {
     }
 }
 
-/// Every node has one for each other node, so what is large and rarely set is behind a pointer.
+/// An entry of the table. Every node has one for each other node, so fields that are large and rarely set are
+/// behind a pointer.
 #[derive(Clone, Debug, Default)]
 pub struct Member {
     pub id: NodeId,
     pub join_state: JoinState,
-    /// Said by the node itself or by nodes.conf; never guessed.
+    /// The member's shard, as it has announced itself or as nodes.conf says. It is never guessed.
     pub shard: Option<ShardId>,
-    /// The primary that it replicates; `None`: it is a primary.
+    /// The primary that the member replicates, or `None` if it is a primary.
     pub primary: Option<NodeId>,
     pub health: Health,
-    /// Empty: the address is unknown.
+    /// The member's IP address, or empty if that is unknown.
     pub host: String,
     pub ports: Ports,
-    /// The address did not answer: the next attempt resolves the announced hostname, which may lead to a new one.
+    /// Whether the next connection goes to the announced hostname. Attempts alternate between it and `host`,
+    /// so that nodes find each other after all addresses have changed.
     pub is_dialled_by_name: bool,
     /// Another address of this node in gossip; it is used once gossip repeats it.
     pub gossiped_address: Option<Box<(String, Ports)>>,
     pub announced: Arc<Announced>,
+    /// Whether the member has `cluster-replica-no-failover`, and so never stands by itself.
     pub no_failover: bool,
-    /// Replicas of other primaries may move to it when it has lost all of its own.
+    /// Whether this primary has had replicas, so that others may move to it when it has lost them all.
     pub migrate_to: bool,
     /// This node sent the member a MEET, and has no sign yet that the member knows this node.
     pub is_meet_pending: bool,
+    /// The epoch of the member's claim. A replica has that of its primary.
     pub config_epoch: Epoch,
-    /// The cluster's epoch in its latest message; a message with a lower one is older.
+    /// The current epoch in the member's latest message. A message with a lower one is older.
     pub latest_epoch: Epoch,
+    /// The member's replication offset. Zero means that it has no copy of its shard's data.
     pub repl_offset: u64,
     /// When the node itself last reported its offset.
     pub offset_reported_at: Option<Mono>,
@@ -108,28 +117,29 @@ pub struct Member {
     /// When the ping was sent that has no answer yet.
     pub ping_sent: Option<Mono>,
     pub pong_received: Option<Mono>,
+    /// When any message has last come from the member. `None` if none has since this node's start.
     pub data_received: Option<Mono>,
-    /// Primaries that report it as failing, each with the time of its latest report.
+    /// The voters that report the member as failing, each with the time of its latest report.
     pub failure_reports: BTreeMap<NodeId, Mono>,
     /// The connection opened by this node.
     pub outbound_link: Option<BusLink>,
     pub outbound_is_open: bool,
     /// The connection opened by the other node.
     pub inbound_link: Option<BusLink>,
-    /// Since when its host refuses connections, which means that the process has ended.
+    /// Since when the member's host refuses connections, which means that its process has ended.
     pub refused_since: Option<Mono>,
     pub is_squall: bool,
-    /// It has `cluster-seeds`.
+    /// Whether the member has `cluster-seeds`.
     pub is_managed: bool,
-    /// It is a primary, and says that it leads its group.
+    /// Whether the member is a primary, and says that it leads its group.
     pub leads_group: bool,
-    /// It is a replica, and says that it is loading its files.
+    /// Whether the member is a replica that is loading its files, so that its offset says nothing yet.
     pub is_loading: bool,
-    /// When another node has last called it suspected, although it has failed.
+    /// When another node has last called this failed member merely suspected. That node has missed the FAIL.
     pub suspected_elsewhere: Option<Mono>,
-    /// The secret in its latest gossip (Redis 8).
+    /// The secret in the member's latest gossip, if it runs Redis 8.
     pub secret: Option<BusSecret>,
-    /// Since when the digest in its messages differs from this node's view of the cluster.
+    /// Since when the digest in the member's messages differs from that of this node's table.
     pub view_differs_since: Option<Mono>,
     /// The node reads extensions, as a message on its inbound link says. Published messages do not say it.
     pub reads_extensions: bool,
@@ -137,9 +147,9 @@ pub struct Member {
     pub reads_light: bool,
     /// This node's last vote for a replica of the member.
     pub last_vote: Option<Box<Vote>>,
-    /// Since when it has no healthy replica.
+    /// Since when this primary has no healthy replica.
     pub orphaned_since: Option<Mono>,
-    /// Another node that has answered at its address.
+    /// Another node that has answered at the member's address.
     pub replaced_by: Option<NodeId>,
 }
 
@@ -148,7 +158,7 @@ impl Member {
         Member { id, join_state, ..Member::default() }
     }
 
-    /// Where the next connection goes; empty: nowhere.
+    /// The host to which the next connection goes, or empty if none is known.
     pub(crate) fn dialled_host(&self) -> &str {
         let has_name = !self.announced.hostname.is_empty();
         let by_name = has_name && (self.is_dialled_by_name || self.host.is_empty());
@@ -172,8 +182,11 @@ impl Member {
         matches!(self.health, Health::Failed { .. })
     }
 
-    /// To call when the role or the configuration epoch has changed: the node was found failed in its former
-    /// role, and it must be alive to have won an election.
+    /// Clears FAIL, because the member's role or configuration epoch has changed since. Otherwise:
+    ///
+    /// 1. A2 holds A1 for failed. A1 returns, and wins an election.
+    /// 2. A2 learns of that from another node, and follows A1.
+    /// 3. A2's new primary counts as failed, so A2 stands against it at once.
     pub fn clear_outdated_failure(&mut self) {
         if self.is_failed() {
             self.health = Health::Ok;
@@ -181,8 +194,9 @@ impl Member {
         }
     }
 
-    /// A healthy Squall node that is connected and owes no answer. The passing of time changes nothing about it.
-    /// In a partial mesh a node needs no link for that, and few nodes wait for one that has failed.
+    /// Whether a tick can skip this member: it is a healthy Squall node that is connected and owes no answer,
+    /// so no timeout concerns it. In a partial mesh it needs no link for that, and a failed member is skipped
+    /// too, because few nodes go on dialling it.
     pub(crate) fn is_quiet(&self, is_partial_mesh: bool) -> bool {
         if is_partial_mesh {
             return self.has_joined() && (self.is_failed() || self.is_healthy() && self.ping_sent.is_none());
@@ -192,12 +206,13 @@ impl Member {
         self.has_joined() && self.is_healthy() && self.is_squall && !is_waited_for
     }
 
-    /// Another node has answered at its address, and it has not been heard from elsewhere.
+    /// Whether the member is probably gone for good: another node has answered at its address, which was
+    /// therefore cleared, and it has not been heard from elsewhere.
     pub(crate) fn has_vanished(&self) -> bool {
         self.host.is_empty() && !self.is_healthy()
     }
 
-    /// Neither suspected nor failed.
+    /// Whether the member is neither suspected nor failed.
     pub fn is_healthy(&self) -> bool {
         self.health == Health::Ok
     }
@@ -214,10 +229,8 @@ impl Member {
 
     /// The flags in gossip and in the message header.
     pub fn flags(&self, is_myself: bool) -> NodeFlags {
-        let (handshake, meet) = match self.join_state {
-            JoinState::Handshake { meet, .. } => (true, meet),
-            JoinState::Joined => (false, false),
-        };
+        let handshake = matches!(self.join_state, JoinState::Handshake { .. });
+        let meet = matches!(self.join_state, JoinState::Handshake { meet: true, .. });
         NodeFlags::default()
             .with(NodeFlags::PRIMARY, self.is_primary())
             .with(NodeFlags::REPLICA, !self.is_primary())

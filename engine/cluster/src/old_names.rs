@@ -1,5 +1,5 @@
-//! The methods that [`Cluster`] had in release 0.1.0. Programs reach them through `Node::cluster()` of `squall-server`, so
-//! they still work, and the compiler names their replacements.
+//! The methods that [`Cluster`] had in release 0.1.0. Programs reach them through `Node::cluster()` of
+//! `squall-server`, so they still work, and the compiler names their replacements.
 
 use crate::{
     BusSecret, Cluster, ClusterId, JobStatus, Member, MigrationProtocol, NodeId, ShardId, Slot, SlotSet,

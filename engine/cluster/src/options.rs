@@ -6,6 +6,7 @@ use crate::announced::Announced;
 use crate::management::ManagementOptions;
 use crate::wire::Ports;
 
+/// The settings of one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Options {
     /// `cluster-node-timeout`: a node that is silent for this long is suspected (PFAIL).
@@ -14,7 +15,8 @@ pub struct Options {
     pub ping_interval: Option<Nanos>,
     /// `cluster-require-full-coverage`.
     pub require_full_coverage: bool,
-    /// `cluster-migration-barrier`: how many replicas a primary keeps when one of them moves to an orphaned primary.
+    /// `cluster-migration-barrier`: how many replicas a primary keeps when one of them moves to an orphaned
+    /// primary.
     pub migration_barrier: usize,
     /// `cluster-allow-replica-migration`.
     pub allow_replica_migration: bool,
@@ -32,8 +34,8 @@ pub struct Options {
     pub no_failover: bool,
     /// `cluster-quick-failover`: shorter failure detection and elections where all voters are Squall nodes.
     pub quick_failover: bool,
-    /// `cluster-full-gossip-nodes-max`: in clusters with more nodes, all of them Squall's, a node is pinged by a few
-    /// nodes instead of by all.
+    /// `cluster-full-gossip-nodes-max`: in clusters with more nodes, all of them Squall's, a node is pinged
+    /// by a few nodes instead of by all.
     pub full_gossip_nodes_max: usize,
     /// `cluster-full-mesh-nodes-max`: a cluster with more nodes that runs itself opens links on demand.
     pub full_mesh_nodes_max: usize,
@@ -41,10 +43,10 @@ pub struct Options {
     pub announced_host: String,
     pub ports: Ports,
     pub announced: Announced,
-    /// None without `cluster-seeds`.
+    /// The settings of a managed cluster. `None` without `cluster-seeds`.
     pub management: Option<ManagementOptions>,
-    /// Whether `Event::Persist` has the text. A simulation of thousands of nodes has no memory for all their files, and
-    /// asks for `nodes_conf_text` when a process ends.
+    /// Whether `Event::Persist` has the text. A simulation of thousands of nodes has no memory for all their
+    /// files, and asks for `nodes_conf_text` when a process ends.
     pub formats_nodes_conf: bool,
 }
 
@@ -75,6 +77,7 @@ impl Default for Options {
 }
 
 impl Options {
+    /// The settings of a managed cluster. Panics without `cluster-seeds`.
     pub(crate) fn policy(&self) -> &ManagementOptions {
         self.management.as_ref().expect("only a managed node gets here")
     }

@@ -1,13 +1,12 @@
-//! A shard that is a group: its nodes elect their primary among themselves, so that no acknowledged write is lost
-//! (`squall-group`). The group decides which node leads. The cluster decides only about slots and epochs: the node that
-//! leads asks the voters at once, and takes the slots of the shard's former primary when a majority has agreed. The
-//! vote of that primary is the group's: the node that leads it speaks for the primary until it has replaced it. So
-//! shards can replace their primaries when all have failed together.
+//! A shard that is a group: its nodes elect their primary among themselves, so that no acknowledged write is
+//! lost (`squall-group`). That node is called the **leader** here, and becomes the shard's primary in the
+//! cluster only afterwards.
 //!
-//! - `candidate`: a node of a group stands when it leads the group, and never because a primary seems to have failed;
-//! - each member stands only in epochs of its own, as proposers do in Paxos. A leader counts the group's vote for itself
-//!   without a record that its successor would have, so two of them could otherwise win one epoch with different voters;
-//! - a node that does not lead claims no new epoch, and continues no slot migration.
+//! The leader asks the voters at once, and takes the slots of the shard's former primary when a majority has
+//! agreed. Until then it casts that primary's vote, both for itself and for the leaders of other groups. So
+//! shards can replace their primaries even when all have failed together.
+//!
+//! A node that does not lead never stands, takes no new epoch, and continues no slot migration.
 
 use squall_clock::{Mono, Now};
 
@@ -18,7 +17,7 @@ use crate::{Epoch, NodeId, ShardId, SlotSet};
 /// This node's part in the group that its shard is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShardGroup {
-    /// The same at all members.
+    /// The shard's id, which is the same at all members.
     pub shard: ShardId,
     /// This node is the group's primary.
     pub leads: bool,
@@ -27,15 +26,22 @@ pub struct ShardGroup {
 }
 
 impl ShardGroup {
-    /// The first epoch from `least` on in which this member may stand.
+    /// The first epoch from `least` on in which this member may stand. Each member has epochs of its own, as
+    /// proposers do in Paxos, because no disk records the vote that a leader casts for itself on its group's
+    /// behalf. Otherwise:
+    ///
+    /// 1. A1 leads its group, and wins epoch 5 with the group's vote and B's.
+    /// 2. A2 becomes the leader before it has heard of that, and wins epoch 5 with the group's vote and C's.
+    /// 3. Both claim the shard's slots under the same epoch.
     pub(crate) fn own_epoch_from(self, least: Epoch) -> Epoch {
-        let (place, count) = (self.seat.0 as u64, self.seat.1.max(1) as u64);
+        let place = self.seat.0 as u64;
+        let count = self.seat.1.max(1) as u64;
         Epoch(least.0.saturating_add((place + count - least.0 % count) % count))
     }
 }
 
 impl Cluster {
-    /// The group has told this node its part. To call at each change.
+    /// Reports this node's part in its group. The server calls this at each change.
     pub fn set_group(&mut self, group: ShardGroup, now: Now) {
         let before = self.group.replace(group);
         if before == Some(group) {
@@ -45,11 +51,10 @@ impl Cluster {
         if before.is_none() {
             self.join_group(group.shard);
         }
+        // A primary that no longer leads cannot write the records of a migration. The next leader continues
+        // from them.
         if self.members.me().is_primary() && !self.members.me().slots.is_empty() {
-            match group.leads {
-                true => self.resume_slot_migrations(),
-                false => self.abandon_slot_migrations(),
-            }
+            if group.leads { self.resume_slot_migrations() } else { self.abandon_slot_migrations() }
         }
         if self.is_managed() && self.members.me().slots.is_empty() {
             self.durability.save_and_announce();
@@ -59,8 +64,10 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// Members of the group know each other by the shard. What this node knew of its former shard is out of date.
+    /// Leaves this node's former shard for that of its group. Its former peers may have changed their shard
+    /// id too, so what is known of theirs is dropped.
     fn join_group(&mut self, shard: ShardId) {
+        // The group's own election makes sure that the leader has all data, so no offsets need to be awaited.
         self.is_restarted_primary = false;
         let Some(former) = self.members.me().shard.filter(|former| *former != shard) else { return };
         let is_sibling = |node: &&Member| node.shard == Some(former);
@@ -79,13 +86,13 @@ impl Cluster {
         self.group.is_some_and(|group| group.leads)
     }
 
-    /// Whether another member of this node's group has the say.
+    /// Whether this node belongs to a group that it does not lead.
     pub(crate) fn follows_in_group(&self) -> bool {
         self.group.is_some_and(|group| !group.leads)
     }
 
-    /// Puts this node behind the primary that has the shard's slots. If this node leads the group, it replaces that
-    /// primary from there.
+    /// Makes this node a replica of the member that owns the shard's slots, even if this node leads the
+    /// group. Only a replica can stand for that primary's place.
     pub(crate) fn poll_group(&mut self) {
         let Some(group) = self.group else { return };
         if self.members.me().shard != Some(group.shard) {
@@ -95,6 +102,7 @@ impl Cluster {
         let me = self.members.me();
         let owner = self.members.other_primaries(group.shard, me.id).max_by_key(|node| node.config_epoch);
         match owner.map(|node| node.id) {
+            // A node that still has slots gives them up only to a higher claim: see `slots::claims`.
             Some(owner) if me.slots.is_empty() && me.primary != Some(owner) => {
                 self.notice(format!("{owner} is the primary of my group, and I follow it"));
                 self.follow(owner);
@@ -107,9 +115,9 @@ impl Cluster {
         self.forget_replaced(group);
     }
 
-    /// A member of the group that has lost its directory returns under another id. Its former id has no node any more.
-    /// The member that leads may be the one that has returned, and know nothing of it. So the others forget it, too, once
-    /// it counts as failed.
+    /// Forgets the former id of a member that has lost its directory and returned under a new one. The leader
+    /// does that at once. But the leader may be the returned node itself, which does not know its former id.
+    /// So the others forget that id too, once it has failed.
     fn forget_replaced(&mut self, ShardGroup { shard, leads, .. }: ShardGroup) {
         let is_of_shard = |id: NodeId| self.members.joined(id).is_some_and(|node| node.shard == Some(shard));
         let is_replaced = |node: &&Member| {
@@ -124,20 +132,23 @@ impl Cluster {
         }
     }
 
-    /// A group without slots needs one primary, too, because its first slots are sent there.
+    /// Follows the leader of a group without slots. Such a group needs one primary too, because its first
+    /// slots are sent there.
     fn follow_leader(&mut self, shard: ShardId) {
         let leads = |node: &Member| {
             node.leads_group && node.is_primary() && node.is_healthy() && node.shard == Some(shard)
         };
         let is_following = self.members.my_primary().is_some_and(leads);
         let leader = self.members.of_shard(shard).find(|node| leads(node)).map(|node| node.id);
-        if let Some(leader) = leader.filter(|_| !is_following) {
+        if let Some(leader) = leader
+            && !is_following
+        {
             self.follow(leader);
             self.durability.save_and_announce();
         }
     }
 
-    /// The shard has no slots, so no voter has to agree.
+    /// Makes the leader of a group without slots its primary. Nothing is claimed, so no voter has to agree.
     fn lead_without_slots(&mut self) {
         let followed = self.members.my_primary();
         if let Some(primary) = followed.filter(|node| node.slots.is_empty()).map(|node| node.id) {
@@ -145,7 +156,8 @@ impl Cluster {
         }
     }
 
-    /// Those of the slots that a primary of another shard has claimed in a message after `since`.
+    /// Those of the slots that a primary of another shard has claimed in a message after `since`. The server
+    /// deletes keys only on such fresh evidence, because the table itself may be outdated.
     pub fn claimed_elsewhere_since(&self, slots: &SlotSet, since: Mono) -> SlotSet {
         let is_heard = |slot| self.owner(slot).is_some_and(|owner| owner.data_received > Some(since));
         let mut claimed: SlotSet =

@@ -1,4 +1,5 @@
-//! What clients can ask: the data behind CLUSTER NODES, SLOTS, SHARDS, INFO and LINKS, and the owner of a slot.
+//! What clients can ask: the data behind CLUSTER NODES, SLOTS, SHARDS, INFO and LINKS, and the owner of a
+//! slot.
 
 use std::collections::BTreeMap;
 
@@ -82,17 +83,19 @@ impl Cluster {
         nodes_conf::member_line(self, node, address)
     }
 
-    /// Changes with every fact that clients may have to be told: owners, addresses, roles.
+    /// A number that changes with every fact that clients may have to be told: owners, addresses, roles.
     pub fn version(&self) -> u64 {
         self.durability.version
     }
 
-    /// The generation of nodes.conf that will hold the ordered changes; `None` if nothing is waiting to be saved.
+    /// The generation of nodes.conf that will hold the ordered changes; `None` if nothing is waiting to be
+    /// saved.
     pub fn pending_save(&self) -> Option<u64> {
         self.durability.pending_generation()
     }
 
-    /// Whether it makes sense to wait longer for that generation of nodes.conf: it is not on disk, and writes succeed.
+    /// Whether it makes sense to wait longer for that generation of nodes.conf: it is not on disk, and writes
+    /// succeed.
     pub fn is_saving(&self, generation: u64) -> bool {
         !self.durability.has_written(generation) && !self.durability.is_failing
     }
@@ -141,14 +144,15 @@ impl Cluster {
     pub fn visible_epoch(&self, node: &Member) -> Epoch {
         let primary = self.members.primary_or_self(node);
         let saved = &self.durability.saved;
-        match primary.id == self.my_id() && saved.primary.is_none() {
-            true => saved.config_epoch,
-            false => primary.config_epoch,
+        if primary.id == self.my_id() && saved.primary.is_none() {
+            saved.config_epoch
+        } else {
+            primary.config_epoch
         }
     }
 
-    /// The slots that go with [`Cluster::visible_epoch`]. Those that this node is taking belong to the epoch that is being
-    /// written, and are neither announced nor served until then.
+    /// The slots that go with [`Cluster::visible_epoch`]. Those that this node is taking belong to the epoch
+    /// that is being written, and are neither announced nor served until then.
     pub fn slots_of_visible_epoch(&self, node: &Member) -> crate::SlotSet {
         let mut slots = node.slots.clone();
         if node.id == self.my_id() && node.is_primary() && self.visible_epoch(node) != node.config_epoch {

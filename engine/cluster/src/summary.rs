@@ -1,12 +1,12 @@
-//! Counts and indexes over the table of nodes. They follow each change, so that a message need not read the whole
-//! table.
+//! Counts and indexes over the table of nodes. They follow each change, so that a message need not read the
+//! whole table.
 
 use std::collections::BTreeSet;
 
 use crate::NodeId;
 use crate::member::Member;
 
-/// Sums over nodes.
+/// Counts over a set of nodes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Tally {
     pub joined: usize,
@@ -17,13 +17,15 @@ pub struct Tally {
     pub failed_owners: usize,
     /// Nodes that run without `cluster-seeds`.
     pub unmanaged: usize,
-    /// Of the roles, epochs, numbers of slots and failures.
+    /// A sum of hashes of each node's role, epoch, number of slots and failure. Equal tables have equal
+    /// digests.
     pub digest: u64,
 }
 
 impl Tally {
     pub fn of(node: &Member, is_me: bool) -> Tally {
-        let (is_voter, is_heard) = (node.is_voter(), is_me || node.data_received.is_some());
+        let is_voter = node.is_voter();
+        let is_heard = is_me || node.data_received.is_some();
         let runs = node.has_joined() && is_heard && !node.is_failed();
         Tally {
             joined: usize::from(node.has_joined()),
@@ -79,7 +81,7 @@ impl Contribution {
         Contribution {
             tally: Tally::of(node, false),
             keys: [node.primary.map(NodeId::prefix), node.shard.map(|shard| shard.prefix())],
-            unhealthy_owner: Some(node.id).filter(|_| !node.is_healthy() && !node.slots.is_empty()),
+            unhealthy_owner: if !node.is_healthy() && !node.slots.is_empty() { Some(node.id) } else { None },
         }
     }
 }
@@ -87,28 +89,37 @@ impl Contribution {
 #[derive(Default)]
 pub struct Summary {
     pub tally: Tally,
-    /// The places of the nodes, by a half of each of their keys.
+    /// Two indexes, by primary and by shard. An entry is 32 bits of that id and the place of a node in the
+    /// table.
     by_key: [BTreeSet<(u32, u32)>; 2],
     pub unhealthy_owners: BTreeSet<NodeId>,
 }
 
 impl Summary {
-    /// The node at this place has changed.
+    /// Replaces the contribution of the node at this place of the table.
     pub fn replace(&mut self, place: usize, old: Contribution, new: Contribution) {
         self.tally = self.tally.plus(new.tally).combined(old.tally, u64::wrapping_sub);
         for (index, (old, new)) in self.by_key.iter_mut().zip(old.keys.into_iter().zip(new.keys)) {
             if old != new {
-                old.map(|key| index.remove(&(key as u32, place as u32)));
-                index.extend(new.map(|key| (key as u32, place as u32)));
+                if let Some(key) = old {
+                    index.remove(&(key as u32, place as u32));
+                }
+                if let Some(key) = new {
+                    index.insert((key as u32, place as u32));
+                }
             }
         }
         if old.unhealthy_owner != new.unhealthy_owner {
-            old.unhealthy_owner.map(|id| self.unhealthy_owners.remove(&id));
-            self.unhealthy_owners.extend(new.unhealthy_owner);
+            if let Some(id) = old.unhealthy_owner {
+                self.unhealthy_owners.remove(&id);
+            }
+            if let Some(id) = new.unhealthy_owner {
+                self.unhealthy_owners.insert(id);
+            }
         }
     }
 
-    /// The tally, if one node had changed.
+    /// The tally with the contribution `old` replaced by that of `node`.
     pub fn tally_after(&self, old: &Contribution, node: &Member) -> Tally {
         self.tally.plus(Tally::of(node, false)).combined(old.tally, u64::wrapping_sub)
     }

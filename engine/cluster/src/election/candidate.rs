@@ -2,6 +2,9 @@
 //! and better replicas can start first: half a second, up to half a second more at random, and one second for
 //! each replica with a higher offset.
 //!
+//! The order matters because voters do not compare offsets: the replica that asks first wins, and whatever
+//! only the others had is lost.
+//!
 //! Where all voters are Squall nodes, most of that wait is unnecessary: the candidate sends FAIL together
 //! with its vote request, and the replicas tell one another their offsets. The best one starts as soon as it
 //! knows that it is the best; the others follow in their order.
@@ -22,40 +25,49 @@ use crate::{Epoch, NodeId};
 pub(crate) const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
 const ELECTION_JITTER_MS: u64 = 500;
 const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
-/// Delay between the elections of different shards among Squall nodes, so that each of them can get all votes.
+/// Delay between the elections of different shards among Squall nodes, so that each of them can get all
+/// votes.
 const SHARD_STAGGER: Nanos = Nanos::from_millis(20);
-/// In a partial mesh that delay is given once more for so many nodes, to which a candidate has to open links.
+/// In a partial mesh a candidate has to open links first, so the delay grows by another `SHARD_STAGGER` for
+/// each this many nodes.
 const NODES_PER_STAGGER: u64 = 200;
-/// How long a candidate first waits for votes among Squall nodes; they take a round trip and two writes to disk. The
-/// time doubles as elections keep expiring, or else late votes would always be for an abandoned epoch.
+/// How long a candidate first waits for votes among Squall nodes; they take a round trip and two writes to
+/// disk. The time doubles as elections keep expiring, or else late votes would always be for an abandoned
+/// epoch.
 const QUICK_ELECTION_TIMEOUT: Nanos = Nanos::from_secs(1);
 /// The timeout stops growing at about 20 minutes.
 pub(super) const DOUBLINGS_MAX: u32 = 10;
-/// Where some votes came in time, the others were probably given to a rival, and waiting longer would only favour it.
-/// So at first this many such elections count as one without any vote. The longer it goes on, the likelier it is that
-/// some voters are slow, and the more each one counts.
+/// The weight of an expired election without any vote, which is also the weight that doubles the timeout.
+///
+/// An election with some votes was probably split with a rival, and a longer timeout would not help. So it
+/// weighs only 1 at first. If such elections go on, it is likelier that some voters are slow, and their
+/// weight grows up to this number.
 pub(super) const SPLITS_PER_DOUBLING: u32 = 8;
-/// So many elections may expire before the timeout grows: the voters may have restarted, or be bound to a rival.
+/// How many elections may expire before the timeout grows. The voters may just have restarted, or be bound to
+/// a rival.
 const TIMEOUTS_BY_CHANCE: u32 = 2;
 const ELECTION_TIMEOUT_MIN: Nanos = Nanos::from_secs(2);
 
+/// A replica's attempt to replace its primary. It is scheduled first, and starts when it asks for votes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Election {
     /// The primary to replace.
     pub(crate) primary: NodeId,
     starts_at: Mono,
-    /// In a partial mesh: how many shards go first, and when this one stops waiting for them.
+    /// How many shards of a partial mesh go first, and when this one stops waiting for them.
     turn: Option<(usize, Mono)>,
+    /// How many other replicas of the primary go first.
     rank: usize,
-    /// By a manual failover, although the primary is healthy.
+    /// Whether the election belongs to a manual failover, for which the primary need not have failed.
     pub(crate) is_manual: bool,
-    /// Waits for no other replica: the failover is manual, or a group has already chosen this node.
+    /// Whether the election waits for no other replica: the failover is manual, or a group has already chosen
+    /// this node.
     is_immediate: bool,
-    /// Set when the election has started.
+    /// The epoch in which the votes are asked for. `None` until the election has started.
     pub(crate) epoch: Option<Epoch>,
     votes: BTreeSet<NodeId>,
-    /// Earlier elections for the place of this primary that expired although a majority was reachable. One
-    /// without any vote counts `SPLITS_PER_DOUBLING` times.
+    /// The summed weights of the earlier elections for this primary that expired although a majority was
+    /// reachable: see `SPLITS_PER_DOUBLING`.
     timeouts: u32,
     /// How many of those elections got some votes.
     splits: u32,
@@ -68,13 +80,15 @@ impl Election {
         self.epoch.is_some()
     }
 
+    /// When the election is to start. In a partial mesh that is not before its shard's turn, plus the delay
+    /// for its rank.
     fn start(&self) -> Mono {
         let turn =
             |(_, at)| at + Nanos(DELAY_PER_RANK.0 * if self.is_immediate { 0 } else { self.rank as u64 });
         self.starts_at.max(self.turn.map_or(Mono(0), turn))
     }
 
-    /// When it starts, or when the next one replaces it.
+    /// When the election starts or, once it has started, when it expires.
     pub(crate) fn deadline(&self, next_election_at: Mono) -> Mono {
         if self.has_started() { next_election_at } else { self.start() }
     }
@@ -89,17 +103,23 @@ impl Cluster {
             self.election = None;
             return;
         };
-        let (mut timeouts, mut splits) = (0, 0);
+        let mut timeouts = 0;
+        let mut splits = 0;
         match &self.election {
+            // Votes for the place of another primary must not count for this one. And a manual failover does
+            // not wait for the delay of an automatic election.
             Some(election) if election.primary != primary || (is_manual && !election.is_manual) => {
                 self.election = None
             }
             Some(election) if election.has_started() && now < self.next_election_at => return,
             Some(election) if election.has_started() => {
+                // The election has expired. That speaks for a longer timeout only if it could have been won.
+                // With slow disks and a fixed timeout, the votes would always arrive for an abandoned epoch.
                 let was_too_short = !election.is_overtaken && self.reaches_majority();
-                let weight = match election.votes.is_empty() {
-                    true => SPLITS_PER_DOUBLING,
-                    false => election.splits.saturating_sub(TIMEOUTS_BY_CHANCE).clamp(1, SPLITS_PER_DOUBLING),
+                let weight = if election.votes.is_empty() {
+                    SPLITS_PER_DOUBLING
+                } else {
+                    election.splits.saturating_sub(TIMEOUTS_BY_CHANCE).clamp(1, SPLITS_PER_DOUBLING)
                 };
                 timeouts = election.timeouts + weight * u32::from(was_too_short);
                 splits = election.splits + u32::from(was_too_short && !election.votes.is_empty());
@@ -110,6 +130,8 @@ impl Cluster {
             Some(_) | None => {}
         }
         if self.election.is_none() {
+            // An election that was cancelled early still makes the next one wait. Otherwise a primary that
+            // fails and recovers again and again would start one each time.
             if now < self.next_election_at && !is_manual {
                 return;
             }
@@ -124,28 +146,39 @@ impl Cluster {
         }
     }
 
-    /// The primary that this node may replace: one with slots that has failed or takes part in a manual
-    /// failover. The data here must not be too old. A replica that never finished a synchronisation may not
-    /// replace it, since all keys would be lost. Where the shard is a group, the node that leads it has everything.
+    /// The primary that this node may stand to replace: its own, if that owns slots and has failed or takes
+    /// part in a manual failover.
     fn replaceable_primary(&mut self, is_manual: bool) -> Option<NodeId> {
         let me = self.members.me();
         let primary = self.members.get(me.primary?)?;
+        // In a group, only the elected leader is known to have every acknowledged write. It stands whether or
+        // not the former primary has failed, and no other member ever does.
         if self.group.is_some() {
-            return Some(primary.id).filter(|_| self.leads_group() && !primary.slots.is_empty());
+            let may_replace = self.leads_group() && !primary.slots.is_empty();
+            return if may_replace { Some(primary.id) } else { None };
         }
         let may_replace = is_manual || (primary.is_failed() && !self.options.no_failover);
+        // A primary without slots has nothing to take over. It may have been replaced already.
         if !may_replace || primary.slots.is_empty() {
             return None;
         }
         let id = primary.id;
+        // A replica without a recent copy does not stand, unless an operator says so:
+        // 1. A fails before the new replica A1 has finished its first synchronisation.
+        // 2. A1 is elected without any keys.
+        // 3. A returns with all keys, follows A1, and deletes them.
         if !is_manual && (!self.replication.has_synced || self.is_data_too_old()) {
             return None;
         }
         Some(id)
     }
 
-    /// Whether the primary is gone for good, and no other replica has a copy. Then even the keys of a former primary that
-    /// has never synced are better than none.
+    /// Whether the primary is gone for good, and no other replica has a copy. The server then lets this node
+    /// stand with whatever keys of the shard it has, although it never synchronised with that primary.
+    /// Otherwise:
+    ///
+    /// 1. A1 replaces A. Before A has synchronised with A1, A1 loses its disk.
+    /// 2. A has the only copy, but never stands, and the shard stays down.
     pub fn is_last_resort(&self) -> bool {
         let me = self.members.me();
         let Some(primary) = self.members.my_primary() else { return false };
@@ -165,16 +198,22 @@ impl Cluster {
             && !self.members.replicas_of(primary.id).any(has_copy)
     }
 
+    /// Whether the link to the primary has been down for longer than `cluster-replica-validity-factor`
+    /// allows. An election would then discard all writes since.
     fn is_data_too_old(&self) -> bool {
         let factor = self.options.replica_validity_factor;
-        let Some(since) = self.replication.down_since.filter(|_| factor > 0) else { return false };
+        let Some(since) = self.replication.down_since else { return false };
+        if factor == 0 {
+            return false;
+        }
         // The primary was silent for the node timeout before it counted as failed; that time does not count.
         let age = Nanos(self.now.mono.since(since).0.saturating_sub(self.options.node_timeout.0));
         let age_max = self.options.node_timeout.0.saturating_mul(factor);
         age > Nanos(age_max) + self.options.replica_ping_period
     }
 
-    /// A candidate in a minority does not back off, so that it wins soon after the partition heals.
+    /// Whether enough voters answer for an election. A candidate in a minority does not back off, so that it
+    /// wins soon after the partition heals.
     fn reaches_majority(&self) -> bool {
         self.members.tally().healthy_voters + usize::from(self.leads_group()) >= self.members.quorum()
     }
@@ -185,9 +224,10 @@ impl Cluster {
         let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
         let jitter = self.options.election_delay.unwrap_or(jitter);
         let is_immediate = is_manual || self.leads_group();
-        let delay = match is_immediate {
-            true => Nanos::ZERO,
-            false => ELECTION_DELAY_MIN + jitter + Nanos(DELAY_PER_RANK.0 * rank as u64),
+        let delay = if is_immediate {
+            Nanos::ZERO
+        } else {
+            ELECTION_DELAY_MIN + jitter + Nanos(DELAY_PER_RANK.0 * rank as u64)
         };
         self.election = Some(Election {
             primary,
@@ -216,9 +256,11 @@ impl Cluster {
         let Some(election) = self.election.clone().filter(has_rank) else { return };
         let rank = self.my_rank(election.primary);
         let mut starts_at = election.starts_at;
+        // A better replica has become known, and has to get its head start.
         if rank > election.rank {
             starts_at = starts_at + Nanos(DELAY_PER_RANK.0 * (rank - election.rank) as u64);
         }
+        // The best replica need not wait once it knows the final offsets of the others.
         if self.is_quick_failover && rank == 0 && self.members.have_siblings_reported(election.primary) {
             let turn = if self.members.is_partial_mesh() {
                 self.now.mono
@@ -232,12 +274,13 @@ impl Cluster {
         election.starts_at = starts_at;
     }
 
-    /// Hundreds of shards may have failed together, and a voter has one vote in an epoch. So each shard starts when the
-    /// one before it has won. The time only passes over those that do not win.
+    /// Hundreds of shards may have failed together, and a voter has one vote in an epoch. So each shard
+    /// starts when the one before it has won. The time only passes over those that do not win.
     fn update_turn(&mut self, primary: NodeId) {
         let ahead = self.members.unhealthy_owners_before(primary);
         let stagger = SHARD_STAGGER.0 * (1 + self.members.len() as u64 / NODES_PER_STAGGER);
         let election = self.election.as_mut().expect("an election was scheduled");
+        // The wait begins anew whenever one of the shards ahead has won, or another has failed.
         if election.turn.is_none_or(|(before, _)| before != ahead) {
             election.turn = Some((ahead, self.now.mono + Nanos(stagger * ahead as u64)));
         }
@@ -246,7 +289,8 @@ impl Cluster {
     /// How many replicas of the primary go before this one: those with a higher offset and, where all voters
     /// are Squall's, those with the same offset and a smaller id.
     fn my_rank(&self, primary: NodeId) -> usize {
-        let (myself, offset) = (self.my_id(), self.replication.offset);
+        let myself = self.my_id();
+        let offset = self.replication.offset;
         let goes_first = |node: &&Member| {
             let has_priority = node.repl_offset > offset
                 || (self.is_quick_failover && node.repl_offset == offset && node.id < myself);
@@ -255,8 +299,13 @@ impl Cluster {
         self.members.replicas_of(primary).filter(goes_first).count()
     }
 
-    /// When the election of this shard may begin: behind those of failed primaries with smaller ids. Suspected primaries
-    /// count, since other nodes may already know that they have failed.
+    /// When the election of this shard may begin: after those of failed primaries with smaller ids.
+    /// Otherwise:
+    ///
+    /// 1. A and B fail together, and A1 and B1 both ask for votes in epoch 5.
+    /// 2. Each voter has one vote in that epoch. They split, and both elections expire.
+    ///
+    /// Suspected primaries count too, since other nodes may already know that they have failed.
     fn turn_of_shard(&self, primary: NodeId) -> Mono {
         let goes_first = |node: &&Member| !node.is_healthy() && node.id < primary;
         let earlier: Vec<NodeId> = self.members.owners().filter(goes_first).map(|node| node.id).collect();
@@ -265,6 +314,7 @@ impl Cluster {
         known.max().unwrap_or(self.now.mono) + Nanos(SHARD_STAGGER.0 * earlier.len() as u64)
     }
 
+    /// Takes a new epoch for the election. The votes are requested when that is on disk.
     fn start_election(&mut self) {
         let now = self.now.mono;
         let timeout = self.options.node_timeout;
@@ -272,8 +322,12 @@ impl Cluster {
         let primary = self.election.as_ref().expect("an election was scheduled").primary;
         let is_taking_slots = self.migrations.is_about_to_take_slots()
             || self.unconfirmed_owners.values().any(|unconfirmed| unconfirmed.owner == primary);
+        // A primary takes an epoch without any vote when it imports slots. So one epoch is skipped if it may
+        // just have done that:
+        // 1. A imports slots under epoch 7, and not all nodes have heard of it yet.
+        // 2. A1 knows only epoch 6, and wins epoch 7.
+        // 3. A and A1 claim the same slots under the same epoch, and neither claim beats the other.
         if std::mem::take(&mut self.migrations.has_seen_taking) || is_taking_slots {
-            // The primary may have used the next epoch for these slots without having announced it.
             self.current_epoch = self.current_epoch.next();
         }
         if let Some(group) = self.group {
@@ -282,15 +336,14 @@ impl Cluster {
         let epoch = self.current_epoch;
         let election = self.election.as_mut().expect("an election was scheduled");
         election.epoch = Some(epoch);
-        let election_timeout = match self.is_quick_failover {
-            // Candidates of shards that failed together retry at different times.
-            true => {
-                let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
-                let expired = election.timeouts / SPLITS_PER_DOUBLING;
-                let doublings = expired.saturating_sub(TIMEOUTS_BY_CHANCE).min(DOUBLINGS_MAX);
-                Nanos((QUICK_ELECTION_TIMEOUT + jitter).0 << doublings)
-            }
-            false => Nanos(timeout.0.saturating_mul(2)).max(ELECTION_TIMEOUT_MIN),
+        let election_timeout = if self.is_quick_failover {
+            // The jitter makes candidates of shards that failed together retry at different times.
+            let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
+            let expired = election.timeouts / SPLITS_PER_DOUBLING;
+            let doublings = expired.saturating_sub(TIMEOUTS_BY_CHANCE).min(DOUBLINGS_MAX);
+            Nanos((QUICK_ELECTION_TIMEOUT + jitter).0 << doublings)
+        } else {
+            Nanos(timeout.0.saturating_mul(2)).max(ELECTION_TIMEOUT_MIN)
         };
         self.next_election_at = now + election_timeout;
         self.probes.insert(ClusterProbe::ElectionStarted);
@@ -298,56 +351,68 @@ impl Cluster {
         self.durability.defer(Deferred::RequestVotes { epoch });
     }
 
-    /// Another node has won this epoch. If this node wanted it, too, it need not wait for more votes. It lets a shard go
-    /// first whose failure other nodes know already.
+    /// Handles the news that another node has won `epoch`. If this node's election is lost by that, it need
+    /// not wait for the timeout. It tries again after one `SHARD_STAGGER`.
     pub(crate) fn epoch_was_won(&mut self, epoch: Epoch) {
         // Members of different groups stand in different epochs at once, and the highest gets the votes.
         let is_lost = |own: Epoch| own == epoch || own < epoch && self.group.is_some();
         let mine = self.election.as_mut().filter(|election| election.epoch.is_some_and(is_lost));
-        if let Some(election) = mine.filter(|_| self.is_quick_failover) {
+        if let Some(election) = mine
+            && self.is_quick_failover
+        {
             election.is_overtaken = true;
             self.next_election_at = self.now.mono + SHARD_STAGGER;
         }
     }
 
-    /// The new epoch is on disk. FAIL is sent before the request on the same links, so that voters know of
-    /// the failure.
+    /// Asks for the votes, now that the new epoch is on disk. The election may have been replaced meanwhile.
     pub(crate) fn request_votes(&mut self, epoch: Epoch) {
         let Some(election) = self.election.clone().filter(|election| election.epoch == Some(epoch)) else {
             return;
         };
-        // Any member of a group may speak for its voter.
+        // A partial mesh opens links to the voters only. With groups all nodes are asked, because any member
+        // of a group may have become its leader, and vote for its former primary.
         let asks_all = !self.members.is_partial_mesh() || self.group.is_some();
         let is_asked = |node: &Member| asks_all || node.is_voter();
+        // FAIL goes first, on the same links. A voter that had not heard of the failure yet would refuse, and
+        // the election would have to expire.
         if self.has_current_failure(election.primary) {
             self.broadcast(&Body::Fail(election.primary), is_asked);
         }
         self.broadcast(&Body::VoteRequest, is_asked);
         if self.leads_group() {
-            // This node speaks for the former primary of its group.
+            // The former primary's vote belongs to its group, which this node leads. So shards can elect even
+            // when all their primaries have failed.
             self.add_vote(election.primary);
         }
     }
 
-    /// Another group may have elected the node that votes for it only now. Votes of this epoch still count.
+    /// Repeats the request of a group's leader in each tick. Another group may only now have elected the
+    /// leader that can vote for it. The votes so far still count.
     pub(crate) fn repeat_vote_request(&mut self) {
-        let epoch = self.election.as_ref().and_then(|election| election.epoch).filter(|_| self.leads_group());
-        if let Some(epoch) = epoch.filter(|epoch| self.durability.saved.current_epoch >= *epoch) {
+        let Some(epoch) = self.election.as_ref().and_then(|election| election.epoch) else { return };
+        // The first request has to wait until its epoch is on disk, and so does a repetition.
+        if self.leads_group() && self.durability.saved.current_epoch >= epoch {
             self.request_votes(epoch);
         }
     }
 
+    /// Counts the vote in a message.
     pub(crate) fn count_vote(&mut self, header: &Header) {
         let voter = self.members.voter_of(header);
-        // Votes after the end of a manual failover do not count: the primary continues.
         self.poll_manual_failover();
-        let is_over = self.manual_failover.is_none();
-        let Some(election) = self.election.as_mut().filter(|election| !(election.is_manual && is_over))
-        else {
+        let Some(election) = &self.election else { return };
+        // Votes that come after the end of a manual failover do not count:
+        // 1. A pauses its writes for A1, but the votes are delayed beyond the deadline.
+        // 2. A1 tells A that it still follows, and A accepts writes again.
+        // 3. The votes arrive, and A1 takes over without those writes.
+        if election.is_manual && self.manual_failover.is_none() {
             return;
-        };
-        if let Some(voter) =
-            voter.filter(|_| election.epoch.is_some_and(|epoch| header.current_epoch >= epoch))
+        }
+        // A late vote of an earlier epoch does not count: its sender may have voted for a rival in this one.
+        let is_current = election.epoch.is_some_and(|epoch| header.current_epoch >= epoch);
+        if let Some(voter) = voter
+            && is_current
         {
             self.add_vote(voter);
         }
@@ -385,14 +450,17 @@ impl Cluster {
         self.durability.defer(Deferred::Promote);
     }
 
+    /// Starts to act as the primary, now that the role is on disk.
     pub(crate) fn announce_promotion(&mut self) {
+        // A higher claim may have made this node a replica again while the disk was busy.
         if !self.members.me().is_primary() {
             return;
         }
         let epoch = self.members.me().config_epoch;
         self.notice(format!("configEpoch set to {epoch} after successful failover"));
         self.push(Event::Promote);
-        // Also in a partial mesh: the manager may be the node that has failed.
+        // All nodes are told, also in a partial mesh: the manager, which passes other news on, may be the
+        // node that has failed.
         self.broadcast_pong(|_| true);
         self.update_availability();
     }

@@ -1,11 +1,15 @@
 //! A manual failover at the primary, started by an operator or by the primary itself. The primary blocks
 //! clients' writes until it is replaced, or until it knows that it will not be. A timeout is not enough to
-//! resume: the replica may have won the election and then become unreachable. So after the timeout the
-//! primary pings the replica and the voters, and resumes when one of these holds:
+//! resume:
 //!
-//! - the replica answers that it still replicates this node;
+//! 1. A pauses its writes, and A1 wins the election, but the news does not reach A.
+//! 2. A's timeout passes, and it accepts writes again. They are lost when it hears of A1.
+//!
+//! So after the timeout the primary pings the replica and the voters, and resumes when one of these holds:
+//!
+//! - the replica answers that it still replicates this node, and has given the failover up;
 //! - a majority of voters is still in the epoch in which the failover began, so they have not voted;
-//! - the node timeout has passed twice: a winner that is unreachable for so long is in the minority and
+//! - two node timeouts have passed. By then a node that is cut off knows that it is in the minority, and
 //!   serves no client.
 
 use std::cmp::Reverse;
@@ -22,6 +26,7 @@ use crate::{Epoch, NodeId};
 /// A primary that is cut off knows within this many node timeouts that it is in the minority.
 const ISOLATION_NODE_TIMEOUTS: u64 = 2;
 
+/// The state of a primary that blocks writes for a manual failover.
 #[derive(Clone, Debug)]
 pub(crate) struct FailoverPause {
     pub replica: NodeId,
@@ -53,7 +58,8 @@ impl Cluster {
         Some(successor)
     }
 
-    /// MFSTART: a replica wants to replace this primary, or this replica's primary wants to be replaced.
+    /// Handles MFSTART: a replica wants to replace this primary, or this replica's primary wants to be
+    /// replaced.
     pub(crate) fn handle_failover_start(&mut self, sender: NodeId) {
         if self.members.me().primary != Some(sender) {
             return self.pause_for_replica(sender);
@@ -64,10 +70,13 @@ impl Cluster {
         }
     }
 
-    /// A repeated request of the same replica starts the pause anew.
+    /// Blocks writes for a replica that wants to take over. A repeated request of the same replica starts the
+    /// pause anew, because the replica has a new deadline.
     fn pause_for_replica(&mut self, sender: NodeId) {
         let myself = self.my_id();
         let is_mine = self.members.get(sender).is_some_and(|node| node.primary == Some(myself));
+        // One replica at a time: the end of the second one's attempt would resume the writes while the first
+        // one could still win.
         let is_busy = self.failover_pause.as_ref().is_some_and(|pause| pause.replica != sender);
         if !is_mine || !self.members.me().is_primary() || is_busy {
             return;
@@ -84,7 +93,8 @@ impl Cluster {
         self.push(Event::PauseWrites);
     }
 
-    /// Clients' writes are blocked, and this is the last offset. The replica is told.
+    /// Reports that clients' writes are blocked at `offset`. The replica is told at once, since it has to
+    /// reach that offset.
     pub fn writes_paused(&mut self, offset: u64, now: squall_clock::Now) {
         self.now = now;
         self.replication.offset = offset;
@@ -96,16 +106,21 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Once the deadline has passed, asks the replica and the voters what has become of the failover.
     pub(crate) fn poll_failover_pause(&mut self) {
         let now = self.now.mono;
         let Some(pause) = self.failover_pause.as_ref().filter(|pause| now >= pause.deadline) else {
             return;
         };
         let overdue = now.since(pause.deadline).0;
+        // Nobody has answered. This node knows by now whether it is in the minority, where `availability`
+        // refuses the writes anyway.
         if overdue > self.options.node_timeout.0.saturating_mul(ISOLATION_NODE_TIMEOUTS) {
             return self.expire_failover_pause();
         }
-        // Only the answer to a ping that is sent after the deadline says what holds then.
+        // Only the answer to a ping that is sent after the deadline proves anything: before it, the election
+        // could still begin. A node that owes an answer is pinged later, so that the older answer is not
+        // taken for the new one.
         let is_unpinged = |node: &&crate::Member| {
             self.members.can_ping(node) && node.ping_sent.is_none() && !pause.pinged.contains(&node.id)
         };
@@ -113,10 +128,12 @@ impl Cluster {
         let targets: Vec<NodeId> =
             self.members.peers().filter(can_decide).filter(is_unpinged).map(|node| node.id).collect();
         self.failover_pause.as_mut().expect("looked at above").pinged.extend(&targets);
-        targets.into_iter().for_each(|node| self.ping(node, GossipKind::Ping));
+        for node in targets {
+            self.ping(node, GossipKind::Ping);
+        }
     }
 
-    /// A PONG: checks whether it shows that the replica has not won.
+    /// Resumes the writes if this PONG completes the proof that the replica has not won.
     pub(crate) fn check_failover_pause(&mut self, header: &Header) {
         let myself = self.my_id();
         let is_voter = self.members.get(header.sender).is_some_and(crate::Member::is_voter);
@@ -124,9 +141,12 @@ impl Cluster {
         else {
             return;
         };
+        // A vote needs a new epoch, so a voter that is still in the old one has not voted.
         if is_voter && header.current_epoch == pause.epoch {
             pause.not_voted.insert(header.sender);
         }
+        // A replica sets `force_vote` for as long as its manual failover runs. With the flag it may still
+        // win.
         let replica_follows = header.sender == pause.replica
             && header.primary == Some(myself)
             && !header.message_flags.force_vote;
@@ -137,7 +157,8 @@ impl Cluster {
         }
     }
 
-    /// The failover succeeded, was given up, or another change of role came first: clients may write again.
+    /// Lets clients write again, because the failover has succeeded, was given up, or another change of role
+    /// came first.
     pub(crate) fn end_failover_pause(&mut self) {
         if self.failover_pause.take().is_some() {
             self.push(Event::ResumeWrites);

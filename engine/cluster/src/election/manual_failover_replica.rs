@@ -12,10 +12,13 @@ use crate::wire::{Body, Header};
 pub enum FailoverKind {
     /// The primary blocks its clients' writes first.
     Coordinated,
+    /// The replica asks for votes at once, without its primary. Writes that it lacks are lost.
     Force,
+    /// The replica takes a new epoch without any votes, for when there is no majority.
     Takeover,
 }
 
+/// The state of a replica during a manual failover.
 #[derive(Clone, Debug)]
 pub(crate) struct ManualFailover {
     /// After this time no election is started or won.
@@ -36,6 +39,8 @@ impl Cluster {
         let Some(node) = self.members.get(primary) else {
             return Err("ERR I'm a replica but my master is unknown to me");
         };
+        // A failover without loss needs the primary's final offset. The operator has to choose the one that
+        // may lose writes explicitly.
         if kind == FailoverKind::Coordinated && (node.is_failed() || !node.outbound_is_open) {
             return Err("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE");
         }
@@ -46,6 +51,8 @@ impl Cluster {
             self.current_epoch = self.current_epoch.next();
             self.take_over_primary(primary, self.current_epoch);
         } else if let Some(manual_failover) = self.manual_failover.as_mut() {
+            // The deadline stays. The primary resumes its writes by the first one, and a prolonged failover
+            // could win after that.
             manual_failover.can_start |= is_forced;
         } else {
             self.probes.insert(if is_forced {
@@ -60,7 +67,9 @@ impl Cluster {
                 can_start: is_forced,
             });
             self.election = None;
-            if let Some(header) = self.header().filter(|_| !is_forced) {
+            if let Some(header) = self.header()
+                && !is_forced
+            {
                 self.send_to(primary, &header, &Body::ManualFailoverStart);
             }
         }
@@ -72,11 +81,11 @@ impl Cluster {
     /// Stores the offset at which the primary has blocked writes, if the header says so.
     pub(crate) fn record_paused_offset(&mut self, header: &Header) {
         let from_primary = self.members.me().primary == Some(header.sender);
-        let Some(manual_failover) =
-            self.manual_failover.as_mut().filter(|_| from_primary && header.message_flags.paused)
-        else {
+        let Some(manual_failover) = &mut self.manual_failover else { return };
+        // Any other offset is not final: the primary may still add writes after it.
+        if !from_primary || !header.message_flags.paused {
             return;
-        };
+        }
         if manual_failover.primary_offset.is_none() {
             manual_failover.primary_offset = Some(header.repl_offset);
             self.notice(format!(
@@ -88,6 +97,8 @@ impl Cluster {
         self.poll_election();
     }
 
+    /// Ends the manual failover at its deadline, or lets its election start once this replica has applied the
+    /// primary's last write.
     pub(crate) fn poll_manual_failover(&mut self) {
         let now = self.now.mono;
         let Some(manual_failover) = &mut self.manual_failover else { return };

@@ -1,9 +1,14 @@
-//! A restarted primary that no replica has replaced, with a dataset older than those of its replicas, or with
-//! none. If it served clients, the replicas would have to drop writes that WAIT had confirmed. So it first
-//! waits for the replicas' offsets, and asks a replica that is ahead to take over.
+//! A primary that restarts before any replica has replaced it. It may have loaded an older dataset than its
+//! replicas have, or none. So it first waits for their offsets, and asks a replica that is ahead to take
+//! over. Otherwise:
 //!
-//! That wait is short, since a cache has to come back without its replicas. But a primary with persistence that finds
-//! no data knows that only a replica can have the keys. In a cluster that runs itself it waits as for any last copy.
+//! 1. A acknowledges a write, and WAIT confirms that A1 has it.
+//! 2. A crashes, and restarts from an older snapshot within the node timeout.
+//! 3. A1 synchronises with A, and the write is gone from both.
+//!
+//! That wait is short, since a cache has to come back even without its replicas. But a primary with
+//! persistence that finds no data at all knows that only a replica can have the keys. In a managed cluster it
+//! waits for `cluster-replace-after`.
 
 use squall_clock::{Mono, Nanos};
 
@@ -28,16 +33,24 @@ impl Cluster {
         self.is_restarted_primary && !self.availability.majority_since().is_some_and(is_over)
     }
 
+    /// How long a primary that has lost its files waits for a replica that is away, if it has to.
     fn wait_for_last_copy(&self) -> Option<Nanos> {
         let policy = self.options.management.as_ref()?;
-        (self.replication.has_lost_files && !policy.discards_lost_slots).then_some(policy.replace_after)
+        if self.replication.has_lost_files && !policy.discards_lost_slots {
+            Some(policy.replace_after)
+        } else {
+            None
+        }
     }
 
     /// The replica with the highest offset, if it is ahead of this restarted primary.
     pub(crate) fn replica_ahead(&self) -> Option<NodeId> {
-        let started_from = self.replication.offset_at_start.filter(|_| self.may_lack_writes())?;
-        // A replica that has received this primary's data since the start is not ahead; with an empty dataset
-        // it reports 1.
+        let started_from = self.replication.offset_at_start?;
+        if !self.may_lack_writes() {
+            return None;
+        }
+        // A replica that has received this primary's data since the start is not ahead. With an empty dataset
+        // it reports 1, because zero would mean that it has no copy.
         let mine = started_from.max(self.replication.offset).max(1);
         let can_lead = |node: &&Member| node.is_squall && !node.no_failover && node.is_healthy();
         let ahead =
@@ -45,19 +58,27 @@ impl Cluster {
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 
-    /// Whether a replica that could take over has not told its offset since the start, and may still do so. Until it
-    /// has spoken, it is not known whether it is Squall.
+    /// Whether a replica that could take over has not told its offset since the start, and may still do so.
+    /// Until it has spoken, it is not known whether it is Squall.
     pub(crate) fn awaits_replica_offset(&self) -> bool {
-        let is_silent = |node: &Member| match node.is_healthy() {
-            _ if node.no_failover => false,
-            true => node.data_received.is_none() || node.is_loading,
-            false => self.wait_for_last_copy().is_some() && !node.has_vanished(),
+        let is_silent = |node: &Member| {
+            let is_healthy = node.is_healthy();
+            if node.no_failover {
+                false
+            } else if is_healthy {
+                // A replica that is loading its files reports offset zero, although it may have all data.
+                node.data_received.is_none() || node.is_loading
+            } else {
+                // An unreachable replica is awaited only if it may have the last copy.
+                self.wait_for_last_copy().is_some() && !node.has_vanished()
+            }
         };
         self.replication.offset_at_start.is_some()
             && self.may_lack_writes()
             && self.members.replicas_of(self.my_id()).any(is_silent)
     }
 
+    /// Asks a replica that is ahead to take over, and repeats that until it has begun.
     pub(crate) fn poll_restarted_primary(&mut self) {
         if !self.ticks.is_multiple_of(TICKS_PER_REQUEST) || self.failover_pause.is_some() {
             return;

@@ -1,5 +1,8 @@
 //! New nodes, ids and addresses. A node joins by an operator's MEET, or because members name it in gossip; an
-//! address alone is never enough. The node that answers at an address proves with its id which one it is.
+//! address alone is never enough.
+//!
+//! In a **handshake** this node dials an address under a temporary id, and the answer tells the real one.
+//! Later answers at that address have to have the same id.
 
 use std::net::IpAddr;
 
@@ -20,7 +23,8 @@ pub(crate) const MEMBERS_MAX: usize = 16_384;
 const UNCONFIRMED_NODE_TTL: Nanos = Nanos::from_secs(60);
 
 impl Cluster {
-    /// The node at the other end has this node's id: this node has dialled itself.
+    /// Handles a message with this node's own id: it has dialled itself. A member's address that leads here
+    /// is outdated, and is cleared. A handshake with it is dropped.
     pub(crate) fn handle_self_connection(&mut self, link: BusLink) {
         let Some(dialled) = self.links.get(link).filter(|link| link.direction == Direction::Outbound) else {
             return;
@@ -37,8 +41,8 @@ impl Cluster {
         }
     }
 
-    /// A MEET or a first ping reached this node, so the connection's local address is this node's own.
-    /// nodes.conf may hold an outdated one.
+    /// Takes the local address of a connection on which a MEET or a first ping has come as this node's own.
+    /// The one in nodes.conf may be outdated, and clients would be sent there.
     pub(crate) fn learn_my_address(&mut self, link: BusLink, kind: GossipKind) {
         let Some(host) = self.links.get(link).map(|link| link.local_host.clone()) else { return };
         let me = self.members.me_mut();
@@ -55,7 +59,8 @@ impl Cluster {
         }
     }
 
-    /// An unknown node sent a MEET. This node dials it, and its answer proves its id.
+    /// Begins a handshake with the unknown sender of a message. It becomes a member only when it has answered
+    /// at the address by which others will have to reach it.
     pub(crate) fn handshake_back(&mut self, link: BusLink, header: &Header) {
         let host = self.links.advertised_host(link, header);
         self.start_handshake(host, header.ports, false);
@@ -86,10 +91,14 @@ impl Cluster {
             return true;
         };
         let Some(node) = dialled.node.and_then(|node| self.members.get(node)) else { return false };
-        let (id, is_member) = (node.id, node.has_joined());
+        let id = node.id;
+        let is_member = node.has_joined();
         if id == header.sender {
             return true;
         }
+        // Another node answers at a member's address. Its answers must not count for the member:
+        // 1. A loses its disk, and an empty node starts at its address.
+        // 2. That node answers all pings for A, so A never fails, and A1 is never elected.
         if is_member {
             let theirs = header.sender;
             self.log(LogLevel::Debug, format!("{theirs} answers at the address of {id}: dropping the link"));
@@ -100,17 +109,20 @@ impl Cluster {
             node.refused_since.get_or_insert(self.now.mono);
             if is_news && self.is_managed() {
                 self.durability.save_soon();
-                self.manage(|management, cluster| management.seeds.probe_soon(cluster.now.mono));
+                self.with_management(|management, cluster| management.seeds.probe_soon(cluster.now.mono));
             }
             self.close(link);
             return false;
         }
+        // What remains is a handshake, which ends with the answer to this node's ping.
         if kind != GossipKind::Pong {
             return true;
         }
         if let Some(known) = self.members.get(header.sender) {
-            // MEET of a node that is a member already: only its address may have changed.
-            let (host, ports) = (self.members.known(id).host.clone(), header.ports);
+            // The handshake has found a node that is a member already. Its temporary entry goes, but the
+            // address is taken over: this is how an operator's MEET tells where a member has moved.
+            let host = self.members.known(id).host.clone();
+            let ports = header.ports;
             let moved = known.host != host || known.ports != ports;
             self.close_links_of(id);
             self.members.remove(id);
@@ -129,6 +141,7 @@ impl Cluster {
         true
     }
 
+    /// Makes the node of a handshake a member, under its real id.
     fn complete_handshake(&mut self, link: BusLink, temporary_id: NodeId, header: &Header) {
         self.members.rename(temporary_id, header.sender);
         self.links.set_node(link, header.sender);
@@ -142,15 +155,22 @@ impl Cluster {
         self.notice(format!("Handshake with node {} completed", header.sender));
     }
 
-    /// A member names an unknown node. Its id may be damaged by a flipped bit, and no node would ever answer
-    /// to it. So the node first has to answer, or a second member has to name it.
+    /// Handles gossip about an unknown node. That node first has to answer a handshake, or a second member
+    /// has to name it. Otherwise:
+    ///
+    /// 1. A flipped bit changes an id in one of B's messages.
+    /// 2. This node adds that id, and passes it on. No node ever answers to it, and it stays in all tables.
     pub(crate) fn consider_unconfirmed_node(&mut self, sender: NodeId, entry: &GossipEntry) {
         let unusable = NodeFlags::NO_ADDRESS | NodeFlags::HANDSHAKE;
         let usable = entry.flags.0 & unusable == 0 && !entry.host.is_empty() && entry.ports.bus != 0;
+        // An operator sends CLUSTER FORGET to one node after the other. The gossip of those that have not got
+        // it yet must not bring the node back.
         if !usable || self.forgotten.contains_key(&entry.node) || self.members.len() >= MEMBERS_MAX {
             return;
         }
-        if self.membership.is_buried(entry.node) || self.members.is_partial_mesh() {
+        // A partial mesh learns of new nodes from the manager. A handshake of each node with each other one
+        // is what it has to avoid.
+        if self.membership.has_tombstone(entry.node) || self.members.is_partial_mesh() {
             return;
         }
         if self.unconfirmed_nodes.get(&entry.node).is_none_or(|(first, _)| *first == sender) {
@@ -171,7 +191,7 @@ impl Cluster {
 
     // --- Addresses ---
 
-    /// A member's ping tells its current address.
+    /// Takes a member's current address from its ping, which comes on a link that the member has opened.
     pub(crate) fn update_address_from_ping(&mut self, link: BusLink, header: &Header) {
         let inbound = self.links.get(link).is_some_and(|link| link.direction == Direction::Inbound);
         let host = self.links.advertised_host(link, header);
@@ -186,18 +206,21 @@ impl Cluster {
     /// message repeats it, since a single one may be damaged by a flipped bit.
     pub(crate) fn update_address_from_gossip(&mut self, entry: &GossipEntry) {
         let Some(node) = self.members.get(entry.node) else { return };
+        // Hearsay replaces no address that works, because the sender's may be the outdated one.
         let unreachable = !node.is_healthy() || node.host.is_empty();
         let moved = node.host != entry.host || node.ports.bus != entry.ports.bus;
         let usable = !entry.host.is_empty() && !entry.flags.has(NodeFlags::NO_ADDRESS);
         if unreachable && moved && usable && !self.is_my_address(&entry.host, entry.ports) {
             let address = Some(Box::new((entry.host.clone(), entry.ports)));
-            match address == node.gossiped_address {
-                true => self.change_address(entry.node, entry.host.clone(), entry.ports),
-                false => self.members.known_mut(entry.node).gossiped_address = address,
+            if address == node.gossiped_address {
+                self.change_address(entry.node, entry.host.clone(), entry.ports)
+            } else {
+                self.members.known_mut(entry.node).gossiped_address = address
             }
         }
     }
 
+    /// Gives a member another address, and reconnects the bus and, if it is this node's primary, replication.
     pub(crate) fn change_address(&mut self, id: NodeId, host: String, ports: Ports) {
         let Some(node) = self.members.get_mut(id) else { return };
         let bus_moved = node.host != host || node.ports.bus != ports.bus;
@@ -215,22 +238,26 @@ impl Cluster {
             }
             self.dial(id);
         }
+        // Replication would otherwise go on dialling the old address.
         if self.members.me().primary == Some(id) {
             self.push_follow(id, true);
         }
     }
 
-    /// Whether an address is this node's own. Behind a proxy on this host a peer can seem to have it.
+    /// Whether an address is this node's own. Behind a proxy on this host, a peer's connections seem to come
+    /// from there. With that address, this node would dial itself instead of the peer.
     fn is_my_address(&self, host: &str, ports: Ports) -> bool {
         self.options.ports.bus == ports.bus && self.members.me().host == host
     }
 
     // --- Forgetting ---
 
-    /// Another member has forgotten a node by an operator's order, and this node is to forget it as well.
+    /// Forgets a node that another member has forgotten by an operator's order, so that one CLUSTER FORGET is
+    /// enough.
     pub(crate) fn handle_forgotten(&mut self, id: NodeId, seconds: u64) {
         const FORGET_SECONDS_MAX: u64 = 3_600;
         let until = self.now.mono + Nanos::from_secs(seconds.min(FORGET_SECONDS_MAX));
+        // As with the command itself, a node forgets neither itself nor the primary that it replicates.
         let is_needed = id == self.my_id() || self.members.me().primary == Some(id);
         if seconds == 0 || is_needed || self.members.joined(id).is_none() {
             return;
@@ -238,6 +265,7 @@ impl Cluster {
         self.forget_member(id, until);
     }
 
+    /// Removes a node from the table, and ignores gossip about it until the given time.
     pub(crate) fn forget_member(&mut self, id: NodeId, until: Mono) {
         self.close_links_of(id);
         self.members.remove(id);

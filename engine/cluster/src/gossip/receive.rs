@@ -17,19 +17,24 @@ use crate::{ClusterId, Epoch, NodeId, ShardId};
 const CLOCK_AHEAD_MAX: Nanos = Nanos::from_millis(500);
 
 impl Cluster {
+    /// Handles one message of the bus.
     pub(crate) fn receive(&mut self, link: BusLink, message: Message) {
         let (header, body) = match message {
             Message::Full { header, body } => (header, body),
             Message::Light(published) => {
                 *self.messages_received.entry(published.kind()).or_default() += 1;
                 let now = self.now.mono;
-                // The greeting came before this node knew the sender, and only a new link brings another one.
+                // A light message has no sender, so the link has to be known from an earlier header. In a
+                // partial mesh that header is sent only once, when the link opens. If this node did not know
+                // the sender then, it would ignore the link's messages for good. Closing it makes the sender
+                // open another.
                 if self.members.is_partial_mesh()
                     && self.links.get(link).is_some_and(|link| link.node.is_none())
                 {
                     return self.close(link);
                 }
-                // Later messages may have come over the sender's new link.
+                // A message on a link that its sender has replaced is dropped, because later ones may already
+                // have come over the new link.
                 let known =
                     self.links.get(link).filter(|_| !self.links.is_replaced(link)).and_then(|link| link.node);
                 let known = known.and_then(|node| self.members.get_mut(node));
@@ -43,7 +48,8 @@ impl Cluster {
         };
         *self.messages_received.entry(body.kind()).or_default() += 1;
         if let Body::Management(bytes) = &body {
-            return self.manage(|management, cluster| management.receive(cluster, link, &header, bytes));
+            return self
+                .with_management(|management, cluster| management.receive(cluster, link, &header, bytes));
         }
         if header.sender == self.my_id() {
             return self.handle_self_connection(link);
@@ -60,11 +66,15 @@ impl Cluster {
             Body::Gossip { kind, entries, extensions } => {
                 self.handle_gossip(link, &header, kind, &entries, &extensions);
             }
+            // An unknown node may belong to another cluster, and must neither fail nodes nor get votes here.
             _ if !is_member => {
                 let kind = body.kind().name();
                 self.log(LogLevel::Debug, format!("Ignoring {kind} from unknown node {}", header.sender));
             }
-            // It was sent into a cut, and TCP has repeated it long after the cut's end.
+            // These carry no epoch that would show their age:
+            // 1. B sends FAIL for A into a partition, gives the link up, and later opens another.
+            // 2. Long after the partition, TCP delivers the old message. This node marks the healthy A as
+            //    failed.
             Body::Fail(_) | Body::Publish(_) if self.links.is_replaced(link) => {}
             Body::Fail(node) => self.handle_fail(header.sender, node),
             Body::Publish(published) => {
@@ -74,7 +84,8 @@ impl Cluster {
             Body::Vote => self.count_vote(&header),
             Body::Update { config_epoch, node, slots } => self.apply_update(config_epoch, node, &slots),
             Body::ManualFailoverStart => {
-                // A primary that this node has just replaced may not have announced its new role yet.
+                // A primary that this node has just replaced may ask for its place back before its new role
+                // has been announced. The request would be ignored as that of a node that is no replica.
                 if header.primary == Some(self.my_id()) && self.members.me().is_primary() {
                     self.apply_role(&header);
                 }
@@ -92,10 +103,14 @@ impl Cluster {
         if self.members.has_stale_role(header) || !self.current_epoch.can_lead_to(header.config_epoch) {
             return false;
         }
-        if !self.manage(|management, cluster| management.agree_on_cluster_id(cluster, header)) {
+        if !self.with_management(|management, cluster| management.agree_on_cluster_id(cluster, header)) {
             return false;
         }
         let node = self.members.known_mut(header.sender);
+        // The two links of a pair are not ordered, but a sender's epoch only grows. Without this check:
+        // 1. A1 sends a ping as a replica in epoch 4, which is delayed.
+        // 2. A1 wins epoch 5, and its claim arrives over the other link.
+        // 3. The old ping arrives. This node makes A1 a replica again, and its slots lose their owner.
         if header.current_epoch < node.latest_epoch {
             return false;
         }
@@ -107,6 +122,7 @@ impl Cluster {
         node.repl_offset = header.repl_offset;
         node.offset_reported_at = Some(now);
         node.is_squall = header.is_squall;
+        // Squall gives two flags a second meaning for the role that does not use them otherwise.
         node.leads_group = header.primary.is_none() && header.message_flags.force_vote;
         node.is_loading = header.primary.is_some() && header.message_flags.paused;
         node.is_managed = header.cluster_id != ClusterId::UNMANAGED;
@@ -115,7 +131,11 @@ impl Cluster {
         node.no_failover = header.flags.has(NodeFlags::NO_FAILOVER);
         node.migrate_to |= header.primary.is_none() && header.flags.has(NodeFlags::MIGRATE_TO);
         let is_epoch_raised = header.config_epoch > node.config_epoch;
-        // A replica names its primary's epoch. With slots that it still has here, it would block that primary's claim.
+        // A replica's header has its primary's epoch. It is not stored while this node still holds the sender
+        // for an owner of slots:
+        // 1. A1 replaces A in epoch 5, and A follows it. A's header arrives here first.
+        // 2. This node records that A owns the slots under epoch 5.
+        // 3. A1's claim under epoch 5 is not higher, and is refused.
         if is_epoch_raised && (header.primary.is_none() || node.slots.is_empty()) {
             node.config_epoch = header.config_epoch;
         }
@@ -131,6 +151,7 @@ impl Cluster {
         true
     }
 
+    /// Handles a PING, PONG or MEET. For a member, its header has been applied already.
     fn handle_gossip(
         &mut self,
         link: BusLink,
@@ -144,11 +165,17 @@ impl Cluster {
         }
         let was_member = self.members.joined(header.sender).is_some();
         if !was_member {
-            self.manage(|management, cluster| management.greet_stranger(cluster, link, header));
+            self.with_management(|management, cluster| {
+                management.handle_unknown_sender(cluster, link, header)
+            });
         }
+        // Only a MEET brings an unknown node in. If a PING did, two clusters would merge as soon as a node of
+        // one got a former address of the other.
         if !was_member && kind == GossipKind::Meet {
             self.handshake_back(link, header);
         }
+        // Unknown senders get an answer too, since their handshake needs it. Answering a PONG would never
+        // end.
         if kind != GossipKind::Pong {
             self.send_pong(link, header);
         }
@@ -158,6 +185,7 @@ impl Cluster {
         if self.members.joined(header.sender).is_none() {
             return;
         }
+        // The sender has become a member by this very message, so its header has not been applied yet.
         if !was_member && !self.apply_header(link, header) {
             return;
         }
@@ -170,6 +198,7 @@ impl Cluster {
         self.apply_extensions(header.sender, extensions);
         self.apply_role(header);
         self.follow_primary_of_primary();
+        // A replica's header repeats its primary's slots, which are no claim of its own.
         if header.primary.is_none() {
             self.apply_claims(header);
             self.resolve_epoch_collision(header);
@@ -182,8 +211,8 @@ impl Cluster {
         self.react_to_doubts(entries);
     }
 
-    /// The answer to a handshake has extensions, too. Otherwise the other node would know this one for a while without
-    /// its shard, and for ever if this one dies meanwhile.
+    /// Answers a ping. The answer to an unknown node has extensions too. Otherwise that node would know this
+    /// one without its shard for a while, and for ever if this one died meanwhile.
     fn send_pong(&mut self, link: BusLink, ping: &Header) {
         let Some(header) = self.header() else { return };
         let dialect = self.members.get(ping.sender).map_or_else(|| Dialect::of(ping), Member::dialect);
@@ -191,10 +220,12 @@ impl Cluster {
         self.send_on(link, &header, &body);
     }
 
-    /// A PONG on the link that this node dialled.
+    /// Notes that the sender has answered a ping, which ends a suspicion or a failure.
     fn handle_pong(&mut self, link: BusLink, sender: NodeId) {
         let now = self.now.mono;
         let Some(node) = self.members.get_mut(sender) else { return };
+        // PONGs on the other link are announcements that nobody asked for. They do not show that this node's
+        // pings get through.
         if node.outbound_link != Some(link) {
             return;
         }
@@ -210,8 +241,11 @@ impl Cluster {
         }
     }
 
+    /// Applies the extensions of a message. If there are any, they are complete: what they do not repeat is
+    /// no longer announced.
     fn apply_extensions(&mut self, sender: NodeId, extensions: &[Extension]) {
-        let (mut announced, mut secret) = (Announced::default(), None);
+        let mut announced = Announced::default();
+        let mut secret = None;
         for extension in extensions {
             match extension {
                 Extension::Forgotten { node, seconds } => self.handle_forgotten(*node, *seconds),
@@ -243,15 +277,17 @@ impl Cluster {
     /// Applies the sender's role, and the primary that it replicates.
     fn apply_role(&mut self, header: &Header) {
         let node = self.members.known(header.sender);
-        let (before, named) = (node.primary, node.id);
+        let before = node.primary;
+        let named = node.id;
         if before == header.primary {
             return;
         }
         // A primary that becomes a replica gives up its slots.
         let given_up = if before.is_none() { node.slots.clone() } else { SlotSet::default() };
-        // The sender's new primary cannot be a replica, least of all of the sender: it has not announced its
-        // new role yet. If the new primary is this node, its own role is right, and the entry of its former
-        // primary is outdated.
+        // By the table, the sender's new primary still follows the sender, so taking the header as it is
+        // would make a cycle. That entry is outdated: the new primary has not announced its role yet. If the
+        // new primary is this node, its own role is right, and the entry of the node that it follows is the
+        // outdated one.
         if let Some(primary) = header.primary.filter(|primary| self.members.is_or_follows(*primary, named)) {
             let myself = self.my_id();
             let outdated = if primary == myself { self.members.me().primary } else { Some(primary) };
@@ -278,18 +314,26 @@ impl Cluster {
         self.update_availability();
     }
 
-    /// The header of a former primary shows which slots its new primary owns. Those that this node assigned
-    /// to the sender go to the new primary at once, which may not be heard here for a while. The owners of
-    /// all other slots announce them themselves.
+    /// Passes the slots of a primary that has become a replica on to its new primary, as far as its header
+    /// shows that one to own them. Otherwise:
+    ///
+    /// 1. A1 replaces A. This node hears A, but not A1.
+    /// 2. A says that it is a replica, and its slots lose their owner here.
+    /// 3. This node lacks coverage and refuses its own clients, although the cluster is healthy.
     fn move_slots_to_successor(&mut self, header: &Header, given_up: SlotSet) {
-        let (sender, myself) = (header.sender, self.my_id());
+        let sender = header.sender;
+        let myself = self.my_id();
         let successor = header.primary.and_then(|id| self.members.joined(id));
         let successor = successor.filter(|node| node.is_primary() && node.id != myself).map(|node| node.id);
         let mut inherited = given_up;
         inherited.intersect(&header.slots);
-        if let Some(successor) = successor.filter(|_| !inherited.is_empty()) {
+        if let Some(successor) = successor
+            && !inherited.is_empty()
+        {
             if self.has_open_slots() {
-                inherited.iter().for_each(|slot| self.update_open_slot(slot, Some(sender), successor));
+                for slot in inherited.iter() {
+                    self.update_open_slot(slot, Some(sender), successor);
+                }
             }
             let node = self.members.known_mut(successor);
             node.config_epoch = node.config_epoch.max(header.config_epoch);
@@ -298,9 +342,9 @@ impl Cluster {
         self.members.release_to_successor(sender);
     }
 
-    /// Replicas of replicas do not exist: when this node's primary replicates another primary, this node
-    /// replicates that one, too. Checked with each message, because the other node may have been unknown, or
-    /// known as a replica, before.
+    /// Follows the primary of this node's primary, if that has become a replica. Only a direct replica can be
+    /// elected, so a chain would leave this copy useless. This is checked with each message, because the
+    /// other node may at first have been unknown, or known as a replica.
     fn follow_primary_of_primary(&mut self) {
         let mine = self.members.my_primary();
         let next = mine.and_then(|node| node.primary);
@@ -312,6 +356,7 @@ impl Cluster {
         }
     }
 
+    /// Applies what the sender says about other nodes. What it says about this node is ignored.
     fn apply_gossip_entries(&mut self, sender: NodeId, entries: &[GossipEntry]) {
         let from_voter = self.members.get(sender).is_some_and(Member::is_voter);
         let myself = self.my_id();
@@ -328,6 +373,7 @@ impl Cluster {
 
     fn apply_gossip_entry(&mut self, sender: NodeId, from_voter: bool, entry: &GossipEntry) {
         let is_failing = entry.flags.has(NodeFlags::SUSPECTED) || entry.flags.has(NodeFlags::FAILED);
+        // Only voters' reports count, since the majority that they are compared with is one of voters.
         if from_voter {
             self.record_failure_report(sender, entry.node, is_failing);
         }
@@ -336,8 +382,10 @@ impl Cluster {
         if node.is_failed() && entry.flags.has(NodeFlags::SUSPECTED) {
             node.suspected_elsewhere = Some(now.mono);
         }
+        // The sender has heard from the node, so this node can put off its own ping, which saves traffic. It
+        // does so only while nothing speaks against the node, because hearsay must not delay a suspicion. A
+        // time in the future would delay the ping for as long as the sender's clock is ahead.
         if !is_failing && node.is_healthy() && node.ping_sent.is_none() && node.failure_reports.is_empty() {
-            // The sender has heard from the node, so this node can ping it later.
             let pong_ms = u64::from(entry.pong_received_s) * 1_000;
             let ahead_ms = pong_ms.saturating_sub(now.unix_ms().0);
             if pong_ms > 0 && Nanos::from_millis(ahead_ms) <= CLOCK_AHEAD_MAX {
@@ -346,15 +394,19 @@ impl Cluster {
                 node.pong_received = node.pong_received.max(Some(pong));
             }
         }
+        // A sender that cannot reach the node either has no better address for it.
         if !is_failing {
             self.update_address_from_gossip(entry);
         }
     }
 
-    /// UPDATE: a node that refused an outdated claim sends the newer claim of the slots' owner.
+    /// Handles UPDATE: a node that has refused an outdated claim of this one sends the claim of the slots'
+    /// real owner, `id`.
     pub(crate) fn apply_update(&mut self, config_epoch: Epoch, id: NodeId, slots: &SlotSet) {
         let Some(node) = self.members.joined(id) else { return };
         let is_possible = self.current_epoch.can_lead_to(config_epoch);
+        // This is second-hand, so it counts only if it is newer than what is known. About its own slots this
+        // node knows best.
         if id == self.my_id() || node.config_epoch >= config_epoch || !is_possible {
             return;
         }

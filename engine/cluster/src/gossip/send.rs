@@ -25,8 +25,10 @@ const DOUBTED_ENTRIES_MAX: usize = 3;
 const TICKS_PER_RANDOM_PING: u64 = 10;
 
 impl Cluster {
-    /// This node's facts about itself, as far as they are on disk and still true. `None` while a won role is
-    /// not on disk yet: nothing may be sent then.
+    /// The header for this node's next message. It says only what is on disk and still true.
+    ///
+    /// `None` while this node has become a primary but nodes.conf does not say so yet. The old role is no
+    /// longer true and the new one may be lost in a crash, so nothing may be sent.
     pub(crate) fn header(&self) -> Option<Header> {
         let me = self.members.me();
         let saved = &self.durability.saved;
@@ -37,6 +39,8 @@ impl Cluster {
             }
             None if saved.primary.is_some() => return None,
             None => {
+                // A new slot is claimed only once it is on disk. A slot that was given up is left out at
+                // once.
                 let mut slots = self.claimed_slots();
                 slots.intersect(&saved.slots);
                 (saved.config_epoch, slots)
@@ -65,6 +69,7 @@ impl Cluster {
         })
     }
 
+    /// Pings a node. In a partial mesh this opens the link if there is none.
     pub(crate) fn ping(&mut self, to: NodeId, kind: GossipKind) {
         let Some(node) = self.members.get(to).filter(|node| self.members.can_ping(node)) else { return };
         if !node.outbound_is_open {
@@ -73,7 +78,8 @@ impl Cluster {
             return self.dial(to);
         }
         let Some(link) = node.outbound_link else { return };
-        // The peer's attempt to dial back may have failed, so MEET is repeated until it has succeeded.
+        // The peer's handshake back may have failed, and a PING would not start another. So MEET is repeated
+        // until the peer shows that it knows this node.
         let kind = if node.is_meet_pending { GossipKind::Meet } else { kind };
         let Some(header) = self.header() else { return };
         let body = self.gossip_body(to, node.dialect(), kind);
@@ -84,15 +90,18 @@ impl Cluster {
         }
     }
 
-    /// A PONG without gossip that every node can read, for the watchdog to send while this node is busy.
+    /// A PONG without gossip that every node can read. A watchdog thread repeats it while a long command
+    /// blocks this node, so that the others do not take that for a failure.
     pub fn heartbeat_message(&self) -> Option<Bytes> {
         let receivers = self.members.peers().filter(|node| node.has_joined() && node.data_received.is_some());
         let dialect = receivers.map(Member::dialect).min().unwrap_or(Dialect::Plain);
-        let (kind, extensions) = (GossipKind::Pong, self.extensions_for(dialect));
+        let kind = GossipKind::Pong;
+        let extensions = self.extensions_for(dialect);
         Some(encode(&self.header()?, &Body::Gossip { kind, entries: Vec::new(), extensions }))
     }
 
-    /// Sends this node's state to all nodes at once. In a partial mesh the manager passes it on to other shards.
+    /// Sends this node's state to all nodes at once. In a partial mesh the manager passes it on to other
+    /// shards.
     pub(crate) fn announce(&mut self) {
         if !self.members.is_partial_mesh() {
             return self.broadcast_pong(|_| true);
@@ -104,7 +113,8 @@ impl Cluster {
 
     /// A PONG without gossip, for a partial mesh. All its nodes read all extensions.
     pub(crate) fn bare_pong(&self) -> Body {
-        let (kind, extensions) = (GossipKind::Pong, self.extensions_for(Dialect::Valkey));
+        let kind = GossipKind::Pong;
+        let extensions = self.extensions_for(Dialect::Valkey);
         Body::Gossip { kind, entries: Vec::new(), extensions }
     }
 
@@ -122,7 +132,8 @@ impl Cluster {
         }
         let entries = self.gossip_entries(None);
         for dialect in [Dialect::Plain, Dialect::Redis, Dialect::Valkey] {
-            let (kind, extensions) = (GossipKind::Pong, self.extensions_for(dialect));
+            let kind = GossipKind::Pong;
+            let extensions = self.extensions_for(dialect);
             let body = Body::Gossip { kind, entries: entries.clone(), extensions };
             self.broadcast(&body, |node| node.dialect() == dialect && wanted(node));
         }
@@ -155,12 +166,12 @@ impl Cluster {
         extensions
     }
 
+    /// Chooses the nodes that a message gossips about: some at random, and all that may be failing.
     fn gossip_entries(&mut self, to: Option<NodeId>) -> Vec<GossipEntry> {
-        // The manager tells a partial mesh about its nodes.
-        let (candidates, doubted_max) = match self.members.is_partial_mesh() {
-            true => (0, DOUBTED_ENTRIES_MAX),
-            false => (self.members.len().saturating_sub(2), usize::MAX),
-        };
+        // A partial mesh learns of nodes from the manager, so it needs no random ones.
+        let is_partial_mesh = self.members.is_partial_mesh();
+        let candidates = if is_partial_mesh { 0 } else { self.members.len().saturating_sub(2) };
+        let doubted_max = if is_partial_mesh { DOUBTED_ENTRIES_MAX } else { usize::MAX };
         let view_differs =
             to.and_then(|to| self.members.get(to)).is_some_and(|node| node.view_differs_since.is_some());
         let share = if self.sparse_gossip.pings_all(&self.members, self.now.mono) || view_differs {
@@ -175,16 +186,19 @@ impl Cluster {
                 break;
             }
             let node = self.members.random(&mut self.rng);
-            let (id, is_candidate) = (node.id, self.is_gossip_candidate(node));
+            let id = node.id;
+            let is_candidate = self.is_gossip_candidate(node);
             if is_candidate && Some(id) != to && !chosen.contains(&id) {
                 chosen.push(id);
             }
         }
         let doubted = self.sparse_gossip.doubted().iter().filter_map(|id| self.members.get(*id));
-        // Also nodes without an address: only these reports can make them fail.
+        // This includes nodes without an address. A primary at whose address another node answers has none,
+        // and without these reports it would never fail or be replaced.
         let doubted = doubted.filter(|node| self.is_doubted(node) && node.has_joined());
         chosen.extend(doubted.take(doubted_max).map(|node| node.id));
-        // A node that was away has missed the FAIL, and the draw passes over failed nodes without slots or an address.
+        // A node that calls a failed one merely suspected has missed the FAIL, and needs reports to catch up.
+        // The random choice never includes a failed node without slots or an address, so it is named here.
         let is_recent = |at: Mono| self.now.mono.since(at) <= self.options.node_timeout;
         let is_asked_for =
             |node: &&Member| node.is_failed() && node.suspected_elsewhere.is_some_and(is_recent);
@@ -219,6 +233,7 @@ impl Cluster {
 
     // --- When to ping ---
 
+    /// Once a second, pings the node that has been silent longest among a few random ones.
     pub(crate) fn ping_random_member(&mut self) {
         if !self.ticks.is_multiple_of(TICKS_PER_RANDOM_PING)
             || self.members.len() < 2
@@ -240,17 +255,20 @@ impl Cluster {
         }
     }
 
+    /// Pings the members that have been silent for too long, and replaces links on which no answer comes.
     pub(crate) fn ping_silent_members(&mut self) {
         let now = self.now.mono;
         let half = Nanos(self.options.node_timeout.0 / 2);
         let interval = self.options.ping_interval.unwrap_or(half);
         let failover_replica = self.failover_pause.as_ref().map(|pause| pause.replica);
-        let (mut silent, mut stuck) = (Vec::new(), Vec::new());
+        let mut silent = Vec::new();
+        let mut stuck = Vec::new();
         let pings_all = self.sparse_gossip.pings_all(&self.members, self.now.mono);
         let (watched, watch_interval) = self.watched_members();
         let is_old = |link: &BusLink| {
             self.links.get(*link).is_some_and(|link| now.since(link.created.mono) > self.options.node_timeout)
         };
+        // With sparse gossip only a few nodes can be due, so the whole table is not read.
         let mut concerned: BTreeSet<NodeId> = BTreeSet::new();
         if !pings_all {
             concerned.extend(self.members.restless_peers().map(|node| node.id).chain(failover_replica));
@@ -266,13 +284,16 @@ impl Cluster {
                     let is_pinged = pings_all || node.is_failed();
                     let is_due = (silence > interval && is_pinged)
                         || (silence > watch_interval && watched.contains(&node.id));
+                    // The replica of a manual failover is pinged in each tick, so that it learns the final
+                    // offset soon.
                     if is_due || failover_replica == Some(node.id) {
                         silent.push(node.id);
                     }
                 }
-                // No answer on this link for half the timeout: open a new one before the node is suspected.
-                // The same for a connection that is not established, since the system retries ever less
-                // often. The other link of the pair says nothing about this one.
+                // No answer has come on this link for half the timeout. The fault may be the connection's
+                // alone, so a new one is tried before the node is suspected. That also goes for a connection
+                // that is not established yet, since the system retries ever less often and would miss a node
+                // that has returned.
                 Some(pinged) if now.since(pinged) > half => stuck.extend(
                     node.outbound_link
                         .filter(|link| is_old(link) || self.has_lost_its_syn(node, *link, pinged)),
@@ -280,14 +301,21 @@ impl Cluster {
                 _ => {}
             }
         }
-        silent.into_iter().for_each(|id| self.ping(id, GossipKind::Ping));
-        stuck.into_iter().for_each(|link| self.close(link));
+        for id in silent {
+            self.ping(id, GossipKind::Ping);
+        }
+        for link in stuck {
+            self.close(link);
+        }
     }
 
-    /// Whether the first new link after an unanswered ping is slow to open. In a partial mesh the node sends nothing
-    /// unasked, so one more lost packet would make it a suspect. Later attempts get their full time, for slow networks.
+    /// Whether the first new link after an unanswered ping is slow to open. In a partial mesh the node sends
+    /// nothing unasked, so one more lost packet would make it a suspect. Later attempts get their full time,
+    /// for slow networks.
     fn has_lost_its_syn(&self, node: &Member, link: BusLink, pinged: Mono) -> bool {
         let Some(created) = self.links.get(link).map(|link| link.created.mono) else { return false };
+        // The first link is renewed half a node timeout after the ping, which is between two and four fifths
+        // of it. It then gets one fifth to open.
         let fifths = |span: Nanos| span.0.saturating_mul(5) / self.options.node_timeout.0.max(1);
         let is_first = (2..4).contains(&fifths(created.since(pinged)));
         self.members.is_partial_mesh()
@@ -302,6 +330,7 @@ impl Cluster {
         let published = Published { sharded, channel, message };
         let primary = self.members.my_shard_primary();
         let wanted = |node: &Member| !sharded || node.id == primary || node.primary == Some(primary);
+        // Nodes that can read it get the light header, which saves two kilobytes for each message.
         let light = |_: &Cluster| Some(encode_light(&published));
         self.send_to_members(published.kind(), |node| wanted(node) && node.reads_light, light);
         self.broadcast(&Body::Publish(published), |node| wanted(node) && !node.reads_light);

@@ -27,19 +27,20 @@ use crate::wire::{GossipEntry, GossipKind, Header, NodeFlags};
 
 /// How many nodes, next in the order of ids, a node watches.
 const WATCHED_MEMBERS: usize = 3;
-/// A watched node is pinged when it has been silent for this part of the node timeout.
+/// A watched node is pinged when it has been silent for the node timeout divided by this number.
 const PING_DIVISOR: u64 = 8;
-/// A node is doubted when a ping has had no answer for this part of the node timeout.
+/// A node is doubted when a ping has had no answer for the node timeout divided by this number.
 const DOUBT_DIVISOR: u64 = 4;
 /// How long full gossip lasts after its last cause, in node timeouts.
 const FULL_GOSSIP_NODE_TIMEOUTS: u64 = 2;
 /// This many doubted nodes are more than a single failure, and start full gossip.
 const DOUBTS_FOR_FULL_GOSSIP: usize = 2;
-/// How long views may differ, at least; otherwise half a node timeout.
+/// Views may differ for half a node timeout, but at least for this long, before full gossip starts.
 const VIEW_DIFFERENCE_MIN: Nanos = Nanos::from_secs(2);
 /// Ticks between two computations of this node's view digest.
 const TICKS_PER_VIEW: u64 = 10;
-/// A calm node reads its whole table once in so many ticks. It is calm after as many.
+/// A node is calm after this many ticks without a change or a suspicion. It then reads its whole table only
+/// once in as many ticks.
 const TICKS_OF_CALM: u64 = 100;
 
 #[derive(Default)]
@@ -54,7 +55,7 @@ pub(crate) struct SparseGossip {
     reported_at: Mono,
     /// The other nodes of this node's shard.
     shard: BTreeSet<NodeId>,
-    /// The version of the table, and the tick since which it is unchanged and all is well.
+    /// The version of the table, and the tick since which it has had that version and all is well.
     calm: (u64, u64),
 }
 
@@ -79,7 +80,8 @@ impl SparseGossip {
 }
 
 impl Cluster {
-    /// The nodes that this node always pings, and after which silence; no nodes if it pings all members alike.
+    /// The nodes that this node watches, and after which silence it pings them. Without sparse gossip there
+    /// are none.
     pub(crate) fn watched_members(&self) -> (BTreeSet<NodeId>, Nanos) {
         let interval = Nanos(self.options.node_timeout.0 / PING_DIVISOR);
         if !self.sparse_gossip.is_active {
@@ -92,7 +94,7 @@ impl Cluster {
         (next.chain(shard_nodes).map(|node| node.id).collect(), interval)
     }
 
-    /// Begins a tick: notes whether anything has happened.
+    /// Restarts the count of calm ticks if the table has changed, or anything is amiss.
     pub(crate) fn note_calm(&mut self) {
         let is_well =
             self.is_ok() && self.members.restless_peers().all(|node| node.health != Health::Suspected);
@@ -102,26 +104,29 @@ impl Cluster {
         }
     }
 
-    /// Whether this tick does what has to read the whole table. In a large cluster at rest, few do.
-    pub(crate) fn is_table_due(&self) -> bool {
+    /// Whether this tick does the work that has to read the whole table. In a large cluster at rest, few
+    /// ticks do.
+    pub(crate) fn is_full_scan_due(&self) -> bool {
         self.ticks - self.sparse_gossip.calm.1 < TICKS_OF_CALM || self.ticks.is_multiple_of(TICKS_OF_CALM)
     }
 
+    /// Decides whether sparse gossip applies, and starts full gossip if a watched node answers late.
     pub(crate) fn poll_sparse_gossip(&mut self) {
         let is_large = self.members.len() > self.options.full_gossip_nodes_max;
-        // Nodes that have sent nothing yet do not count: a start is no reason for full gossip.
+        // Other servers do not know the flag for doubted nodes, so one of them makes all nodes ping all.
+        // Nodes that have sent nothing yet do not count, or each start would begin with full gossip.
         let is_foreign = |node: &Member| {
             node.has_joined() && !node.is_failed() && node.data_received.is_some() && !node.is_squall
         };
         self.sparse_gossip.is_active =
             self.members.is_partial_mesh() || is_large && !self.members.restless_peers().any(is_foreign);
         self.update_doubted();
-        if self.sparse_gossip.is_active && self.is_table_due() {
+        if self.sparse_gossip.is_active && self.is_full_scan_due() {
             self.sparse_gossip.shard = self.members.shard_peers();
         }
         if self.members.is_partial_mesh() {
             self.sparse_gossip.view = self.members.tally().digest;
-        } else if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_table_due()
+        } else if self.ticks.is_multiple_of(TICKS_PER_VIEW) && self.is_full_scan_due()
             || self.sparse_gossip.view == 0
         {
             self.sparse_gossip.view = view_digest(&self.members);
@@ -131,6 +136,7 @@ impl Cluster {
             self.start_full_gossip();
         }
         let half = Nanos(self.options.node_timeout.0 / 2);
+        // Reports expire and messages get lost, so they are repeated.
         if self.now.mono.since(self.sparse_gossip.reported_at) > half {
             self.report_suspects();
         }
@@ -142,6 +148,9 @@ impl Cluster {
         self.sparse_gossip.doubted = doubted.map(|node| node.id).collect();
     }
 
+    /// Whether other nodes should check this one: it is suspected or, with sparse gossip, answers late. They
+    /// do not ping it on their own, and would otherwise start their node timeout only after this node's had
+    /// ended.
     pub(crate) fn is_doubted(&self, node: &Member) -> bool {
         let limit = Nanos(self.options.node_timeout.0 / DOUBT_DIVISOR);
         match node.health {
@@ -161,7 +170,9 @@ impl Cluster {
         let doubted = entries.iter().filter(|entry| entry.flags.0 & silent.0 != 0);
         let doubted = doubted.filter_map(|entry| self.members.joined(entry.node));
         let doubted: Vec<NodeId> = doubted.filter(|node| is_watchable(node)).map(|node| node.id).collect();
-        doubted.iter().for_each(|id| self.probe_member(*id));
+        for id in &doubted {
+            self.probe_member(*id);
+        }
         if doubted.len() >= DOUBTS_FOR_FULL_GOSSIP {
             self.start_full_gossip();
         }
@@ -180,13 +191,16 @@ impl Cluster {
 
     /// Compares the sender's view of the cluster with this node's.
     pub(crate) fn compare_view(&mut self, header: &Header) {
-        let (now, mine) = (self.now.mono, self.sparse_gossip.view);
+        let now = self.now.mono;
+        let mine = self.sparse_gossip.view;
         let is_compared = header.is_squall && !self.members.is_partial_mesh();
         let Some(node) = self.members.get_mut(header.sender) else { return };
         if !is_compared || header.view_digest == mine {
             node.view_differs_since = None;
             return;
         }
+        // A short difference is news on its way. A lasting one means that one of the two has missed
+        // something, which the few pings of sparse gossip might never bring.
         let since = *node.view_differs_since.get_or_insert(now);
         let timeout = Nanos(self.options.node_timeout.0 / 2).max(VIEW_DIFFERENCE_MIN);
         if now.since(since) > timeout {
@@ -194,7 +208,8 @@ impl Cluster {
         }
     }
 
-    /// Tells the nodes that count failure reports which nodes this voter suspects.
+    /// Sends this voter's suspicions to the watchers and replicas of each suspect at once. There they add up
+    /// to a majority, without waiting for random gossip.
     pub(crate) fn report_suspects(&mut self) {
         let is_reporting =
             (self.sparse_gossip.is_active || self.is_quick_failover) && !self.members.is_partial_mesh();
@@ -216,16 +231,18 @@ impl Cluster {
         self.broadcast_pong(|node| receivers.contains(&node.id));
     }
 
+    /// Makes this node ping all others for a while. A partial mesh pings only the voters, to see whether it
+    /// still has a majority.
     fn start_full_gossip(&mut self) {
         if self.members.is_partial_mesh() {
-            return self.tell_mesh(PartialMesh::doubt_majority);
+            return self.with_mesh(PartialMesh::doubt_majority);
         }
         self.sparse_gossip.full_gossip_until =
             self.now.mono + self.options.node_timeouts(FULL_GOSSIP_NODE_TIMEOUTS);
     }
 
-    /// Pings a node, also one that has failed.
-    pub(crate) fn reach(&mut self, id: NodeId) {
+    /// Pings a node even if it has failed, unless a ping is already waiting on a link to it.
+    pub(crate) fn ping_even_if_failed(&mut self, id: NodeId) {
         if self.members.get(id).is_some_and(|node| node.outbound_link.is_none() || node.ping_sent.is_none()) {
             self.ping(id, GossipKind::Ping);
         }
@@ -236,7 +253,8 @@ fn is_watchable(node: &Member) -> bool {
     node.has_joined() && !node.is_failed() && !node.host.is_empty()
 }
 
-/// Digest of all members, their primaries, and the slot count and epoch of each owner, in the order of ids. Never zero.
+/// Digest of all members, their primaries, and the slot count and epoch of each owner, in the order of ids.
+/// Never zero.
 fn view_digest(members: &Members) -> u64 {
     let mut digest = fnv::EMPTY;
     let mut add = |bytes: &[u8]| digest = fnv::extend(digest, bytes);

@@ -10,7 +10,7 @@ use super::Management;
 use super::survey::Decision;
 use crate::{Cluster, ClusterId, JoinState, Member};
 
-/// Management notices a change of the table within so many ticks.
+/// Within how many ticks management has to notice a change of the table.
 const LAG_TICKS_MAX: u64 = 20;
 
 /// Management at the end of the last turn.
@@ -18,13 +18,14 @@ const LAG_TICKS_MAX: u64 = 20;
 pub(crate) struct Observed {
     cluster_id: Option<ClusterId>,
     followers: usize,
-    /// Zero before the first turn.
+    /// The size of the table. Zero before the first turn.
     members: usize,
     joined: usize,
     received: u64,
-    /// It is at its `maxmemory`, and evicts nothing.
+    /// Whether this node is at its `maxmemory`, and evicts nothing.
     is_full: bool,
-    /// Each order to take slots advances it.
+    /// The end of the rest after a move. Each accepted order to take slots advances it, which is how such an
+    /// order is noticed.
     rests_until: Mono,
     /// The tick since which this replica can neither be elected nor is about to take over.
     stuck_since: Option<u64>,
@@ -33,7 +34,7 @@ pub(crate) struct Observed {
 }
 
 impl Management {
-    /// `received` counts all messages of the bus.
+    /// Checks management after a turn. `received` counts all messages of the bus.
     pub(crate) fn check_invariants(
         &self,
         cluster: &Cluster,
@@ -54,7 +55,7 @@ impl Management {
             joined: cluster.members.tally().joined,
             received,
             is_full: is_full && !cluster.options.policy().evicts,
-            rests_until: self.duties.rests_until,
+            rests_until: self.orders.rests_until,
             stuck_since: is_stuck.then(|| observed.stuck_since.unwrap_or(cluster.ticks)),
             ticks: cluster.ticks,
             decided_at: decision.map_or(Mono(0), |decision| decision.at),
@@ -68,7 +69,7 @@ impl Management {
         decision.filter(|it| it.at != before.decided_at).map_or(Ok(()), |it| check_decision(it, cluster))
     }
 
-    /// A node that had no cluster before this turn.
+    /// Checks a node that had no cluster before this turn.
     fn check_newcomer(&self, cluster: &Cluster, before: &Observed) -> Checked {
         let has_keys = self.facts.as_ref().is_some_and(|facts| facts.has_keys);
         if cluster.membership.is_founder() {
@@ -90,7 +91,7 @@ impl Management {
     }
 }
 
-/// A node that had the cluster `id` before this turn.
+/// Checks a node that belonged to the cluster `id` before this turn.
 fn check_member(id: ClusterId, before: &Observed, after: &Observed) -> Checked {
     if after.cluster_id != Some(id) {
         ensure(id.is_made_up(), "a node stays in its cluster")?;
@@ -109,7 +110,8 @@ fn check_member(id: ClusterId, before: &Observed, after: &Observed) -> Checked {
     )
 }
 
-/// Whether this replica could serve its shard and hears all nodes that are left, but most voters are gone for good.
+/// Whether this replica could serve its shard and hears all nodes that are left, but most voters are gone for
+/// good.
 fn is_unelectable(cluster: &Cluster) -> bool {
     let members = &cluster.members;
     let is_lost_voter = |node: &Member| node.is_voter() && node.has_vanished();
@@ -121,8 +123,10 @@ fn is_unelectable(cluster: &Cluster) -> bool {
         && 2 * members.owners().filter(|node| is_lost_voter(node)).count() > members.voter_count()
 }
 
+/// Checks a new plan, and the view from which it was made.
 fn check_decision(Decision { at, census, reports, plan }: &Decision, cluster: &Cluster) -> Checked {
-    let (view, policy) = (&census.view, cluster.options.policy());
+    let view = &census.view;
+    let policy = cluster.options.policy();
     ensure(!policy.is_paused && reports.values().all(|it| !it.is_paused), "a paused manager makes no plan")?;
     ensure(reports.values().all(|it| !it.has_open_slots), "no plan is made while an operator moves slots")?;
     ensure(

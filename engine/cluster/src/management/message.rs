@@ -11,10 +11,10 @@ use crate::{Epoch, NodeId, ShardId};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// To a seed, which answers with `Hello`.
+    /// A node asks a seed about its cluster. The seed answers with `Hello`.
     Probe(Hello),
     Hello(Hello),
-    /// Forgotten nodes, each with the Unix time of that.
+    /// The forgotten nodes, each with the Unix time at which it was forgotten.
     Tombstones(Vec<(NodeId, u64)>),
     /// The manager asks for a report. It tells its last plan, and a digest of its tombstones.
     Survey {
@@ -26,51 +26,55 @@ pub(crate) enum Message {
         round: u64,
         report: Box<Report>,
     },
-    /// For a node that knows fewer than the manager.
+    /// The addresses of members, for a node that knows fewer than the sender.
     Members(Vec<(NodeId, String, Ports)>),
     Order(Ticket, Order),
-    /// In a partial mesh: what the manager knows of other nodes.
+    /// The manager of a partial mesh tells what it knows of other nodes.
     Table(Table),
-    /// To the manager, from a node whose table differs.
+    /// A node whose table differs asks the manager for all rows.
     TableWanted,
-    /// To the collectors: the nodes that answer late, and those that are suspected.
+    /// A node tells the collectors which nodes answer late, and which it suspects.
     Doubts {
         doubted: Vec<NodeId>,
         suspected: Vec<NodeId>,
     },
-    /// From a collector to the voters.
+    /// A collector asks the voters to ping these nodes.
     Doubted(Vec<NodeId>),
     /// FAIL for many nodes.
     Failed(Vec<NodeId>),
-    /// To a forgotten node, which gets no table: the owners of the slots that it claims.
+    /// A forgotten node, which gets no table, is told the owners of the slots that it claims.
     Owners(Vec<Row>),
-    /// From the manager: all nodes that have reported know the receiver.
+    /// The manager says that all nodes that have reported know the receiver.
     Introduced,
-    /// From a member of a group without a primary, while no manager can act: its address, and the receiver's in its list.
+    /// A member of a group without a primary recalls a member that has returned empty, while no manager can.
+    /// It names its own address and the receiver's.
     RejoinGroup(Vec<String>),
 }
 
 /// What the header does not say of a node that may found a cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// It is on disk.
+    /// The sender's promise, which is on its disk.
     pub promise: Option<Promise>,
+    /// Whether the sender can be a founder: it has `cluster-expect`, is empty, and is not draining.
     pub may_found: bool,
-    /// It has belonged to a cluster, and was drained.
+    /// Whether the sender has belonged to a cluster, and was drained from it.
     pub is_drained: bool,
 }
 
-/// What an order assumes: the state of its node, as that node has reported it. A ticket is good for one order.
+/// What an order assumes: the state of its node, as that node has reported it. A ticket is good for one
+/// order.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ticket {
-    /// Changes with each order that the node takes, and with each start.
+    /// A number that changes with each order that the node takes, and with each start.
     pub turn: u64,
-    /// By the node's own clock.
+    /// When the node made the ticket, by its own clock.
     pub issued: u64,
     pub epoch: Epoch,
     pub primary: Option<NodeId>,
 }
 
+/// What a node tells the manager of itself.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
     pub ticket: Ticket,
@@ -80,39 +84,50 @@ pub(crate) struct Report {
     /// The slots that have keys, with their bytes.
     pub slot_bytes: Vec<(u16, u64)>,
     pub known_nodes: usize,
+    /// A digest of the node's tombstones.
     pub tombstones: u64,
     pub is_founder: bool,
     pub is_paused: bool,
     pub is_draining: bool,
+    /// Whether the node has run for long enough to be made a primary without need.
     pub is_steady: bool,
+    /// Whether the node has its shard's data, which may be old.
     pub has_copy: bool,
+    /// Whether the node is a primary, or its link to the primary is up.
     pub is_linked: bool,
     pub has_open_slots: bool,
+    /// Whether the node is not ready to give or take slots.
     pub delays_moves: bool,
-    /// What it does, if it can take no order now.
+    /// What the node is doing, if it can take no order now.
     pub activity: Option<String>,
     /// Why the last slots did not arrive.
     pub failure: Option<String>,
 }
 
+/// A step of the plan, for one node.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Order {
     Replicate(NodeId),
     JoinGroup(Vec<String>),
-    /// To the primary of a group.
+    /// The leader of a group is to add the server at this address.
     AddMember(String),
     RemoveMember(String),
-    /// To a primary, which alone knows how many replicas it has. It passes `Dismiss` on.
+    /// A primary is to let a replica go. Only the primary knows whether enough others stay. If so, it sends
+    /// `Dismiss` with the replica's `ticket`. `is_copy` says that the replica is in sync.
     Release {
         replica: NodeId,
         ticket: Ticket,
         is_copy: bool,
     },
+    /// The receiver's primary lets it go: it is to leave the shard and delete its data.
     Dismiss,
+    /// The receiver is to leave a shard that has no use for it, and no primary that could dismiss it.
     Leave,
+    /// The receiver is to become its shard's primary, by a failover that loses nothing.
     TakeOver,
+    /// The receiver is to take these slots without any keys: the first ones, or lost ones.
     Claim(Ranges),
-    /// To the target, which has to have so many copies.
+    /// The receiver is to import these slots, if its shard has at least `copies` copies.
     Import {
         source: NodeId,
         slots: Ranges,

@@ -11,19 +11,21 @@ use crate::cluster::Cluster;
 use crate::slots::{Slot, SlotSet};
 use crate::{JobState, NodeId, Operation};
 
-/// Keys and slots that one tick looks at: about a millisecond for new slots, and a fraction of it for the others.
+/// How many keys and slots one tick looks at: about a millisecond of work for slots that were never measured,
+/// and a fraction of that for the others.
 const WORK_FOR_NEW_SLOTS: usize = 20_000;
 const WORK_FOR_OLD_SLOTS: usize = 3_000;
-/// All slots are measured again after this time, or when the memory has changed by this part.
+/// All slots are measured again after this time, or when the memory has changed by one `CHANGE_DIVISOR`th.
 const SIZES_AGE_MAX: Nanos = Nanos::from_secs(60);
 const CHANGE_DIVISOR: u64 = 64;
-/// A node is steady after so many node timeouts.
+/// For how many node timeouts a node has to run before it counts as steady. One that keeps crashing should
+/// not be made a primary.
 const STEADY_NODE_TIMEOUTS: u64 = 2;
 
 #[derive(Default)]
 pub(super) struct SlotSizes {
     measured: SlotSet,
-    /// Of the measured slots that have keys.
+    /// The sizes of the measured slots that have keys.
     bytes: BTreeMap<u16, u64>,
     /// The slots that the running pass has yet to measure again.
     outdated: SlotSet,
@@ -36,31 +38,36 @@ impl SlotSizes {
     pub fn measure(&mut self, cluster: &Cluster, memory: u64, mut measure: impl FnMut(Slot) -> (u64, usize)) {
         let own = &cluster.members.me().slots;
         if self.measured != *own {
-            self.measured.without(own).for_each(|slot| _ = self.bytes.remove(&slot.number()));
+            for slot in self.measured.without(own) {
+                self.bytes.remove(&slot.number());
+            }
             self.measured.intersect(own);
             self.outdated.intersect(own);
         }
         let weight = memory + own.len() as u64 * SLOT_WEIGHT;
         let is_old = cluster.now.mono.since(self.pass.0) >= SIZES_AGE_MAX;
         if self.outdated.is_empty() && (is_old || memory.abs_diff(self.pass.1) > weight / CHANGE_DIVISOR) {
-            (self.outdated, self.pass) = (self.measured.clone(), (cluster.now.mono, memory));
+            self.outdated = self.measured.clone();
+            self.pass = (cluster.now.mono, memory);
         }
         if self.outdated.is_empty() && self.measured == *own {
             return;
         }
         let mut fresh = own.clone();
         fresh.subtract(&self.measured);
-        let (slots, mut work) = match fresh.is_empty() {
-            true => (self.outdated.clone(), WORK_FOR_OLD_SLOTS),
-            false => (fresh, WORK_FOR_NEW_SLOTS),
+        let (slots, mut work) = if fresh.is_empty() {
+            (self.outdated.clone(), WORK_FOR_OLD_SLOTS)
+        } else {
+            (fresh, WORK_FOR_NEW_SLOTS)
         };
         let mut done = SlotSet::default();
         for slot in slots.iter() {
             let (bytes, keys) = measure(slot);
-            match bytes {
-                0 => self.bytes.remove(&slot.number()),
-                _ => self.bytes.insert(slot.number(), bytes),
-            };
+            if bytes == 0 {
+                self.bytes.remove(&slot.number());
+            } else {
+                self.bytes.insert(slot.number(), bytes);
+            }
             done.insert(slot);
             work = work.saturating_sub(keys + 1);
             if work == 0 {
@@ -73,6 +80,7 @@ impl SlotSizes {
 }
 
 impl Management {
+    /// Answers the manager with a report, and with this node's tombstones if they differ from the manager's.
     pub(super) fn answer_survey(
         &mut self,
         cluster: &mut Cluster,
@@ -83,26 +91,31 @@ impl Management {
     ) {
         self.plan = Some((plan, cluster.now.mono));
         if tombstones != cluster.membership.tombstone_digest() {
-            cluster.tell(manager, &cluster.membership.tombstones());
+            cluster.send_management(manager, &cluster.membership.tombstones());
         }
         self.owed_report = Some((manager, round));
         self.send_owed_report(cluster);
     }
 
-    /// A node that joins or leaves a shard cannot report for a moment.
+    /// Sends the report that the manager waits for, as soon as that is possible. A node that joins or leaves
+    /// a shard cannot report for a moment, and the round would otherwise wait for its timeout.
     pub(super) fn send_owed_report(&mut self, cluster: &mut Cluster) {
-        if let Some((manager, round)) = self.owed_report.filter(|_| cluster.header().is_some())
+        if let Some((manager, round)) = self.owed_report
+            && cluster.header().is_some()
             && let Some(report) = self.report(cluster)
         {
             self.owed_report = None;
-            cluster.tell(manager, &Message::Report { round, report: Box::new(report) });
+            cluster.send_management(manager, &Message::Report { round, report: Box::new(report) });
         }
     }
 
-    /// None while the dataset is being loaded.
+    /// This node's report. `None` while the dataset is being loaded.
     pub(super) fn report(&mut self, cluster: &mut Cluster) -> Option<Report> {
-        let (facts, ticket) = (self.facts.clone()?, self.duties.ticket(cluster));
-        let (me, sizes, timeout) = (cluster.members.me(), &self.sizes, cluster.options.node_timeout);
+        let facts = self.facts.clone()?;
+        let ticket = self.orders.ticket(cluster);
+        let me = cluster.members.me();
+        let sizes = &self.sizes;
+        let timeout = cluster.options.node_timeout;
         let jobs = cluster.migrations.status(1);
         let failed =
             jobs.iter().rfind(|job| job.operation == Operation::Import && job.state == JobState::Failed);
@@ -117,7 +130,7 @@ impl Management {
             tombstones: cluster.membership.tombstone_digest(),
             is_founder: cluster.membership.is_founder(),
             is_paused: cluster.options.policy().is_paused,
-            is_draining: cluster.membership.gives_work_away(),
+            is_draining: cluster.membership.is_draining_now(),
             is_steady: cluster.now.mono.since(cluster.started).0 / STEADY_NODE_TIMEOUTS >= timeout.0,
             has_copy: me.is_primary() || cluster.replication.has_synced,
             is_linked: me.is_primary() || cluster.replication.link_up,
@@ -125,14 +138,14 @@ impl Management {
             delays_moves: is_migrating
                 || failed.is_some()
                 || sizes.measured != me.slots
-                || self.duties.is_resting(cluster),
+                || self.orders.is_resting(cluster),
             activity: self.activity(cluster),
             failure: failed.map(|job| job.message.clone()),
             facts,
         })
     }
 
-    /// What keeps this node from taking an order.
+    /// What keeps this node from taking an order, in the words of CLUSTER PLAN.
     pub(super) fn activity(&self, cluster: &Cluster) -> Option<String> {
         let mut jobs = cluster.migrations.status(0).into_iter();
         if let Some(job) = jobs.find(|job| !job.state.is_over()) {
@@ -142,7 +155,7 @@ impl Management {
         }
         let activities = [
             (cluster.manual_failover.is_some() || cluster.failover_pause.is_some(), "changes its primary"),
-            (self.duties.is_releasing(cluster), "lets a replica go"),
+            (self.orders.is_releasing(cluster), "lets a replica go"),
             (self.facts.as_ref().is_some_and(|facts| facts.is_deleting), "deletes keys that have moved"),
         ];
         activities.into_iter().find(|(is_so, _)| *is_so).map(|(_, text)| text.to_owned())

@@ -1,6 +1,7 @@
-//! The addresses of `cluster-seeds`, and what answers there. A node without a cluster asks all of them, again and again.
-//! A member asks a few when it hears no manager, which finds the others after all addresses have changed; the manager
-//! does so to find members that it has lost. A seed that has returned empty learns from such a probe where its cluster is.
+//! The addresses of `cluster-seeds`, and what answers there. A node without a cluster asks all of them, again
+//! and again. A member asks a few when it hears no manager, which finds the others after all addresses have
+//! changed; the manager does so to find members that it has lost. A seed that has returned empty learns from
+//! such a probe where its cluster is.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,7 +19,7 @@ use crate::{ClusterId, NodeId};
 
 const PROBE_PERIOD: Nanos = Nanos::from_millis(200);
 const LOOKUP_PERIOD: Nanos = Nanos::from_secs(1);
-/// So many addresses a member asks at once.
+/// How many addresses a member probes at once.
 pub(super) const PROBES_OF_MEMBER: usize = 3;
 
 #[derive(Default)]
@@ -26,7 +27,8 @@ pub(crate) struct Seeds {
     names: BTreeMap<String, Lookup>,
     pub(super) asked: BTreeMap<Address, Seed>,
     next_probe: Mono,
-    /// Members of the cluster that has forgotten this node, or that names it as a seed. It may be the only seed itself.
+    /// Addresses that are probed like seeds: members of the cluster that has forgotten this node, or that
+    /// have probed it. Without them, a node that is the only seed could never find its cluster.
     pub known_members: Vec<Address>,
     /// A seed that belongs to another cluster than this member.
     pub foreign: Option<Address>,
@@ -35,14 +37,14 @@ pub(crate) struct Seeds {
 #[derive(Default)]
 struct Lookup {
     hosts: Vec<String>,
-    /// None while the server looks the name up.
+    /// When the name was last looked up. `None` while the server is doing that.
     answered: Option<Mono>,
 }
 
 pub(super) struct Seed {
     link: BusLink,
     is_open: bool,
-    /// When it was dialled, or has answered last.
+    /// When the seed was dialled, or has last answered.
     heard: Mono,
     pub(super) answer: Option<Answer>,
 }
@@ -57,14 +59,16 @@ pub(super) struct Answer {
 
 impl Seeds {
     pub fn resolved(&mut self, name: &str, mut hosts: Vec<String>, now: Now) {
-        // A node with both kinds of address may listen on one only.
+        // IPv4 addresses are preferred. A node with both kinds may listen on only one, and a seed that never
+        // answers prevents the founding.
         if hosts.iter().any(|host| !host.contains(':')) {
             hosts.retain(|host| !host.contains(':'));
         }
         self.names.insert(name.to_owned(), Lookup { hosts, answered: Some(now.mono) });
     }
 
-    /// A member has probed this node, which has no cluster. Only seeds are probed, so that is this node's cluster.
+    /// Notes a member that has probed this node, which has no cluster. Only seeds are probed, so that
+    /// member's cluster is the one that this node is meant for.
     pub(super) fn note_probing_member(&mut self, address: Address) {
         let known = &mut self.known_members;
         if !known.contains(&address) {
@@ -73,11 +77,12 @@ impl Seeds {
         }
     }
 
-    /// Another node has answered at a member's address.
+    /// Brings the next probe forward, because a stranger has answered at a member's address.
     pub(crate) fn probe_soon(&mut self, now: Mono) {
         self.next_probe = self.next_probe.min(now + PROBE_PERIOD);
     }
 
+    /// Handles a seed's answer to a probe.
     pub(super) fn seed_answered(
         &mut self,
         cluster: &mut Cluster,
@@ -88,12 +93,18 @@ impl Seeds {
         let own = cluster.membership.cluster_id();
         let Seeds { asked, foreign, .. } = self;
         let Some((address, seed)) = asked.iter_mut().find(|(_, seed)| seed.link == link) else { return };
-        let (node, theirs, ports) = (header.sender, header.cluster_id.if_any(), header.ports);
-        (seed.heard, seed.answer) = (cluster.now.mono, Some(Answer { node, cluster: theirs, ports, hello }));
-        let (address, member) = (address.clone(), cluster.members.joined(node));
+        let node = header.sender;
+        let theirs = header.cluster_id.if_any();
+        let ports = header.ports;
+        seed.heard = cluster.now.mono;
+        seed.answer = Some(Answer { node, cluster: theirs, ports, hello });
+        let address = address.clone();
+        let member = cluster.members.joined(node);
         if own.is_none() {
             return;
         }
+        // A MEET must not join two clusters. A known member with another id is no such case: made-up ids
+        // differ until they have converged.
         if theirs.is_some() && theirs != own && member.is_none() {
             if foreign.replace(address.clone()).is_none() {
                 cluster.warning(format!("The seed {address} belongs to another cluster"));
@@ -101,6 +112,8 @@ impl Seeds {
             return;
         }
         foreign.take_if(|foreign| *foreign == address);
+        // The seed belongs to this cluster, but this node does not know it or cannot reach it at its former
+        // address. The MEET connects them again.
         if theirs == own && node != cluster.my_id() && member.is_none_or(|member| !member.is_healthy()) {
             cluster.start_handshake(address.host, ports, true);
         }
@@ -108,13 +121,15 @@ impl Seeds {
 }
 
 impl Management {
+    /// Probes the seeds when that is due, and lets a node without a cluster act on their answers.
     pub(super) fn poll_seeds(&mut self, cluster: &mut Cluster) {
         let now = cluster.now.mono;
         if now < self.seeds.next_probe {
             return;
         }
         let is_member = cluster.membership.cluster_id().is_some();
-        // The stranger at a member's address may be a seed, which has nobody to ask.
+        // The stranger at a member's address may be a seed that has returned empty. It has nobody to ask, and
+        // finds the cluster only by being probed.
         let is_stranger = |id| cluster.members.joined(id).is_none();
         let misses_node = cluster
             .members
@@ -144,9 +159,11 @@ impl Management {
         }
     }
 
-    /// Sorted. The error has a name without an address, and the addresses of the others.
+    /// The sorted addresses to probe. Names are looked up again as they age. If one has no address, the error
+    /// has that name, and the other addresses.
     fn seed_addresses(&mut self, cluster: &mut Cluster) -> Result<Vec<Address>, (String, Vec<Address>)> {
-        let (mut addresses, mut unknown) = (self.seeds.known_members.clone(), None);
+        let mut addresses = self.seeds.known_members.clone();
+        let mut unknown = None;
         // Without a manager, nobody tells a partial mesh of the members that have returned empty.
         let ports = cluster.members.me().ports;
         let listed = self.stranded_group(cluster).into_iter().flat_map(|group| &group.listed);
@@ -176,26 +193,28 @@ impl Management {
 
     /// Keeps a link to each of these addresses, and to no other.
     fn ask_seeds(&mut self, cluster: &mut Cluster, wanted: &[Address]) {
-        let (now, timeout) = (cluster.now.mono, cluster.options.node_timeout.max(LOOKUP_PERIOD));
+        let now = cluster.now.mono;
+        let timeout = cluster.options.node_timeout.max(LOOKUP_PERIOD);
         let mut asked = std::mem::take(&mut self.seeds.asked);
         for address in wanted {
             let is_alive =
                 |seed: &Seed| cluster.links.get(seed.link).is_some() && now.since(seed.heard) < timeout;
-            let seed = match asked.get(address).is_some_and(is_alive) {
-                true => asked.remove(address).expect("looked up above"),
-                false => {
-                    Seed { link: cluster.dial_address(address), is_open: false, heard: now, answer: None }
-                }
+            let seed = if asked.get(address).is_some_and(is_alive) {
+                asked.remove(address).expect("looked up above")
+            } else {
+                Seed { link: cluster.dial_address(address), is_open: false, heard: now, answer: None }
             };
             if seed.is_open {
                 self.send_hello(cluster, seed.link, Message::Probe);
             }
             self.seeds.asked.insert(address.clone(), seed);
         }
-        asked.into_values().for_each(|seed| cluster.close(seed.link));
+        for seed in asked.into_values() {
+            cluster.close(seed.link);
+        }
     }
 
-    /// A link that belongs to no member is open.
+    /// Probes the seed whose link has just opened.
     pub(crate) fn seed_link_opened(&mut self, cluster: &mut Cluster, link: BusLink) {
         if let Some(seed) = self.seeds.asked.values_mut().find(|seed| seed.link == link) {
             seed.is_open = true;

@@ -1,5 +1,6 @@
-//! [`Membership`]: the part of management that the rest of the protocol reads. It is kept as fields of its own line in nodes.conf:
-//! `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes` or `done`, `forgotten=NODE/SECONDS/NODE/SECONDS...`.
+//! [`Membership`]: the part of management that the rest of the protocol reads. It is kept as fields of its
+//! own line in nodes.conf: `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes` or `done`,
+//! `forgotten=NODE/SECONDS/NODE/SECONDS...`.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +10,25 @@ use super::Message;
 use crate::wire::Header;
 use crate::{ClusterId, Member, Members, NodeId};
 
+/// Which managed cluster this node belongs to, and which nodes that has forgotten.
 #[derive(Default)]
 pub struct Membership {
-    /// Without `cluster-seeds` the rest is kept, and counts for nothing.
+    /// Whether this node has `cluster-seeds`. Without that, the other fields are kept but have no effect.
     pub(crate) is_managed: bool,
     /// The manager whose table this node has taken last. It is not stored.
     pub(super) table_sender: Option<NodeId>,
     pub(super) cluster_id: Option<ClusterId>,
-    /// A founder keeps its promise to itself until it has taken the slots.
+    /// This node's promise to a founder. A founder keeps its promise to itself until it has taken the slots.
     pub(super) promise: Option<Promise>,
     pub(super) is_draining: bool,
-    /// It has left a cluster by draining. A node may also be told to drain before it has had one.
+    /// Whether this node has left a cluster by draining. A node may also be told to drain before it has had
+    /// one, and then proves no cluster's existence.
     pub(super) is_drained: bool,
-    /// The nodes that were forgotten last, each with the Unix time of that.
+    /// The nodes that were forgotten last, each with the Unix time at which it was forgotten.
     pub(super) tombstones: BTreeMap<NodeId, u64>,
 }
 
-/// A node counts for the founding of this cluster, and of no other.
+/// A node's promise to count for the founding of this cluster by this founder, and of no other.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Promise {
     pub founder: NodeId,
@@ -58,8 +61,8 @@ impl Membership {
                     stored.promise = Some(Promise { founder, cluster: ClusterId::parse(parts.next()?)? });
                 }
                 "draining" => {
-                    (stored.is_draining, stored.is_drained) =
-                        (matches!(value, "yes" | "done"), value == "done")
+                    stored.is_draining = matches!(value, "yes" | "done");
+                    stored.is_drained = value == "done";
                 }
                 "forgotten" => {
                     while let Some(node) = parts.next() {
@@ -79,7 +82,7 @@ impl Membership {
         self.cluster_id.filter(|_| self.is_managed)
     }
 
-    /// The same, unless the nodes have made the id up, and may still change it.
+    /// The id of the cluster, unless the nodes have made it up and may still change it.
     pub fn founded_id(&self) -> Option<ClusterId> {
         self.cluster_id().filter(|id| !id.is_made_up())
     }
@@ -93,16 +96,20 @@ impl Membership {
         self.cluster_id().unwrap_or(if self.is_managed { ClusterId::NONE_YET } else { ClusterId::UNMANAGED })
     }
 
+    /// Whether this node has founded its cluster, and has yet to take the first slots.
     pub(crate) fn is_founder(&self) -> bool {
         self.cluster_id().is_some() && self.promise.is_some()
     }
 
-    /// A founder drains only after it has taken the slots, which no other node may do.
-    pub(crate) fn gives_work_away(&self) -> bool {
+    /// Whether this node drains now. A founder does so only after it has taken the first slots. No other node
+    /// may take them, so the cluster would stay without any.
+    pub(crate) fn is_draining_now(&self) -> bool {
         self.is_draining && !self.is_founder()
     }
 
-    /// Before there are slots, only a partial mesh knows it.
+    /// The manager, as far as this node knows: the owner of the lowest slot that has not failed, and may have
+    /// `cluster-seeds`. Before there are slots, it is known only in a partial mesh, as the sender of the
+    /// table.
     pub(crate) fn manager(&self, members: &Members) -> Option<NodeId> {
         let manages = |node: &Member| !node.is_failed() && (node.is_managed || node.data_received.is_none());
         members.first_owner(manages).or(self.table_sender)
@@ -110,17 +117,23 @@ impl Membership {
 
     /// Whether the sender may not become a member. `is_invited`: this node has asked for it with a MEET.
     pub(crate) fn is_shut_out(&self, members: &Members, header: &Header, is_invited: bool) -> bool {
-        // Two nodes without an id would make one up, and be a second cluster. A seed may just have lost its id.
+        // Two nodes without a cluster do not meet:
+        // 1. The new node N begins to join through the seed S, which is forgotten and reset just then.
+        // 2. N and S meet, make an id up, and are a second cluster.
         let Some(own) = self.cluster_id() else {
             return self.is_managed && header.cluster_id == ClusterId::NONE_YET;
         };
-        // Without an id it may be about to join another cluster.
+        // A node without an id may be about to join another cluster, so it gets in only if this node has
+        // asked for it.
         let is_undecided = header.cluster_id == ClusterId::NONE_YET && !is_invited;
         let is_foreign = header.cluster_id.if_any().is_some_and(|theirs| theirs != own);
-        is_undecided || is_foreign || self.is_buried(header.sender) && !members.has_winning_claim(header)
+        // Another cluster's node would merge the two clusters. A forgotten node stays out unless its claim
+        // wins slots, of which it may have the only copy.
+        is_undecided || is_foreign || self.has_tombstone(header.sender) && !members.has_winning_claim(header)
     }
 
-    pub(crate) fn is_buried(&self, id: NodeId) -> bool {
+    /// Whether the cluster has forgotten this node.
+    pub(crate) fn has_tombstone(&self, id: NodeId) -> bool {
         self.is_managed && self.tombstones.contains_key(&id)
     }
 

@@ -1,6 +1,6 @@
-//! The manager's rounds: it asks all nodes for a report, plans, and sends the orders. The manager is the owner of the
-//! lowest slot that has not failed, or the founder while there are no slots. It remembers only for how long things have
-//! been as they are.
+//! The manager's rounds: it asks all nodes for a report, plans, and sends the orders. The manager is the
+//! owner of the lowest slot that has not failed, or the founder while there are no slots. It remembers only
+//! for how long things have been as they are.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,7 +9,7 @@ use squall_clock::{Mono, Nanos};
 use squall_planner::{Plan, Step};
 
 use super::Management;
-use super::membership::bury;
+use super::membership::add_tombstone;
 use super::message::{Message, Order, Ranges, Report, Ticket};
 use super::table::Sent;
 use super::view::Census;
@@ -19,16 +19,18 @@ use crate::member::Member;
 use crate::slots::SLOT_COUNT;
 use crate::wire::GossipKind;
 
-/// Rounds take a tick longer for so many nodes.
+/// The time between rounds grows by a tick for each this many nodes.
 const NODES_PER_TICK: u64 = 200;
 /// The time between the rounds of a settled cluster is a quarter of the node timeout, within these bounds.
 const REST_MIN: Nanos = Nanos::from_millis(500);
 const REST_MAX: Nanos = Nanos::from_secs(2);
-/// For so many node timeouts shards are uneven, or too few for failovers, before slots move.
+/// For how many node timeouts the shards have to be uneven before slots move. A drain that leaves too few
+/// shards for a failover waits as long.
 const PATIENCE_NODE_TIMEOUTS: u64 = 4;
-/// Lines of each kind in a plan.
+/// How many lines of each kind CLUSTER PLAN shows.
 const LINES_MAX: usize = 8;
 
+/// The state of the manager.
 #[derive(Default)]
 pub(super) struct Survey {
     round: u64,
@@ -41,17 +43,23 @@ pub(super) struct Survey {
     /// The version of this node's view when the last round ended.
     version: u64,
     pub reports: BTreeMap<NodeId, Report>,
-    /// When there was an outage last. Nodes that return from it get their time anew.
+    /// When a plan has last found an outage: so many silent nodes that only failovers happen.
+    /// `cluster-replace-after` counts anew from then, or nodes that return a little later than the others
+    /// would be replaced at once.
     pub outage_at: Option<Mono>,
+    /// Since when some slots have no owner.
     pub unowned_since: Option<Mono>,
+    /// When a report has last shown a slot that an operator moves.
     pub open_slots_at: Option<Mono>,
     uneven_since: Option<Mono>,
     pub is_rebalancing: bool,
+    /// Since when the plans would leave too few shards for a failover.
     pub gives_up_failovers_since: Option<Mono>,
     pub table: Sent,
     /// The nodes that have been told that all others know them.
     introduced: BTreeSet<NodeId>,
-    /// In a partial mesh: orders that take a new epoch. One is sent in each tick, since two would take the same.
+    /// The waiting orders of a partial mesh that make their receiver take a new epoch. One is sent in each
+    /// tick, since two at once would take the same epoch.
     paced: VecDeque<(NodeId, Ticket, Order)>,
     pub decision: Option<Decision>,
 }
@@ -65,11 +73,13 @@ pub(super) struct Decision {
 }
 
 impl Survey {
-    /// Tells new nodes when all reports show the whole table. They never learn of a member without an address.
+    /// Tells new nodes that all others know them, once each report shows the whole table. A new node never
+    /// learns of a member without an address, so that is not expected of it.
     fn introduce_nodes(&mut self, cluster: &mut Cluster) {
         let Survey { reports, introduced, .. } = self;
         introduced.retain(|id| cluster.members.joined(*id).is_some());
         let new: Vec<NodeId> = reports.keys().filter(|id| !introduced.contains(id)).copied().collect();
+        // A founder that is still alone is not ready: the nodes that have promised have yet to join it.
         if new.is_empty() || cluster.members.is_alone() {
             return;
         }
@@ -79,25 +89,29 @@ impl Survey {
         if reports.iter().all(|(id, report)| report.known_nodes >= wanted(id)) {
             for id in new {
                 introduced.insert(id);
-                match id == cluster.my_id() {
-                    true => cluster.introduction.finish(),
-                    false => cluster.tell(id, &Message::Introduced),
+                if id == cluster.my_id() {
+                    cluster.introduction.finish()
+                } else {
+                    cluster.send_management(id, &Message::Introduced)
                 }
             }
         }
     }
 
+    /// Notes for how long the plan's findings have held. The planner has no memory, and gets that with the
+    /// next view.
     fn note_durations(&mut self, cluster: &Cluster, plan: &Plan, census: &Census) {
         let now = cluster.now.mono;
         if plan.is_outage {
             self.outage_at = Some(now);
         }
         self.gives_up_failovers_since =
-            self.gives_up_failovers_since.or(Some(now)).filter(|_| plan.gives_up_failovers);
+            true_since(self.gives_up_failovers_since, plan.gives_up_failovers, now);
+        // While a shard moves or measures its slots, the sizes say nothing about the balance.
         if census.view.shards.iter().any(|shard| shard.delays_moves) {
             return;
         }
-        self.uneven_since = self.uneven_since.or(Some(now)).filter(|_| plan.is_uneven);
+        self.uneven_since = true_since(self.uneven_since, plan.is_uneven, now);
         self.is_rebalancing = plan.steps.iter().any(|step| matches!(step, Step::Move { .. }))
             || has_lasted(cluster, self.uneven_since)
             || self.is_rebalancing && !plan.is_settled();
@@ -113,7 +127,8 @@ impl Management {
     fn is_manager(&self, cluster: &Cluster) -> bool {
         let me = cluster.members.me();
         if cluster.members.assigned_slots() == 0 {
-            // Without the founder, somebody has to say so.
+            // Without the founder, the healthy node with the smallest id stands in, so that CLUSTER PLAN can
+            // say what is missing.
             let stands_in = self.survey.is_some() || !self.hears_manager(cluster);
             let is_first =
                 || cluster.members.iter().find(|node| node.is_healthy()).is_some_and(|node| node.id == me.id);
@@ -126,17 +141,21 @@ impl Management {
         self.survey.is_some()
     }
 
+    /// Begins and ends the rounds, if this node is the manager.
     pub(super) fn poll_survey(&mut self, cluster: &mut Cluster) {
         if cluster.membership.cluster_id().is_none() || cluster.is_forgotten() || !self.is_manager(cluster) {
-            return self.survey = None;
+            self.survey = None;
+            return;
         }
-        let (now, work_period) = (cluster.now.mono, work_period(cluster));
+        let now = cluster.now.mono;
+        let work_period = work_period(cluster);
         let survey = self.survey.get_or_insert_default();
         if let Some((node, ticket, order)) = survey.paced.pop_front() {
             return self.send_order(cluster, node, ticket, order);
         }
         let has_news = survey.version != cluster.durability.version && now.since(survey.began) >= work_period;
         match survey.awaited {
+            // A silent node must not hold the round up for longer, or the tickets of the others would expire.
             Some(_) if now.since(survey.began).0 > cluster.options.node_timeout.0 / 2 => {
                 self.end_round(cluster)
             }
@@ -156,16 +175,22 @@ impl Management {
             Some((lines, _)) => lines.clone(),
             None => vec!["wait: the manager has just begun".to_owned()],
         };
-        let (now, tombstones) = (cluster.now.mono, cluster.membership.tombstone_digest());
-        (survey.round, survey.began, survey.awaited) = (now.0, now, Some(asked));
+        let now = cluster.now.mono;
+        let tombstones = cluster.membership.tombstone_digest();
+        survey.round = now.0;
+        survey.began = now;
+        survey.awaited = Some(asked);
         cluster.broadcast(&Message::Survey { round: now.0, plan, tombstones }.body(), is_asked);
         if asked == 0 {
             self.end_round(cluster);
         }
     }
 
+    /// Takes a report for the running round. A late one of an earlier round is dropped, because it describes
+    /// a state that may be over.
     pub(super) fn take_report(&mut self, cluster: &mut Cluster, sender: NodeId, round: u64, report: Report) {
-        let (known_nodes, tombstones) = (report.known_nodes, report.tombstones);
+        let known_nodes = report.known_nodes;
+        let tombstones = report.tombstones;
         let Some(survey) = self.survey.as_mut().filter(|survey| survey.round == round) else {
             return;
         };
@@ -173,26 +198,30 @@ impl Management {
         survey.reports.insert(sender, report);
         let is_complete = survey.reports.len() >= awaited;
         if tombstones != cluster.membership.tombstone_digest() {
-            cluster.tell(sender, &cluster.membership.tombstones());
+            cluster.send_management(sender, &cluster.membership.tombstones());
         }
+        // Gossip would bring the missing nodes too, but slowly, and orders that name them would be refused
+        // meanwhile.
         if known_nodes < cluster.members.tally().joined && !cluster.members.is_partial_mesh() {
             let joined = cluster.members.iter().filter(|node| node.has_joined());
             let members = joined.map(|node| (node.id, node.host.clone(), node.ports)).collect();
-            cluster.tell(sender, &Message::Members(members));
+            cluster.send_management(sender, &Message::Members(members));
         }
         if is_complete {
             self.end_round(cluster);
         }
     }
 
+    /// Makes a plan from the reports, unless something forbids that, and sends its orders.
     fn end_round(&mut self, cluster: &mut Cluster) {
-        let (now, own) = (cluster.now.mono, self.report(cluster));
+        let now = cluster.now.mono;
+        let own = self.report(cluster);
         let mut survey = self.survey.take().expect("this node is the manager");
         survey.reports.extend(own.map(|report| (cluster.my_id(), report)));
         survey.reports.retain(|id, _| cluster.members.joined(*id).is_some());
         survey.since.get_or_insert(now);
         let has_unowned = cluster.members.assigned_slots() < SLOT_COUNT;
-        survey.unowned_since = survey.unowned_since.or(Some(now)).filter(|_| has_unowned);
+        survey.unowned_since = true_since(survey.unowned_since, has_unowned, now);
         if survey.reports.values().any(|report| report.has_open_slots) {
             survey.open_slots_at = Some(now);
         }
@@ -205,34 +234,46 @@ impl Management {
                 let census = survey.census(cluster);
                 let plan = squall_planner::plan(&census.view);
                 survey.note_durations(cluster, &plan, &census);
-                plan.steps.iter().for_each(|step| self.order_step(cluster, step, &census, &mut survey));
+                for step in &plan.steps {
+                    self.order_step(cluster, step, &census, &mut survey);
+                }
                 let reports = std::mem::take(&mut survey.reports);
                 let outcome = (lines_of(&plan, &census, &reports), !plan.steps.is_empty());
                 survey.decision = Some(Decision { at: now, reports, census, plan });
                 outcome
             }
         };
-        outdated.iter().for_each(|id| cluster.ping(*id, GossipKind::Ping));
+        // The answer to a ping brings the table up to date for the next round.
+        for id in &outdated {
+            cluster.ping(*id, GossipKind::Ping);
+        }
         let before = self.plan.take().map(|(lines, _)| lines).unwrap_or_default();
         for line in lines.iter().filter(|line| !before.contains(line)) {
             let level = if line.starts_with("warning") { LogLevel::Warning } else { LogLevel::Notice };
             cluster
                 .log(if outdated.is_empty() { level } else { LogLevel::Verbose }, format!("Manager: {line}"));
         }
-        let period = match lines[0].starts_with("settled") {
-            _ if is_working || lines != before => work_period(cluster),
-            true => rest_period(cluster),
-            false => Nanos(rest_period(cluster).0 / 2),
+        let is_settled = lines[0].starts_with("settled");
+        let period = if is_working || lines != before {
+            work_period(cluster)
+        } else if is_settled {
+            rest_period(cluster)
+        } else {
+            Nanos(rest_period(cluster).0 / 2)
         };
-        (survey.awaited, survey.next_round, survey.version) =
-            (None, survey.began + period, cluster.durability.version);
+        survey.awaited = None;
+        survey.next_round = survey.began + period;
+        survey.version = cluster.durability.version;
         survey.reports.clear();
-        (self.plan, self.survey) = (Some((lines, now)), Some(survey));
+        self.plan = Some((lines, now));
+        self.survey = Some(survey);
     }
 
+    /// Turns a step of the plan into orders, and sends them.
     fn order_step(&mut self, cluster: &mut Cluster, step: &Step, census: &Census, survey: &mut Survey) {
         let Survey { reports, paced, .. } = survey;
-        let (view, address) = (&census.view, |node: usize| census.addresses[node].clone());
+        let view = &census.view;
+        let address = |node: usize| census.addresses[node].clone();
         let primary = |shard: &usize| view.shards[*shard].primary;
         let orders = match step {
             Step::Form { nodes } if view.policy.has_groups => {
@@ -258,7 +299,8 @@ impl Management {
                 vec![(primary(shard), Order::RemoveMember(address(*node)))]
             }
             Step::Release { node, shard } => {
-                let (replica, is_copy) = (census.ids[*node], view.nodes[*node].is_in_sync);
+                let replica = census.ids[*node];
+                let is_copy = view.nodes[*node].is_in_sync;
                 vec![(primary(shard), Order::Release { replica, ticket: reports[&replica].ticket, is_copy })]
             }
             Step::Leave { node } => vec![(*node, Order::Leave)],
@@ -268,46 +310,59 @@ impl Management {
             Step::Move { from, to, slots, bytes } => {
                 let copies =
                     view.shards[*from].members.iter().filter(|node| view.nodes[**node].is_in_sync).count();
-                let (source, copies) = (census.ids[primary(from)], copies.min(view.policy.copies));
+                let source = census.ids[primary(from)];
+                let copies = copies.min(view.policy.copies);
                 vec![(primary(to), Order::Import { source, slots: Ranges::of(slots), bytes: *bytes, copies })]
             }
-            Step::Forget { node } => return bury(cluster, census.ids[*node]),
+            Step::Forget { node } => return add_tombstone(cluster, census.ids[*node]),
         };
         for (node, order) in orders {
             let id = census.ids[node];
+            // A node that has not reported has given no ticket, and gets no order.
             let Some(ticket) = reports.get(&id).map(|report| report.ticket) else { continue };
             if !cluster.members.is_partial_mesh() || !matches!(order, Order::Import { .. } | Order::TakeOver)
             {
                 self.send_order(cluster, id, ticket, order);
             } else if paced.len() as u64 * TICK.0 < cluster.options.node_timeout.0 / 2 {
-                // Later ones would come with an expired ticket. The next plan has them again.
+                // The queue holds half a node timeout of orders. Later ones would come with an expired
+                // ticket, and the next plan has them again.
                 paced.push_back((id, ticket, order));
             }
         }
     }
 
     fn send_order(&mut self, cluster: &mut Cluster, node: NodeId, ticket: Ticket, order: Order) {
-        match node == cluster.my_id() {
-            true => self.take_order(cluster, node, ticket, order),
-            false => cluster.tell(node, &Message::Order(ticket, order)),
+        if node == cluster.my_id() {
+            self.take_order(cluster, node, ticket, order)
+        } else {
+            cluster.send_management(node, &Message::Order(ticket, order))
         }
     }
 }
 
+/// Since when a condition has been true without a break, given the earlier answer and whether it is true now.
+fn true_since(earlier: Option<Mono>, is_true: bool, now: Mono) -> Option<Mono> {
+    if is_true { earlier.or(Some(now)) } else { None }
+}
+
+/// The time between two rounds while something is going on.
 fn work_period(cluster: &Cluster) -> Nanos {
     Nanos(TICK.0 * (1 + cluster.members.len() as u64 / NODES_PER_TICK))
 }
 
+/// The time between two rounds of a settled cluster.
 pub(crate) fn rest_period(cluster: &Cluster) -> Nanos {
     Nanos(cluster.options.node_timeout.0 / 4).clamp(REST_MIN, REST_MAX).max(Nanos(work_period(cluster).0 * 4))
 }
 
+/// Whether something has held for `PATIENCE_NODE_TIMEOUTS`.
 pub(super) fn has_lasted(cluster: &Cluster, since: Option<Mono>) -> bool {
     since.is_some_and(|at| {
         cluster.now.mono.since(at).0 / PATIENCE_NODE_TIMEOUTS >= cluster.options.node_timeout.0
     })
 }
 
+/// The lines of CLUSTER PLAN.
 fn lines_of(plan: &Plan, census: &Census, reports: &BTreeMap<NodeId, Report>) -> Vec<String> {
     let view = &census.view;
     let shards = view.shards.iter().filter(|shard| !shard.slots.is_empty()).count();

@@ -1,9 +1,9 @@
-//! How a partial mesh learns of other shards. Each round of the manager begins with the rows of its table that have
-//! changed since the last one. A node that has missed a change asks for all rows.
+//! How a partial mesh learns of other shards. Each round of the manager begins with the rows of its table
+//! that have changed since the last one. A node that has missed a change asks for all rows.
 //!
-//! A row may be old, so it counts for less than a node's own word: a claim needs its epoch, as in an UPDATE; an owner
-//! of slots never becomes a replica by a row; and a node takes none about the roles in its own shard. Where a row
-//! cannot be taken, the node pings the one that it is about.
+//! A row may be old, so it counts for less than a node's own word: a claim needs its epoch, as in an UPDATE;
+//! an owner of slots never becomes a replica by a row; and a node takes none about the roles in its own
+//! shard. Where a row cannot be taken, the node pings the one that it is about.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,13 +24,16 @@ use crate::slots::SlotSet;
 use crate::wire::{EPOCH_MAX, Extension, Header, Ports, is_address};
 use crate::{Epoch, NodeId, ShardId};
 
+/// Rows of the manager's table, with the digests by which a node finds out whether it lacks any.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Table {
     rows: Vec<Row>,
-    /// Of the roles and failures in the manager's whole table. Nodes also learn of those from each other.
+    /// The digest of the roles and failures in the manager's whole table. Nodes also learn of those from each
+    /// other, so each compares it with its own table.
     digest: u64,
-    /// The digest of all descriptions before these rows, unless they are all rows, and after them.
+    /// The digest of all descriptions before these rows. `None` if these are all rows.
     described_before: Option<u64>,
+    /// The digest of all descriptions with these rows.
     described: u64,
 }
 
@@ -43,24 +46,26 @@ pub(crate) struct Row {
     /// The slots of an owner, and their epoch.
     claim: Option<(Epoch, Ranges)>,
     is_managed: bool,
-    /// `None` while the manager suspects it, or has the failure only from its nodes.conf.
+    /// Whether the node has failed. `None` while the manager only suspects it, or has the failure only from
+    /// its nodes.conf.
     is_failed: Option<bool>,
 }
 
+/// The part of a row that the receiver takes as it is.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Description {
     host: String,
     ports: Ports,
     shard: Option<ShardId>,
-    /// Of a primary without slots. It decides nothing, but CLUSTER NODES shows it.
+    /// The epoch of a primary without slots. It decides nothing, but CLUSTER NODES shows it.
     idle_epoch: Epoch,
-    /// Encoded as the extensions of gossip.
+    /// What the node announces, encoded as the extensions of gossip.
     announced: Vec<u8>,
     no_failover: bool,
     has_dataset: bool,
 }
 
-/// At the manager.
+/// What the manager has sent of its table.
 #[derive(Default)]
 pub(super) struct Sent {
     rows: BTreeMap<NodeId, Row>,
@@ -70,7 +75,7 @@ pub(super) struct Sent {
     wanting_all: BTreeSet<NodeId>,
 }
 
-/// At the other nodes.
+/// What a node has received of the manager's table.
 #[derive(Default)]
 pub(super) struct Received {
     /// The digest of the descriptions that this node has.
@@ -80,14 +85,21 @@ pub(super) struct Received {
 }
 
 impl Survey {
-    /// Begins a round.
+    /// Sends the rows that have changed, or all rows to the nodes that have asked for them.
     pub(super) fn send_table(&mut self, cluster: &mut Cluster, is_asked: impl Fn(&Member) -> bool) {
-        let (has_heard_all, sent) = (self.since.is_some(), &mut self.table);
+        let has_heard_all = self.since.is_some();
+        let sent = &mut self.table;
         let is_missing = |node: &&Member| !sent.reported.contains(&node.id) || node.outbound_link.is_none();
         let missing: Vec<NodeId> = cluster.members.peers().filter(is_missing).map(|node| node.id).collect();
-        missing.into_iter().for_each(|id| cluster.reach(id));
-        // The table of a new manager may be old until those pings are answered.
-        if let Some(header) = cluster.header().filter(|_| has_heard_all && has_authority(cluster)) {
+        for id in missing {
+            cluster.ping_even_if_failed(id);
+        }
+        // A new manager sends nothing in its first round. Its table may be old until those pings are
+        // answered, and it would spread old addresses and failures to all nodes.
+        if let Some(header) = cluster.header()
+            && has_heard_all
+            && has_authority(cluster)
+        {
             let joined = cluster.members.iter().filter(|node| node.has_joined());
             let rows: Vec<Row> = joined.map(|node| row_of(cluster, node, &header)).collect();
             let descriptions: Vec<&Description> = rows.iter().map(|row| &row.description).collect();
@@ -113,7 +125,8 @@ impl Survey {
             if !behind.is_empty() {
                 cluster.multicast(&table(rows.clone(), None), behind);
             }
-            (sent.rows, sent.described) = (rows.into_iter().map(|row| (row.id, row)).collect(), described);
+            sent.rows = rows.into_iter().map(|row| (row.id, row)).collect();
+            sent.described = described;
             sent.wanting_all.clear();
         }
     }
@@ -126,48 +139,60 @@ impl Management {
         }
     }
 
+    /// Applies rows of the manager's table, and asks for all of them if some seem to be missing.
     pub(super) fn take_table(&mut self, cluster: &mut Cluster, link: BusLink, sender: NodeId, table: Table) {
-        // A manager hears all nodes themselves.
-        if cluster.membership.is_buried(sender) || self.is_surveying() && has_authority(cluster) {
+        // A forgotten node may still take itself for the manager. And a real manager hears all nodes
+        // first-hand, so another one's rows could only be older.
+        if cluster.membership.has_tombstone(sender) || self.is_surveying() && has_authority(cluster) {
             return;
         }
         take_rows(cluster, sender, &table.rows);
         cluster.identify_inbound_link(link, sender);
         cluster.update_availability();
-        let (is_equal, received) = (cluster.members.tally().digest == table.digest, &mut self.table);
+        let is_equal = cluster.members.tally().digest == table.digest;
+        let received = &mut self.table;
         let has_all = table.described_before.is_none() || table.described_before == received.described;
         cluster.membership.table_sender = Some(sender);
         received.described = has_all.then_some(table.described);
         received.differences = if is_equal { 0 } else { received.differences + 1 };
-        // One difference may be news that is on its way. One that all rows do not mend is asked about ever less often.
+        // A single difference may be news that is on its way. One that even all rows do not mend is asked
+        // about ever less often, since the whole table is large.
         if !has_all || received.differences > 1 && received.differences.is_power_of_two() {
-            cluster.tell_on(link, &Message::TableWanted);
+            cluster.send_management_on(link, &Message::TableWanted);
         }
     }
 }
 
-/// A manager that only stands in for a missing founder has none.
+/// Whether this manager's table is to be believed. That of a node that only stands in for a missing founder
+/// is not.
 fn has_authority(cluster: &Cluster) -> bool {
     cluster.membership.is_founder() || cluster.members.me().is_voter()
 }
 
-/// A forgotten node keeps its slots until it knows their owners. If its own table is large, it pings few nodes.
-pub(super) fn tell_owners(cluster: &mut Cluster, link: BusLink, slots: &SlotSet) {
-    let Some(header) = cluster.header().filter(|_| !slots.is_empty()) else { return };
+/// Tells a forgotten node who owns these slots. It keeps them until it knows, and in a partial mesh it pings
+/// too few nodes to find out by itself.
+pub(super) fn send_owners(cluster: &mut Cluster, link: BusLink, slots: &SlotSet) {
+    let Some(header) = cluster.header() else { return };
+    if slots.is_empty() {
+        return;
+    }
     let owners: BTreeMap<NodeId, &Member> =
         cluster.members.owner_ranges(slots).filter_map(|(_, owner)| Some((owner?.id, owner?))).collect();
     let rows = owners.into_values().map(|owner| row_of(cluster, owner, &header)).collect();
-    cluster.tell_on(link, &Message::Owners(rows));
+    cluster.send_management_on(link, &Message::Owners(rows));
 }
 
-/// `own` has what this node may claim.
+/// The row of a node. `own` is this node's header, which has the part of its own claim that is on disk.
 fn row_of(cluster: &Cluster, node: &Member, own: &Header) -> Row {
-    let (epoch, slots) = match node.id == own.sender {
-        true => (own.config_epoch, own.slots.clone()),
-        false => (node.config_epoch, cluster.members.claimed_by(node.id)),
+    let (epoch, slots) = if node.id == own.sender {
+        (own.config_epoch, own.slots.clone())
+    } else {
+        (node.config_epoch, cluster.members.claimed_by(node.id))
     };
     let mut announced = BytesMut::new();
-    node.announced.extensions().for_each(|extension| extension.encode(&mut announced));
+    for extension in node.announced.extensions() {
+        extension.encode(&mut announced);
+    }
     Row {
         id: node.id,
         description: Description {
@@ -185,27 +210,35 @@ fn row_of(cluster: &Cluster, node: &Member, own: &Header) -> Row {
         is_failed: match node.health {
             Health::Ok => Some(false),
             Health::Suspected => None,
+            // The failure was read from nodes.conf, and may be long over. It must not spread to all nodes.
             Health::Failed { since } if since <= cluster.started => None,
             Health::Failed { since } => Some(node.pong_received <= Some(since)),
         },
     }
 }
 
+/// Applies rows that another node has sent.
 pub(super) fn take_rows(cluster: &mut Cluster, sender: NodeId, rows: &[Row]) {
-    let (myself, own_shard) = (cluster.my_id(), cluster.members.shard_peers());
-    let (mut without_slots, mut decoded) = (Vec::new(), BTreeMap::new());
+    let myself = cluster.my_id();
+    let own_shard = cluster.members.shard_peers();
+    let mut without_slots = Vec::new();
+    let mut decoded = BTreeMap::new();
     for row in rows.iter().filter(|row| row.id != myself && is_address(row.description.host.as_bytes())) {
         learn_member(cluster, row.id, &row.description.host, row.description.ports);
         let Some(node) = cluster.members.get_mut(row.id).filter(|node| node.has_joined()) else { continue };
+        // This node may never hear the other one itself. What it has heard first-hand is not overwritten.
         if row.is_managed && node.data_received.is_none() {
-            (node.is_managed, node.is_squall) = (true, true);
+            node.is_managed = true;
+            node.is_squall = true;
         }
+        // This node hears its own shard first-hand. An older row could undo a failover there.
         if !own_shard.contains(&row.id) {
             let bytes = &row.description.announced;
             let announced =
                 decoded.entry(bytes).or_insert_with(|| cluster.members.share(decode_announced(bytes)));
             take_description(cluster, row.id, &row.description, announced);
-            // Claims come first, since they take the slots from former primaries.
+            // Claims come first. They take the slots from former primaries, which can only then become
+            // replicas.
             match row.claim {
                 Some(_) => take_role(cluster, row),
                 None => without_slots.push(row),
@@ -215,7 +248,9 @@ pub(super) fn take_rows(cluster: &mut Cluster, sender: NodeId, rows: &[Row]) {
             cluster.handle_fail(sender, row.id);
         }
     }
-    without_slots.into_iter().for_each(|row| take_role(cluster, row));
+    for row in without_slots {
+        take_role(cluster, row);
+    }
 }
 
 fn take_description(
@@ -228,16 +263,21 @@ fn take_description(
     // Clients are sent only to replicas with an offset.
     let offset = if description.has_dataset { node.repl_offset.max(1) } else { 0 };
     if (node.repl_offset, node.no_failover, &node.announced) != (offset, description.no_failover, announced) {
-        (node.repl_offset, node.no_failover, node.announced) =
-            (offset, description.no_failover, announced.clone());
+        node.repl_offset = offset;
+        node.no_failover = description.no_failover;
+        node.announced = announced.clone();
         cluster.durability.save_soon();
     }
-    description.shard.into_iter().for_each(|shard| cluster.set_shard(id, shard));
+    if let Some(shard) = description.shard {
+        cluster.set_shard(id, shard);
+    }
 }
 
+/// Applies the role, the claim and the recovery in a row.
 fn take_role(cluster: &mut Cluster, row: &Row) {
     let node = cluster.members.known(row.id);
     match &row.claim {
+        // The decoder of the bus does not see the epochs in rows, so its bound is applied here.
         Some((epoch, _)) if *epoch > EPOCH_MAX => {}
         Some((epoch, slots)) if *epoch == node.config_epoch && node.is_primary() => {
             let slots = slots.slots();
@@ -246,8 +286,11 @@ fn take_role(cluster: &mut Cluster, row: &Row) {
             }
         }
         Some((epoch, slots)) => cluster.apply_update(*epoch, row.id, &slots.slots()),
+        // A row without a claim has no epoch by which to judge its age. It may be from before the node's
+        // election, so it takes no slots from an owner.
         None if node.primary == row.primary || !node.slots.is_empty() => {}
         None => {
+            // Rows may be older than the table, and must not make a cycle of replicas.
             let is_possible = |primary| {
                 cluster.members.joined(primary).is_some() && !cluster.members.is_or_follows(primary, row.id)
             };
@@ -260,6 +303,8 @@ fn take_role(cluster: &mut Cluster, row: &Row) {
     let epoch = row.description.idle_epoch;
     cluster.raise_epoch(epoch);
     let node = cluster.members.known(row.id);
+    // An epoch without a claim is stored only for a node without slots. For an owner it would make slots that
+    // it has since lost win against their real claim.
     if epoch > node.config_epoch && epoch <= cluster.current_epoch && node.slots.is_empty() {
         cluster.members.known_mut(row.id).config_epoch = epoch;
         cluster.durability.save_soon();
@@ -267,20 +312,27 @@ fn take_role(cluster: &mut Cluster, row: &Row) {
     if row.is_failed == Some(false) && cluster.members.failed_since(row.id).is_some() {
         take_recovery(cluster, row.id);
     }
-    let (me, node) = (cluster.members.me(), cluster.members.known(row.id));
+    let me = cluster.members.me();
+    let node = cluster.members.known(row.id);
     let collides = me.is_voter() && node.is_voter() && me.config_epoch == node.config_epoch;
+    // Only the node's own header can settle a collision of epochs, or a role that the row could not change.
     if (collides || node.primary != row.primary) && !node.is_failed() {
         cluster.probe_member(row.id);
     }
 }
 
+/// Clears the failure of a node that answers the manager again.
 fn take_recovery(cluster: &mut Cluster, id: NodeId) {
     cluster.clear_failure(id);
     let node = cluster.members.known_mut(id);
-    // Its silence has ended, and a link from that time may lead nowhere.
+    // The unanswered ping would make this node suspect the other one again at once, and a link from that time
+    // may lead nowhere.
     if !node.is_failed() {
-        (node.ping_sent, node.refused_since) = (None, None);
-        node.outbound_link.into_iter().for_each(|link| cluster.close(link));
+        node.ping_sent = None;
+        node.refused_since = None;
+        if let Some(link) = node.outbound_link {
+            cluster.close(link);
+        }
     }
 }
 

@@ -1,5 +1,5 @@
-//! The manager's table of nodes and their reports, in the planner's terms. The table says who belongs where, also of
-//! nodes that are silent. A plan is made only if the reports confirm it.
+//! The manager's table of nodes and their reports, in the planner's terms. The table says who belongs where,
+//! also of nodes that are silent. A plan is made only if the reports confirm it.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +16,20 @@ use crate::member::{Health, Member};
 use crate::slots::{SLOT_COUNT, Slot};
 use crate::{NodeId, ShardId};
 
-/// One move takes what `cluster-rebalance-rate` allows in so many seconds.
+/// One move takes at most what `cluster-rebalance-rate` allows in this many seconds.
 const SECONDS_PER_MOVE: u64 = 2;
 
-/// No machine has so much, and no sum of such slots overflows.
+/// The size at which a reported slot is capped, so that a wrong report cannot make a sum overflow.
 const SLOT_BYTES_MAX: u64 = 1 << 46;
 
 type Reports = BTreeMap<NodeId, Report>;
 
+/// The planner's view, in which a node is an index, and what turns such an index back into a node.
 pub(super) struct Census {
     pub view: View,
-    /// Of each node of the view: its id, and the address by which a group knows it.
+    /// The id of each node of the view.
     pub ids: Vec<NodeId>,
+    /// The address by which a group knows each node of the view.
     pub addresses: Vec<String>,
 }
 
@@ -38,7 +40,8 @@ enum ShardKey {
     Primary(NodeId),
 }
 
-/// A hostname outlasts a change of the address.
+/// The name of a node in plans and in groups. A hostname is preferred, because it outlasts a change of the
+/// address.
 pub(super) fn name_of(node: &Member) -> String {
     match [&node.announced.hostname, &node.host].into_iter().find(|host| !host.is_empty()) {
         Some(host) => Address::new(host, node.ports.client).to_string(),
@@ -63,7 +66,8 @@ impl Survey {
 
     /// Why no plan is made.
     pub(super) fn obstacle(&self, cluster: &Cluster, outdated: &[NodeId]) -> Option<String> {
-        let (reports, has_groups) = (&self.reports, cluster.options.policy().has_groups);
+        let reports = &self.reports;
+        let has_groups = cluster.options.policy().has_groups;
         let named = |is_so: &dyn Fn(&Member, Option<&Report>) -> bool| {
             cluster
                 .members
@@ -83,6 +87,8 @@ impl Survey {
             .open_slots_at
             .is_some_and(|at| cluster.now.mono.since(at) <= cluster.options.node_timeout)
         {
+            // The manager would undo the operator's work. It waits for a node timeout, because no slot is
+            // open between two of the operator's moves.
             Some("an operator moves slots with CLUSTER SETSLOT".to_owned())
         } else if let Some(name) =
             reporting(&|report| report.slot_count > 0 && report.facts.group.is_some() != has_groups)
@@ -91,6 +97,8 @@ impl Survey {
         } else if lacks_majority(cluster) {
             Some(super::takeover::ADVICE.to_owned())
         } else if cluster.members.assigned_slots() > 0 && voters < cluster.members.quorum() {
+            // This node may be in a minority, where the other side has another manager and the silent nodes
+            // are healthy.
             Some(
                 "the manager does not reach a majority of the primaries, so only failovers happen".to_owned(),
             )
@@ -99,24 +107,32 @@ impl Survey {
         {
             Some(format!("{name} looks for its group"))
         } else {
+            // A plan from a table that the reports contradict could count a copy or a slot twice, or not at
+            // all.
             let is_changing = !outdated.is_empty() || cluster.members.pending_successors() > 0;
             let is_founding =
                 !cluster.membership.is_founder() && reports.values().any(|report| report.is_founder);
-            // The founder may serve behind a partition, or be the only one that can take the first slots.
+            // Without the founder there is no plan. It may have taken the slots and serve behind a partition.
+            // And if the others forgot it, no node would be left that may take the first slots.
             let lacks_founder = cluster.members.assigned_slots() == 0 && !cluster.membership.is_founder();
-            let reason = match is_changing || is_founding {
-                true => Some("roles or slots are changing"),
-                false => (lacks_founder && !cluster.options.policy().discards_lost_slots).then_some(
+            let reason = if is_changing || is_founding {
+                Some("roles or slots are changing")
+            } else if lacks_founder && !cluster.options.policy().discards_lost_slots {
+                Some(
                     "no node answers that has slots or has founded the cluster. Start it, or set \
                      cluster-discard-lost-slots yes at all nodes",
-                ),
+                )
+            } else {
+                None
             };
             reason.map(str::to_owned)
         }
     }
 
+    /// Builds the planner's view from the table and the reports.
     pub(super) fn census(&self, cluster: &Cluster) -> Census {
-        let (options, reports) = (cluster.options.policy(), &self.reports);
+        let options = cluster.options.policy();
+        let reports = &self.reports;
         let members: Vec<&Member> = cluster.members.iter().filter(|node| node.has_joined()).collect();
         let address = |node: &&Member| {
             group_of(reports, node.id)
@@ -124,10 +140,13 @@ impl Survey {
                 .unwrap_or_else(|| name_of(node))
         };
         let has_founder = cluster.members.assigned_slots() == 0 && cluster.membership.is_founder();
+        // Slots without an owner are offered to the planner only after `cluster-replace-after`. Until then
+        // their owner's claim may just be late.
         let is_overdue =
             self.unowned_since.is_some_and(|since| cluster.now.mono.since(since) >= options.replace_after);
         let slots = (0..if is_overdue && !has_founder { SLOT_COUNT } else { 0 }).map(Slot::at);
-        // A node that has promised may never come.
+        // The planner waits for `cluster-expect` nodes before it forms the first shards. That wait is
+        // bounded, because a node that has promised may never come.
         let is_young = self.since.is_none_or(|since| cluster.now.mono.since(since) < options.replace_after);
         let view = View {
             policy: Policy {
@@ -178,20 +197,26 @@ impl Survey {
         }
     }
 
-    /// Of a node without a report. Only a majority can make it more than silent.
+    /// The presence of a node that has not reported. It is more than silent only if a majority has found it
+    /// failed, so that a manager that is cut off replaces nobody. Before there are slots there is no
+    /// majority, and the manager's own pings count.
     fn presence_of(&self, cluster: &Cluster, node: &Member) -> Presence {
         let silence = match node.health {
             Health::Failed { since } => cluster.now.mono.since(since),
             _ if cluster.members.assigned_slots() == 0 => cluster.silence_of(node),
             _ => Nanos::ZERO,
         };
-        let heir = node
+        let replacement = node
             .replaced_by
             .filter(|id| self.reports.contains_key(id))
             .and_then(|id| cluster.members.get(id));
-        let is_replaced = heir.is_some_and(|heir| heir.announced.hostname == node.announced.hostname);
+        // A node at the same address and with the same hostname is the same machine with an empty disk. The
+        // former one cannot return, so it need not be awaited.
+        let is_replaced =
+            replacement.is_some_and(|replacement| replacement.announced.hostname == node.announced.hostname);
         let since_outage = self.outage_at.map_or(silence, |at: Mono| cluster.now.mono.since(at));
-        // A new manager may not have reached the node again since it has failed.
+        // A new manager may have an old FAIL for a node that has long recovered. It first tries to reach the
+        // node for a node timeout.
         let has_tried =
             self.since.is_some_and(|since| cluster.now.mono.since(since) >= cluster.options.node_timeout);
         if is_replaced && node.host.is_empty() && silence > Nanos::ZERO {
@@ -203,6 +228,7 @@ impl Survey {
         }
     }
 
+    /// Sorts the nodes into shards.
     fn shards_in_view(&self, cluster: &Cluster, members: &[&Member]) -> Vec<Shard> {
         let reports = &self.reports;
         let owners: BTreeMap<ShardId, NodeId> =
@@ -211,7 +237,8 @@ impl Survey {
             let head = cluster.members.primary_or_self(cluster.members.primary_or_self(node));
             match (node.shard, head.shard.and_then(|shard| owners.get(&shard))) {
                 (Some(shard), _) if cluster.options.policy().has_groups => ShardKey::Group(shard),
-                // A primary that was replaced, and has not returned yet.
+                // A primary that was replaced and has not returned yet keeps its place in its successor's
+                // shard.
                 (_, Some(owner)) if !head.is_voter() && !reports.contains_key(&head.id) => {
                     ShardKey::Primary(*owner)
                 }
@@ -219,10 +246,13 @@ impl Survey {
             }
         };
         let mut shards: BTreeMap<ShardKey, Vec<usize>> = BTreeMap::new();
-        members.iter().enumerate().for_each(|(place, node)| shards.entry(key(node)).or_default().push(place));
+        for (place, node) in members.iter().enumerate() {
+            shards.entry(key(node)).or_default().push(place);
+        }
         let shard = |(key, places): (ShardKey, Vec<usize>)| {
             let rank = |place: &usize| {
-                let (node, group) = (members[*place], group_of(reports, members[*place].id));
+                let node = members[*place];
+                let group = group_of(reports, members[*place].id);
                 let leads = group.is_some_and(|group| group.leads) || key == ShardKey::Primary(node.id);
                 (node.is_voter().then_some(node.config_epoch), leads, group.is_some())
             };
@@ -278,12 +308,14 @@ impl Census {
             let is_whole = shard.members.iter().all(|node| nodes[*node].presence == Presence::Present);
             let listed = || known.iter().flat_map(|group| &group.listed).map(|(address, _)| address);
             let awaited = || listed().chain(leader.iter().flat_map(|group| &group.joining));
-            // Too few of its members are left to elect a primary, and it has nothing to lose.
+            // Such a group has too few members left to elect a primary, and so can never add any. It has no
+            // slots to lose, so it is dissolved.
             let is_defunct =
                 shard.slots.is_empty() && is_whole && shard.members.len() * 2 <= listed().count();
             let is_defunct = is_defunct && !known.is_some_and(|group| group.knows_primary);
             for place in shard.members.iter().copied().filter(|_| shard.is_group || shard.members.len() > 1) {
-                let (node, address) = (&mut nodes[place], &addresses[place]);
+                let node = &mut nodes[place];
+                let address = &addresses[place];
                 let is_online = |group: &GroupFacts| group.listed.contains(&(address.clone(), true));
                 node.is_in_sync = reports.contains_key(&ids[place]) && known.is_some_and(is_online);
                 node.has_copy = group(place).is_some();

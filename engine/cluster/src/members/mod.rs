@@ -1,5 +1,10 @@
 //! The table of nodes, and the owner of each slot. A slot is stored twice, in the map of owners and in the
 //! owner's set of slots; only the functions here change them, so that both agree.
+//!
+//! The table also keeps counts and indexes (`summary`), so that a message need not read all nodes. But
+//! callers change entries freely through [`Members::get_mut`]. So the entry that was handed out last counts
+//! as **lent**: the summary keeps its old contribution until the next entry is lent, and queries correct for
+//! it.
 
 mod queries;
 
@@ -16,21 +21,23 @@ use crate::slots::{Slot, SlotMap, SlotRange, SlotSet};
 use crate::summary::{Contribution, Summary, Tally};
 use crate::{NodeId, ShardId};
 
-/// So many different announcements are kept for other nodes that make the same.
+/// How many different announcements are kept for sharing between nodes.
 const SHARED_ANNOUNCEMENTS_MAX: usize = 8;
 
+/// All nodes that this node knows, including itself, and their slots.
 #[derive(Default)]
 pub struct Members {
     /// This node first, then the others in the order in which they became known.
     nodes: Vec<Member>,
-    /// The place of each node in `nodes`.
+    /// The place of each node, which is its index in `nodes`, in the order of the ids.
     places: BTreeMap<NodeId, usize>,
-    /// The same for lookups, of which each message makes many.
+    /// The places again, by a hash of the id. Each message makes many lookups.
     hashed_places: HashTable<u32>,
-    /// All peers that are not quiet, and the one that is lent.
+    /// The peers that a tick has to look at: all that are not [quiet](Member::is_quiet), and the one that is
+    /// lent.
     restless: BTreeSet<NodeId>,
     is_partial_mesh: bool,
-    /// Of all nodes but this one.
+    /// Counts and indexes over all nodes but this one.
     summary: Summary,
     /// The place of the peer that was last lent for a change, and what `summary` still holds of it.
     lent: Option<(usize, Contribution)>,
@@ -65,6 +72,7 @@ impl Members {
         self.place_of(id).map(|place| &self.nodes[place])
     }
 
+    /// The entry of a node, to be changed. It counts as lent until another one is.
     pub fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
         let place = self.place_of(id)?;
         if place != 0 && self.lent_place() != Some(place) {
@@ -89,7 +97,7 @@ impl Members {
         self.lent.as_ref().map(|(place, _)| *place)
     }
 
-    /// Takes note of the changes of the peer that was lent.
+    /// Updates the summary and the restless peers with the changes of the entry that was lent.
     fn take_back(&mut self) {
         let Some((place, old)) = self.lent.take() else { return };
         let node = &self.nodes[place];
@@ -99,6 +107,7 @@ impl Members {
         }
     }
 
+    /// The counts over all nodes, including this one and the one that is lent.
     pub fn tally(&self) -> Tally {
         let peers = match &self.lent {
             Some((place, old)) => self.summary.tally_after(old, &self.nodes[*place]),
@@ -122,7 +131,8 @@ impl Members {
         nodes.into_iter()
     }
 
-    /// Many nodes announce nothing but their zone, and share one copy of that.
+    /// Returns a shared copy of an announcement. Many nodes announce nothing but their zone, and one copy for
+    /// each would take much memory in a large cluster.
     pub fn share(&mut self, announced: Arc<Announced>) -> Arc<Announced> {
         if let Some(known) = self.announcements.iter().find(|known| **known == announced) {
             return known.clone();
@@ -169,7 +179,7 @@ impl Members {
         next.chain(self.places.range(..id)).map(|(_, place)| &self.nodes[*place])
     }
 
-    /// The same in reverse order.
+    /// All nodes but `id`, in descending order of their ids, beginning before `id` and wrapping around.
     pub fn ring_before(&self, id: NodeId) -> impl Iterator<Item = &Member> {
         let previous = self.places.range(..id).rev();
         let rest = self.places.range((Bound::Excluded(id), Bound::Unbounded)).rev();
@@ -180,8 +190,8 @@ impl Members {
         self.places.values().filter(|place| **place != 0).map(|place| &self.nodes[*place])
     }
 
-    /// The peers that are not [quiet](Member::is_quiet), and perhaps one that is, in the order of their ids. A tick
-    /// looks at these only, so that it does not grow with the cluster.
+    /// The peers that are not [quiet](Member::is_quiet), and perhaps one that is, in the order of their ids.
+    /// A tick looks at these only, so that it does not grow with the cluster.
     pub fn restless_peers(&self) -> impl Iterator<Item = &Member> {
         self.restless.iter().filter_map(|id| self.get(*id))
     }
@@ -210,7 +220,8 @@ impl Members {
     }
 
     pub fn insert(&mut self, mut node: Member) {
-        let (id, slots) = (node.id, std::mem::take(&mut node.slots));
+        let id = node.id;
+        let slots = std::mem::take(&mut node.slots);
         node.announced = self.share(node.announced);
         match self.get_mut(id) {
             Some(known) => *known = node,
@@ -238,17 +249,24 @@ impl Members {
         self.restless.remove(&id);
         let place = self.places.remove(&id)?;
         let node = self.nodes.remove(place);
-        self.places.values_mut().filter(|later| **later > place).for_each(|later| *later -= 1);
+        for later in self.places.values_mut() {
+            if *later > place {
+                *later -= 1;
+            }
+        }
         self.awaiting_successor.remove(&id);
         let myself = self.my_id();
         for other in &mut self.nodes {
             other.failure_reports.remove(&id);
+            // The removal of an entry must not make this node a primary.
             if other.primary == Some(id) && other.id != myself {
                 other.primary = None;
             }
         }
         self.hashed_places.clear();
-        (0..self.nodes.len()).for_each(|place| self.hash_place(place));
+        for place in 0..self.nodes.len() {
+            self.hash_place(place);
+        }
         self.summary = Summary::default();
         for (place, other) in self.nodes.iter().enumerate().skip(1) {
             self.summary.replace(place, Contribution::default(), Contribution::of(other));
@@ -339,8 +357,12 @@ impl Members {
         self.assign(&slots, None);
     }
 
-    /// Takes the slots from a primary that became a replica. Until its successor's claim arrives, the former
-    /// primary still counts for the quorum: a smaller majority could decide otherwise.
+    /// Takes the slots from a primary that has become a replica. Until its successor's claim arrives, its
+    /// seat still counts for the majority. Otherwise:
+    ///
+    /// 1. Of four voters, A becomes a replica of A1. This node has not heard A1's claim yet.
+    /// 2. This node counts three voters, and takes two for a majority.
+    /// 3. The other two are left out, so that two such majorities need have no voter in common.
     pub fn release_to_successor(&mut self, id: NodeId) {
         let claimed = self.claimed_by(id);
         self.release_slots(id);
@@ -363,7 +385,8 @@ impl Members {
         unclaimed
     }
 
-    /// Stores which of its slots the owner claims in its latest message.
+    /// Notes which of its slots the owner no longer claims in its latest message. They stay its own here, so
+    /// that clients are still sent somewhere, but any other claim wins them.
     pub fn record_claims(&mut self, owner: NodeId, claims: &SlotSet) {
         let Some(node) = self.get(owner) else { return };
         if node.slots == *claims && self.unclaimed.is_empty() {
@@ -387,7 +410,8 @@ impl Members {
         self.awaiting_successor.len()
     }
 
-    /// The majority of voters.
+    /// How many voters are a majority. It is more than half, or both sides of an even partition could elect
+    /// primaries.
     pub fn quorum(&self) -> usize {
         (self.voter_count() + self.pending_successors()) / 2 + 1
     }
@@ -415,6 +439,7 @@ impl Members {
     /// Whether `from` is `to`, or replicates it directly or through other nodes.
     pub fn is_or_follows(&self, from: NodeId, to: NodeId) -> bool {
         let above = |id: &NodeId| self.get(*id).and_then(|node| node.primary);
+        // Outdated entries may form a cycle, so the walk is bounded.
         std::iter::successors(Some(from), above).take(self.len()).any(|id| id == to)
     }
 
@@ -436,7 +461,9 @@ mod tests {
         let id = |number| NodeId::from_bytes([number; 20]);
         let node = |number| Member::new(id(number), JoinState::Joined);
         let mut members = Members::new(node(5));
-        [9, 2, 7, 1].into_iter().for_each(|number| members.insert(node(number)));
+        for number in [9, 2, 7, 1] {
+            members.insert(node(number));
+        }
         members.remove(id(2));
         members.rename(id(7), id(3));
         members.rename(id(5), id(4));

@@ -17,9 +17,11 @@ impl Members {
         }
     }
 
-    /// The other nodes of this node's shard. In a partial mesh also those that only its shard's id connects with it.
+    /// The other nodes of this node's shard: its primary and that one's replicas. In a partial mesh also all
+    /// that have announced the same shard id.
     pub(crate) fn shard_peers(&self) -> BTreeSet<NodeId> {
-        let (me, primary) = (self.me(), self.my_shard_primary());
+        let me = self.me();
+        let primary = self.my_shard_primary();
         let shard = me.shard.filter(|_| self.is_partial_mesh());
         let nodes = self.replicas_of(primary).chain(shard.into_iter().flat_map(|id| self.of_shard(id)));
         nodes.map(|node| node.id).chain([primary]).filter(|id| *id != me.id).collect()
@@ -58,15 +60,22 @@ impl Members {
         owners.all(|owner| owner == Some(first)).then_some(first)
     }
 
-    /// The given slots that a claim with this epoch wins.
+    /// Those of the given slots that a claim with this epoch wins: the ones without an owner, and the ones
+    /// whose owner has a lower epoch. An equal epoch is not enough, or two claims would take a slot from each
+    /// other with every message.
     pub(crate) fn claimable(&self, slots: &SlotSet, epoch: Epoch) -> SlotSet {
         let ranges = self.owner_ranges(slots);
         let won = ranges.filter(|(_, owner)| owner.is_none_or(|owner| owner.config_epoch < epoch));
         let mut claimable: SlotSet = won.map(|(range, _)| range).collect();
+        // A slot that its owner has given up goes to any claim. Otherwise:
+        // 1. A gives a slot to B, and later gets a higher epoch than B's for another reason.
+        // 2. This node has missed B's claim, and now refuses it for good. It sends clients to A, which no
+        //    longer serves the slot.
         claimable.unite(&self.unclaimed_among(slots));
         claimable
     }
 
+    /// Whether the sender is a primary whose claim would win any slot.
     pub(crate) fn has_winning_claim(&self, header: &Header) -> bool {
         header.primary.is_none() && !self.claimable(&header.slots, header.config_epoch).is_empty()
     }
@@ -92,9 +101,15 @@ impl Members {
         self.of_shard(shard).filter(move |node| node.id != than && node.is_voter())
     }
 
-    /// Whether each other replica that may start an election has announced its offset since the primary
-    /// failed. A replica that is only suspected counts as well, and may start at the same moment; then the
-    /// random delay decides.
+    /// Whether each other replica that may stand has announced its offset since the primary failed. Only then
+    /// does this node know that it is the best one. An older offset is not enough:
+    ///
+    /// 1. A2 announces offset 100. It then gets writes up to 150, and A1 up to 120.
+    /// 2. A fails. A1 takes itself for the best replica and stands at once, and the writes after 120 are
+    ///    lost.
+    ///
+    /// A replica that is only suspected counts too. It may stand at the same moment, so the random delay has
+    /// to decide.
     pub(crate) fn have_siblings_reported(&self, primary: NodeId) -> bool {
         let Some(failed) = self.failed_since(primary) else { return false };
         let myself = self.my_id();
@@ -106,8 +121,15 @@ impl Members {
             .all(|node| node.is_squall && node.offset_reported_at.is_some_and(|reported| reported >= failed))
     }
 
-    /// Whether the sender claims to replicate a node that is known to replicate the sender. Roles are not
-    /// swapped without a new configuration epoch, and this node knows its own primary best.
+    /// Whether the header is outdated because it says that the sender replicates a node that is known to
+    /// replicate the sender. Without this check:
+    ///
+    /// 1. A1 sends a header as A's replica, which is delayed.
+    /// 2. A1 replaces A, and A follows A1.
+    /// 3. The old header arrives. This node makes A1 a replica again, and takes its slots away.
+    ///
+    /// The two can really have swapped back only under a higher configuration epoch. If the other node is
+    /// this one, it knows its own role best.
     pub(crate) fn has_stale_role(&self, header: &Header) -> bool {
         let primary = header.primary.and_then(|id| self.get(id));
         let follows_it = primary.filter(|node| node.primary == Some(header.sender));
@@ -115,18 +137,22 @@ impl Members {
         follows_it.is_some_and(|node| node.id == self.my_id() || Some(header.config_epoch) <= known)
     }
 
-    /// Whose vote the message carries: the sender's, or that of the former primary of the group that the sender leads.
+    /// Whose vote the message carries: the sender's, or that of the former primary of the group that the
+    /// sender leads.
     pub(crate) fn voter_of(&self, header: &Header) -> Option<NodeId> {
         let is_voter = |id: &NodeId| self.get(*id).is_some_and(Member::is_voter);
         let represented = header.primary.filter(|_| header.message_flags.force_vote);
         Some(header.sender).filter(is_voter).or(represented.filter(is_voter))
     }
 
+    /// Whether a ping can be sent to the node. A partial mesh opens the link when it is needed.
     pub(crate) fn can_ping(&self, node: &Member) -> bool {
         node.outbound_is_open || self.is_partial_mesh()
     }
 
-    /// Whether no other node of the shard can return with keys: each has lost its disk, or says that it has none.
+    /// Whether no other node of this replica's shard can return with keys: the primary has vanished, and each
+    /// other replica has vanished too or says that it has none. Then even an empty replica may take over,
+    /// since there is nothing to lose.
     pub fn is_shard_without_keys(&self) -> bool {
         let me = self.me();
         let is_empty = |node: &Member| {
@@ -138,7 +164,8 @@ impl Members {
         })
     }
 
-    /// Whether a member has told this secret. Nodes of Redis agree on one, so this node needs none of its own.
+    /// Whether a member has announced this secret. Nodes of Redis agree on one, with which they log in at
+    /// each other, so this node needs none of its own.
     pub fn knows_secret(&self, secret: BusSecret) -> bool {
         self.iter().any(|node| node.has_joined() && node.secret == Some(secret))
     }
@@ -165,6 +192,7 @@ impl Members {
         shards.into_iter().collect()
     }
 
+    /// The protocol by which the node moves whole slots, as its messages on the bus suggest.
     pub fn migration_protocol(&self, node: NodeId) -> MigrationProtocol {
         match self.joined(node) {
             Some(node) if node.is_squall => MigrationProtocol::Squall,
@@ -174,6 +202,7 @@ impl Members {
         }
     }
 
+    /// Whether the node runs Redis or Valkey.
     pub fn is_foreign(&self, node: NodeId) -> bool {
         matches!(self.migration_protocol(node), MigrationProtocol::Redis(_) | MigrationProtocol::Valkey)
     }
@@ -183,6 +212,7 @@ impl Members {
         self.tally().joined == 1 && self.me().slots.is_empty()
     }
 
+    /// Whether gossip about the node is of use to others: it has its final id, and an address.
     pub(crate) fn can_gossip_about(&self, node: &Member) -> bool {
         node.id != self.my_id() && node.has_joined() && !node.host.is_empty()
     }

@@ -28,6 +28,7 @@ pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
     if text.trim().is_empty() {
         return Err(NodesConfError::Empty);
     }
+    // A line that was cut off may still parse, with a lower epoch than was written.
     if !text.ends_with('\n') {
         return Err(NodesConfError::Truncated);
     }
@@ -71,7 +72,8 @@ impl ParsedConf {
     fn apply_line(&mut self, line: Line) -> Result<(), &'static str> {
         let id = line.node.id;
         let known = |other: &NodeId| self.nodes.get(*other).is_some();
-        // Another node may follow one that this node has not met yet.
+        // This node has to know its own primary, to replicate it. Another node may follow one that this node
+        // has not met yet.
         if id == self.nodes.me().id && !line.node.primary.iter().all(known) {
             return Err("its primary is not in the file");
         }
@@ -79,10 +81,11 @@ impl ParsedConf {
             if !known(&other) {
                 return Err("a slot moves between nodes that are not in the file");
             }
-            match is_migrating {
-                true => self.migrating.insert(slot, other),
-                false => self.importing.insert(slot, other),
-            };
+            if is_migrating {
+                self.migrating.insert(slot, other);
+            } else {
+                self.importing.insert(slot, other);
+            }
         }
         if let Some(management) = line.management {
             self.management = management;
@@ -99,7 +102,7 @@ impl ParsedConf {
 struct Line {
     node: Member,
     is_myself: bool,
-    /// In the node's own line.
+    /// The fields of a managed cluster, which only this node's own line has.
     management: Option<Membership>,
     ranges: Vec<SlotRange>,
     /// The slot, the node at the other end, and whether the slot is migrating (else importing).
@@ -151,8 +154,12 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
             None => ranges.push(parse_range(word)?),
         }
     }
-    let management = is_myself.then(|| Membership::parse(address).ok_or("a field of the cluster is damaged"));
-    Ok(Line { node, is_myself, management: management.transpose()?, ranges, open_slots })
+    let management = if is_myself {
+        Some(Membership::parse(address).ok_or("a field of the cluster is damaged")?)
+    } else {
+        None
+    };
+    Ok(Line { node, is_myself, management, ranges, open_slots })
 }
 
 /// `host:port@bus,hostname,key=value,...`; the host may be an IPv6 address.
@@ -205,15 +212,16 @@ fn parse_open_slot(word: &str) -> Result<(Slot, NodeId, bool), &'static str> {
 }
 
 fn parse_vars(words: &str) -> Option<(Epoch, Epoch)> {
-    let mut epochs = (None, None);
+    let mut current_epoch = None;
+    let mut last_vote_epoch = None;
     let mut words = words.split(' ');
     while let Some(name) = words.next() {
         let value = Epoch(words.next()?.parse().ok()?);
         match name {
-            "currentEpoch" => epochs.0 = Some(value),
-            "lastVoteEpoch" => epochs.1 = Some(value),
+            "currentEpoch" => current_epoch = Some(value),
+            "lastVoteEpoch" => last_vote_epoch = Some(value),
             _ => return None,
         }
     }
-    Some((epochs.0?, epochs.1?))
+    Some((current_epoch?, last_vote_epoch?))
 }

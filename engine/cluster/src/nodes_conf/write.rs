@@ -21,14 +21,16 @@ pub fn file_text(cluster: &Cluster) -> String {
     text
 }
 
-/// The line of a node in CLUSTER NODES and CLUSTER REPLICAS, with the address at which the asking client reaches it.
+/// The line of a node in CLUSTER NODES and CLUSTER REPLICAS, with the address at which the asking client
+/// reaches it.
 pub fn member_line(cluster: &Cluster, node: &Member, address: (&str, u16)) -> String {
     let mut text = String::with_capacity(USUAL_LINE_BYTES);
     write_line(&mut text, cluster, node, Some(address));
     text
 }
 
-/// `client_address`: for clients; `None`: for the file, which has the bus address and all announced fields.
+/// Writes the line of one node. With a `client_address` it is for CLUSTER NODES. Without, it is for the file,
+/// and has all announced fields.
 fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_address: Option<(&str, u16)>) {
     let is_me = node.id == cluster.my_id();
     let for_file = client_address.is_none();
@@ -47,8 +49,11 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
             write_id(text, ",shard-id=", shard.text());
         }
         node.announced.write_fields(text);
-        if let Some(heir) = node.replaced_by.filter(|_| cluster.is_managed() && node.host.is_empty()) {
-            write_id(text, ",replaced-by=", heir.text());
+        if let Some(replacement) = node.replaced_by
+            && cluster.is_managed()
+            && node.host.is_empty()
+        {
+            write_id(text, ",replaced-by=", replacement.text());
         }
         if is_me {
             cluster.membership.write_fields(text);
@@ -59,16 +64,16 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
         Some(primary) => write_id(text, " ", primary.text()),
         None => text.push_str(" -"),
     }
-    let (ping_ms, pong_ms) = match is_me {
-        true => (0, 0),
-        false => (unix_ms_of(cluster.now, node.ping_sent), unix_ms_of(cluster.now, node.pong_received)),
-    };
+    let ping_ms = if is_me { 0 } else { unix_ms_of(cluster.now, node.ping_sent) };
+    let pong_ms = if is_me { 0 } else { unix_ms_of(cluster.now, node.pong_received) };
     let epoch = if for_file {
         cluster.members.primary_or_self(node).config_epoch
     } else {
         cluster.visible_epoch(node)
     };
-    [ping_ms, pong_ms, epoch.0].into_iter().for_each(|number| write_number(text, ' ', number));
+    for number in [ping_ms, pong_ms, epoch.0] {
+        write_number(text, ' ', number);
+    }
     text.push_str(if node.outbound_is_open || is_me { " connected" } else { " disconnected" });
     write_slots(text, cluster, node, for_file);
 }
@@ -76,7 +81,8 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
 fn write_slots(text: &mut String, cluster: &Cluster, node: &Member, for_file: bool) {
     let is_me = node.id == cluster.my_id();
     let mut put = |args: std::fmt::Arguments<'_>| text.write_fmt(args).expect("a string takes everything");
-    // Slots that were granted to another shard are not claimed after a restart.
+    // Slots that were granted to another shard must not be claimed after a restart, since that shard may have
+    // taken them. The file lists them as migrating instead, so that the next process asks for the outcome.
     let slots = if is_me && for_file { cluster.claimed_slots() } else { node.slots.clone() };
     if !slots.is_empty() {
         put(format_args!(" {slots}"));
@@ -88,8 +94,12 @@ fn write_slots(text: &mut String, cluster: &Cluster, node: &Member, for_file: bo
     }
     if is_me {
         let [migrating, importing] = cluster.known_open_slots();
-        migrating.for_each(|(slot, to)| put(format_args!(" [{slot}->-{to}]")));
-        importing.for_each(|(slot, from)| put(format_args!(" [{slot}-<-{from}]")));
+        for (slot, to) in migrating {
+            put(format_args!(" [{slot}->-{to}]"));
+        }
+        for (slot, from) in importing {
+            put(format_args!(" [{slot}-<-{from}]"));
+        }
     }
 }
 
@@ -106,7 +116,11 @@ fn write_flags(text: &mut String, node: &Member, is_me: bool) {
         (node.host.is_empty() && !is_me, ",noaddr"),
         (node.no_failover, ",nofailover"),
     ];
-    more.into_iter().filter(|(is_set, _)| *is_set).for_each(|(_, name)| text.push_str(name));
+    for (is_set, name) in more {
+        if is_set {
+            text.push_str(name);
+        }
+    }
 }
 
 fn write_id(text: &mut String, before: &str, id: [u8; ID_TEXT_BYTES]) {

@@ -1,10 +1,11 @@
-//! A large cluster that runs itself. Where every node has links to all others and tells them its news, the work grows
-//! with the square of the nodes, and with the cube when a zone fails. Above `cluster-full-mesh-nodes-max`:
+//! A large cluster that runs itself. Where every node has links to all others and tells them its news, the
+//! work grows with the square of the nodes, and with the cube when a zone fails. Above
+//! `cluster-full-mesh-nodes-max`:
 //!
-//! - **Links are opened on demand**, and closed when they are idle. A node keeps those to its shard and to the few
-//!   nodes that it watches. The manager keeps one to each node.
-//! - **The manager passes news on** (`management/table.rs`). A node tells only its shard and the manager, except that
-//!   it has won an election.
+//! - **Links are opened on demand**, and closed when they are idle. A node keeps those to its shard and to
+//!   the few nodes that it watches. The manager keeps one to each node.
+//! - **The manager passes news on** (`management/table.rs`). A node tells only its shard and the manager,
+//!   except that it has won an election.
 //! - **Three voters collect the failure reports** (`collectors`).
 //! - **Shards elect one after the other** (`election/candidate.rs`).
 //!
@@ -21,14 +22,16 @@ use crate::links::{Direction, Link};
 use crate::management::{Message, rest_period};
 use crate::{Member, Members, NodeId};
 
-/// The nodes that owe an answer are looked at one tick later for so many of them, and once a second at least.
+/// The check of the nodes that owe an answer is put off by one tick for each this many of them, up to a
+/// second.
 const RESTLESS_PER_TICK: u64 = 50;
-/// Without any, they are looked at so often.
+/// How often in a node timeout that check runs while no node owes an answer.
 const RESTING_TICKS_PER_NODE_TIMEOUT: u64 = 30;
 const TICKS_PER_SECOND: u64 = 10;
-/// So many voters are pinged in one tick.
+/// How many voters are pinged in one tick.
 const PINGS_PER_TICK: usize = 64;
-/// The node that has opened a link closes it after half a node timeout without a message, the other after so many.
+/// After how many idle node timeouts an inbound link is closed. Normally its opener closes it first, after
+/// half a node timeout, so that no message is lost by the close.
 const INBOUND_IDLE_NODE_TIMEOUTS: u64 = 4;
 
 #[derive(Default)]
@@ -39,7 +42,7 @@ pub(crate) struct PartialMesh {
     last_watch: u64,
     /// The voters that this node is about to ping, and when it may ping all of them again.
     unpinged_voters: Vec<NodeId>,
-    next_roll_call: Mono,
+    next_voter_pings: Mono,
     events: Vec<MeshEvent>,
 }
 
@@ -49,14 +52,18 @@ enum MeshEvent {
     Reach(NodeId),
     Send(Message, Vec<NodeId>),
     Broadcast(Message, fn(&Member) -> bool),
-    /// What a voter says of a node.
+    /// The first node, a voter, suspects the second.
     Suspects(NodeId, NodeId),
+    /// The first node no longer suspects the second.
     Trusts(NodeId, NodeId),
     CloseIdle(BusLink, Option<NodeId>),
 }
 
-/// A node without `cluster-seeds` pings all others, so all return to the full mesh that it needs.
+/// Whether the cluster is large enough for a partial mesh, and all its nodes are managed. A node without
+/// `cluster-seeds` expects a full mesh, so all return to that for its sake.
 pub fn needs_partial_mesh(cluster: &Cluster) -> bool {
+    // A large cluster that is still forming counts with its expected size, so that it never builds the full
+    // mesh first.
     let founding = cluster.options.management.as_ref().filter(|_| cluster.members.assigned_slots() == 0);
     let nodes = cluster.members.len().max(founding.map_or(0, |options| options.founding_nodes));
     let is_large = nodes > cluster.options.full_mesh_nodes_max && cluster.membership.cluster_id().is_some();
@@ -64,8 +71,8 @@ pub fn needs_partial_mesh(cluster: &Cluster) -> bool {
 }
 
 impl PartialMesh {
-    /// Whether this tick looks at other nodes. A partial mesh passes over some: at rest, where there is nothing to do
-    /// but to ping now and then, and while many nodes owe an answer, where a tick is long.
+    /// Whether this tick runs failure detection. A partial mesh skips some ticks: at rest, when there is
+    /// little to do, and while many nodes owe an answer, when each run is expensive.
     pub fn is_watch_due(&mut self, members: &Members, node_timeout: Nanos, tick: u64) -> bool {
         let pause = match members.restless_len() as u64 {
             0 => node_timeout.0 / TICK.0 / RESTING_TICKS_PER_NODE_TIMEOUT,
@@ -81,25 +88,28 @@ impl PartialMesh {
     pub fn tick(&mut self, cluster: &Cluster) {
         self.publish_findings(cluster);
         if cluster.members.is_partial_mesh() {
+            // A primary serves only after it has heard a majority, and would hear too few voters from its few
+            // links.
             if cluster.members.me().is_primary() && cluster.availability.majority_since().is_none() {
-                self.call_roll(cluster);
+                self.start_pinging_voters(cluster);
             }
             self.ping_voters(cluster);
         }
     }
 
-    /// Nodes are silent, so this node may be in a minority. It matters only to an owner of slots.
+    /// Pings all voters, because nodes are silent and this one may be in a minority. With its few links it
+    /// would not notice that, and would go on accepting writes. Only an owner of slots needs to know.
     pub fn doubt_majority(&mut self, cluster: &Cluster) {
         if cluster.members.me().is_voter() {
-            self.call_roll(cluster);
+            self.start_pinging_voters(cluster);
         }
     }
 
     /// Begins to ping all voters, at most once in a node timeout.
-    fn call_roll(&mut self, cluster: &Cluster) {
-        if cluster.now.mono >= self.next_roll_call && cluster.members.voter_count() > 0 {
-            self.next_roll_call = cluster.now.mono + cluster.options.node_timeout;
-            // Each node begins with other voters.
+    fn start_pinging_voters(&mut self, cluster: &Cluster) {
+        if cluster.now.mono >= self.next_voter_pings && cluster.members.voter_count() > 0 {
+            self.next_voter_pings = cluster.now.mono + cluster.options.node_timeout;
+            // Each node begins with other voters, so that not all open their links to the same ones at once.
             let voters = cluster.members.ring_before(cluster.my_id()).filter(|node| node.is_voter());
             self.unpinged_voters = voters.map(|node| node.id).collect();
         }
@@ -110,7 +120,7 @@ impl PartialMesh {
             self.unpinged_voters.clear();
         }
         // A voter that has spoken since the roll call began needs no ping.
-        let began = Mono(self.next_roll_call.0.saturating_sub(cluster.options.node_timeout.0));
+        let began = Mono(self.next_voter_pings.0.saturating_sub(cluster.options.node_timeout.0));
         for _ in 0..PINGS_PER_TICK {
             let Some(id) = self.unpinged_voters.pop() else { return };
             if cluster
@@ -128,7 +138,8 @@ impl PartialMesh {
         if !cluster.ticks.is_multiple_of(TICKS_PER_SECOND) {
             return;
         }
-        let (now, timeout) = (cluster.now.mono, cluster.options.node_timeout);
+        let now = cluster.now.mono;
+        let timeout = cluster.options.node_timeout;
         let manages = cluster.management().is_surveying();
         let is_idle = |link: &Link| match link.direction {
             Direction::Inbound => {
@@ -150,15 +161,16 @@ impl PartialMesh {
 }
 
 impl Cluster {
-    /// Gives the mesh an input, and carries out its events.
-    pub(crate) fn tell_mesh(&mut self, input: impl FnOnce(&mut PartialMesh, &Cluster)) {
+    /// Calls `input` with the mesh and a read-only cluster, and then carries out the events that it has asked
+    /// for.
+    pub(crate) fn with_mesh(&mut self, input: impl FnOnce(&mut PartialMesh, &Cluster)) {
         let mut mesh = std::mem::take(&mut self.partial_mesh);
         input(&mut mesh, self);
         self.partial_mesh = mesh;
         for event in std::mem::take(&mut self.partial_mesh.events) {
             match event {
                 MeshEvent::Probe(id) => self.probe_member(id),
-                MeshEvent::Reach(id) => self.reach(id),
+                MeshEvent::Reach(id) => self.ping_even_if_failed(id),
                 MeshEvent::Send(message, to) => self.multicast(&message.body(), to),
                 MeshEvent::Broadcast(message, wanted) => self.broadcast(&message.body(), wanted),
                 MeshEvent::Suspects(voter, id) => self.record_failure_report(voter, id, true),
@@ -167,7 +179,8 @@ impl Cluster {
                     let node = node.and_then(|id| self.members.get(id)).filter(|node| !node.is_failed());
                     let way = node.map(|node| (node.id, node.is_dialled_by_name));
                     self.close(link);
-                    // Being idle says nothing against the address.
+                    // `close` switches between address and hostname for the next attempt. An idle link is no
+                    // reason for that.
                     if let Some((id, by_name)) = way {
                         self.members.known_mut(id).is_dialled_by_name = by_name;
                     }

@@ -33,6 +33,7 @@ impl Cluster {
         Ok(())
     }
 
+    /// Checks that this node can give these slots to `target`.
     pub(super) fn check_export(&self, slots: &SlotSet, target: NodeId) -> OrderResult {
         if !self.members.me().is_primary() {
             return Err("ERR Slot migration can only be used on primary nodes.".into());
@@ -46,6 +47,7 @@ impl Cluster {
         if !node.is_primary() {
             return Err("ERR Target node is not a primary".into());
         }
+        // An older server would refuse each attempt.
         if self.members.migration_protocol(target) == MigrationProtocol::Unknown {
             return Err("ERR Target node does not know how to take slots over from this one".into());
         }
@@ -55,13 +57,16 @@ impl Cluster {
         self.check_not_moving(slots)
     }
 
+    /// Checks that none of the slots is on its way already. An open slot has keys at two nodes, so a copy
+    /// from one of them would be incomplete.
     fn check_not_moving(&self, slots: &SlotSet) -> OrderResult {
         if slots.iter().any(|slot| self.slot_transfer(slot) != SetSlot::Stable) {
             return Err("ERR I am already migrating or importing slots by CLUSTER SETSLOT".into());
         }
-        match self.migrations.is_busy_with(slots, None) {
-            true => Err("ERR I am already migrating or importing one of these slots".into()),
-            false => Ok(()),
+        if self.migrations.is_busy_with(slots, None) {
+            Err("ERR I am already migrating or importing one of these slots".into())
+        } else {
+            Ok(())
         }
     }
 
@@ -115,6 +120,7 @@ impl Cluster {
         let imports: Vec<JobId> = self.migrations.imports.keys().copied().filter(is_wanted).collect();
         let mut cancelled = exports.into_iter().filter(|job| self.cancel_export(*job)).count();
         for job in imports {
+            // It is too late for an import whose slots are being taken, or may have been granted.
             if !self.migrations.imports[&job].pauses_requests() {
                 self.drop_copy(job, AfterDeletion::End(JobState::Cancelled), "");
                 cancelled += 1;
@@ -125,6 +131,7 @@ impl Cluster {
     }
 
     fn cancel_export(&mut self, job: JobId) -> bool {
+        // After GRANT only the target's shard decides.
         if self.migrations.exports[&job].may_be_taken() {
             return false;
         }
@@ -133,7 +140,7 @@ impl Cluster {
         true
     }
 
-    /// REQUEST: a target wants slots that this node owns.
+    /// Handles REQUEST: a target wants slots that this node owns.
     pub(super) fn export_requested(
         &mut self,
         link: MigrationLink,
@@ -141,6 +148,8 @@ impl Cluster {
         target: NodeId,
         slots: SlotSet,
     ) {
+        // A target repeats its request after a broken connection. The running migration must not make this
+        // node refuse it.
         let is_known = self.migrations.exports.get(&job).is_some_and(|export| export.slots == slots);
         let checked = if is_known { Ok(()) } else { self.check_export(&slots, target) };
         match checked {

@@ -13,11 +13,12 @@ use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
 use crate::{Epoch, JobId, NodeId, ShardId};
 
+/// A migration at its source. It may take several attempts.
 pub(crate) struct Export {
     pub slots: SlotSet,
     /// The primary that gets the slots, as far as this node knows.
     pub target: NodeId,
-    /// In a cluster that runs itself: the target's shard at the beginning.
+    /// The target's shard at the beginning, in a managed cluster.
     shard: Option<ShardId>,
     pub link: Option<MigrationLink>,
     pub status: JobStatus,
@@ -28,23 +29,26 @@ pub(crate) struct Export {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
+    /// There is no connection. The next attempt begins at `until`.
     Waiting {
         until: Mono,
     },
     Connecting,
+    /// ESTABLISH has been sent, and the target has not accepted yet.
     Establishing,
     Copying,
-    /// Requests are paused, and the target has got everything.
+    /// Requests are paused, and all writes have been sent, followed by COMPLETE.
     Paused {
         since: Mono,
     },
-    /// The target is ready. This node no longer claims the slots; that has to be on disk and known to the replicas.
+    /// The target is ready, and this node no longer claims the slots. GRANT waits until that is on disk
+    /// (`durable`) and known to the replicas (`recorded`).
     Releasing {
         since: Mono,
         durable: bool,
         recorded: bool,
     },
-    /// The target may have taken the slots.
+    /// GRANT has been sent, so the target may have taken the slots.
     Granted {
         since: Mono,
     },
@@ -60,7 +64,7 @@ impl Export {
         matches!(self.state, State::Paused { .. }) || self.is_released()
     }
 
-    /// Whether this node does not claim the slots.
+    /// Whether this node has stopped claiming the slots.
     pub fn is_released(&self) -> bool {
         matches!(self.state, State::Releasing { .. }) || self.may_be_taken()
     }
@@ -80,12 +84,15 @@ impl Export {
     }
 
     fn enter(&mut self, state: State, now: Now) {
-        let (paused_since, job_state) = (self.paused_since(), job_state(state));
+        let paused_since = self.paused_since();
+        let job_state = job_state(state);
         self.state = state;
         if self.status.state != job_state {
             self.status.enter(job_state, now);
         }
-        if let Some(since) = paused_since.filter(|_| self.paused_since().is_none()) {
+        if let Some(since) = paused_since
+            && self.paused_since().is_none()
+        {
             self.status.add_pause(since, now);
         }
     }
@@ -132,18 +139,23 @@ impl Cluster {
         self.poll_exports();
     }
 
-    /// This node became the primary of a shard that has granted slots: it has to learn the outcome.
+    /// Continues a migration whose slots this node's shard has granted, by asking the target's shard for the
+    /// outcome. Requests for the slots wait meanwhile. Serving them could make two owners, and deleting their
+    /// keys could destroy the only copy.
     pub(super) fn resume_grant(&mut self, name: JobId, record: MigrationRecord) {
-        let (myself, now) = (self.my_id(), self.now);
-        // Granted slots are claimed by no node. If the former primary had inherited the grant itself, they
-        // have no owner here.
+        let myself = self.my_id();
+        let now = self.now;
+        // No node claims granted slots. So they have no owner here if the former primary had inherited the
+        // grant itself.
         let is_unsettled = |slot| self.members.owner(slot).is_none_or(|owner| owner == myself);
         if !record.slots.iter().all(is_unsettled) || self.migrations.is_busy_with(&record.slots, None) {
-            // The grant is settled, or was never made.
+            // The grant is settled, or was never made. The former primary may have failed before it had
+            // deleted the keys, which would otherwise stay here for ever.
             return self.delete_granted_keys(name, &record.slots);
         }
         self.members.assign(&record.slots, Some(myself));
-        let (slots, target) = (record.slots, record.peer);
+        let slots = record.slots;
+        let target = record.peer;
         let status = JobStatus::new(name, Operation::Export, slots.clone(), myself, target, now);
         let state = State::Asking { since: now.mono, next: now.mono };
         let export =
@@ -152,11 +164,14 @@ impl Cluster {
         self.durability.save_now();
     }
 
-    /// nodes.conf shows granted slots as migrating slots that this node does not own.
+    /// Finds the grants in a nodes.conf that has just been read. The file shows them as migrating slots that
+    /// this shard does not own.
     pub(crate) fn restore_grants(&mut self) {
-        // A replica keeps the slots that its primary moves key by key. If it were elected without them, it would create anew
-        // the keys that have moved, and MIGRATE would then overwrite the real ones.
-        let (myself, shard_primary) = (self.my_id(), self.members.my_shard_primary());
+        let myself = self.my_id();
+        let shard_primary = self.members.my_shard_primary();
+        // Migrating slots that the shard does own are moves key by key, and stay open also at a replica. If
+        // that were elected without them, clients would create anew the keys that have moved, and MIGRATE
+        // would then overwrite the real ones.
         let granted: Vec<_> = self
             .migrating
             .iter()
@@ -166,6 +181,8 @@ impl Cluster {
         let mut by_target: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
         for (slot, to) in granted {
             self.migrating.remove(&slot);
+            // If the slot has another owner, the grant is settled. And only a primary may ask for the
+            // outcome.
             if self.members.owner(slot).is_none() && self.members.me().is_primary() {
                 by_target.entry(to).or_default().insert(slot);
             }
@@ -178,7 +195,8 @@ impl Cluster {
     }
 
     pub(super) fn export_link_opened(&mut self, name: JobId, link: MigrationLink) {
-        let (myself, now) = (self.my_id(), self.now);
+        let myself = self.my_id();
+        let now = self.now;
         let export = self.migrations.export_mut(name);
         let slots = export.slots.clone();
         match export.state {
@@ -196,6 +214,8 @@ impl Cluster {
         }
     }
 
+    /// Handles the end of the connection. Before GRANT the attempt has simply failed. After it, only the
+    /// target's shard knows the owner, and has to be asked.
     pub(super) fn export_link_lost(&mut self, name: JobId, link: MigrationLink) {
         let now = self.now;
         self.migrations.links.remove(&link);
@@ -203,7 +223,8 @@ impl Cluster {
         let export = self.migrations.export_mut(name);
         export.link = None;
         match export.state {
-            // Such a target closes the connection when it has taken the slots.
+            // Redis and Valkey close the connection when they have taken the slots, so they are asked at
+            // once.
             State::Granted { since } if is_foreign => {
                 export.enter(State::Asking { since, next: now.mono }, now)
             }
@@ -215,6 +236,7 @@ impl Cluster {
         }
     }
 
+    /// Pauses the requests for the slots, so that no write can follow COMPLETE.
     pub(super) fn export_copied(&mut self, name: JobId, link: MigrationLink) {
         let now = self.now;
         let export = self.migrations.export_mut(name);
@@ -225,7 +247,7 @@ impl Cluster {
         }
     }
 
-    /// A message of the target.
+    /// Handles a message of the target.
     pub(super) fn handle_export_reply(
         &mut self,
         name: JobId,
@@ -255,13 +277,14 @@ impl Cluster {
             (State::Granted { .. } | State::Asking { .. }, MigrationMessage::Owned { owner, epoch }) => {
                 self.complete_export(name, owner, epoch);
             }
-            // NOTMINE: the slots stay here. YOURS: the other shard names this shard as the owner, and this
-            // node is its primary.
+            // Both answers are final, so the slots stay here. YOURS comes from a target that holds an earlier
+            // primary of this shard for their owner.
             (State::Asking { .. }, MigrationMessage::NotMine | MigrationMessage::Yours) => {
                 self.close_migration_link(link);
                 self.migrations.export_mut(name).link = None;
                 self.attempt_failed(name, "the target did not take the slots");
             }
+            // Any other answer decides nothing, so the question is repeated.
             (State::Asking { .. }, _) => {
                 self.close_migration_link(link);
                 self.export_link_lost(name, link);
@@ -282,7 +305,7 @@ impl Cluster {
         }
     }
 
-    /// nodes.conf no longer lists the slots as this node's.
+    /// Notes that nodes.conf no longer lists the slots as this node's.
     pub(crate) fn grant_is_durable(&mut self, name: JobId) {
         let Some(export) = self.migrations.exports.get_mut(&name) else { return };
         if let State::Releasing { durable, .. } = &mut export.state {
@@ -291,6 +314,7 @@ impl Cluster {
         }
     }
 
+    /// Notes that the replicas have the record of the grant.
     pub(super) fn export_recorded(&mut self, name: JobId) {
         let Some(export) = self.migrations.exports.get_mut(&name) else { return };
         if let State::Releasing { recorded, .. } = &mut export.state {
@@ -299,25 +323,32 @@ impl Cluster {
         }
     }
 
-    /// Sends GRANT, after which the target decides. If a successor may have replaced this node, the slots are
-    /// not this node's to grant.
+    /// Sends GRANT, after which the target decides. It waits until the release is on disk and at the
+    /// replicas. Otherwise:
+    ///
+    /// 1. A grants the slots. B takes them, and accepts writes.
+    /// 2. A crashes. It restarts, or A1 is elected, without knowing of the grant.
+    /// 3. That node serves the slots with the old keys, and A1's higher epoch even takes them from B.
     fn grant_if_safe(&mut self, name: JobId) {
-        let (now, is_replaced) = (self.now, self.may_have_been_replaced());
+        let now = self.now;
+        let is_replaced = self.may_have_been_replaced();
         let export = self.migrations.export_mut(name);
-        if let (State::Releasing { since, durable: true, recorded: true }, Some(link)) =
-            (export.state, export.link)
-        {
-            if is_replaced {
-                return self.attempt_failed(name, "this node may have been replaced");
-            }
-            export.enter(State::Granted { since }, now);
-            self.send_migration_message(link, MigrationMessage::Grant);
+        let State::Releasing { since, durable: true, recorded: true } = export.state else { return };
+        let Some(link) = export.link else { return };
+        // A successor would have taken these slots with all others, and may accept writes that the target's
+        // copy lacks.
+        if is_replaced {
+            return self.attempt_failed(name, "this node may have been replaced");
         }
+        export.enter(State::Granted { since }, now);
+        self.send_migration_message(link, MigrationMessage::Grant);
     }
 
-    /// The target's shard owns the slots.
+    /// Ends the migration, because `owner` in the target's shard has taken the slots under `epoch`.
     fn complete_export(&mut self, name: JobId, owner: NodeId, epoch: Epoch) {
         let myself = self.my_id();
+        // Slots can only be assigned to another known node. Otherwise the keys stay and the requests go on
+        // waiting, until a claim on the bus shows the owner.
         if self.members.joined(owner).is_none() || owner == myself {
             return;
         }
@@ -334,9 +365,9 @@ impl Cluster {
         self.update_availability();
     }
 
-    /// The grant is settled: deletes the keys of slots that another shard owns. The record stays until all of
-    /// them are deleted, so that a successor of this node would continue. Slots that are already being
-    /// imported again are left out, since their keys belong to the import.
+    /// Deletes the keys of those granted slots that another shard owns now. The record stays until all are
+    /// deleted, so that a successor of this node would continue. Slots that are already being imported again
+    /// are left out, since their keys belong to that import.
     fn delete_granted_keys(&mut self, name: JobId, slots: &SlotSet) {
         let records = self.migrations.records.values().filter(|record| record.kind != RecordKind::Granted);
         let importing: SlotSet = records.flat_map(|record| record.slots.iter()).collect();
@@ -348,7 +379,7 @@ impl Cluster {
         self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots: lost });
     }
 
-    /// The keys of granted slots are deleted.
+    /// Deletes the record of a settled grant, now that its keys are gone.
     pub(super) fn export_keys_deleted(&mut self, name: JobId) {
         let record = self.migrations.records.get(&name);
         let is_settled = record.is_some_and(|record| record.kind == RecordKind::Granted)
@@ -358,8 +389,9 @@ impl Cluster {
         }
     }
 
-    /// The slots stay here, and another attempt follows, unless there was no progress for too long or the target
-    /// is another kind of server.
+    /// Keeps the slots here, and schedules another attempt. The migration fails instead if it has made no
+    /// progress for too long, or if the target is Redis or Valkey, whose protocols have no retry by the
+    /// source.
     fn attempt_failed(&mut self, name: JobId, reason: &str) {
         self.end_attempt(name, reason);
         let export = &self.migrations.exports[&name];
@@ -374,6 +406,8 @@ impl Cluster {
         let now = self.now;
         self.reclaim_slots(name);
         let export = self.migrations.export_mut(name);
+        // Copying counts as progress. Otherwise a copy that takes longer than the timeout would never be
+        // repeated after a broken connection.
         if export.state == State::Copying {
             // The target took keys until now.
             export.last_progress = now.mono;
@@ -385,10 +419,12 @@ impl Cluster {
         self.notice(format!("Slot migration {name}: {reason}"));
     }
 
-    /// Ends an attempt in which nothing was granted, or whose grant is void: this node claims the slots again.
+    /// Ends an attempt in which nothing was granted, or whose grant is void: this node claims the slots
+    /// again.
     fn reclaim_slots(&mut self, name: JobId) {
         let export = self.migrations.export_mut(name);
-        let (was_released, link) = (export.is_released(), export.link.take());
+        let was_released = export.is_released();
+        let link = export.link.take();
         if let Some(link) = link {
             self.close_migration_link(link);
         }
@@ -421,7 +457,8 @@ impl Cluster {
         self.durability.bump_version();
     }
 
-    /// Ends the current attempt, unless the slots may be taken already.
+    /// Ends the current attempt, unless the slots may be taken already. Serving them again then could make
+    /// two owners.
     pub(super) fn abort_attempt(&mut self, name: JobId, reason: &str) {
         if !self.migrations.exports[&name].may_be_taken() {
             self.attempt_failed(name, reason);
@@ -443,9 +480,11 @@ impl Cluster {
     }
 
     fn poll_export(&mut self, name: JobId) {
-        let (myself, now) = (self.my_id(), self.now);
+        let myself = self.my_id();
+        let now = self.now;
         let export = &self.migrations.exports[&name];
-        let (state, may_be_taken) = (export.state, export.may_be_taken());
+        let state = export.state;
+        let may_be_taken = export.may_be_taken();
         let owners: Vec<_> = export.slots.iter().map(|slot| self.members.owner(slot)).collect();
         if may_be_taken && owners.iter().all(|owner| *owner != Some(myself)) {
             // A claim on the cluster bus has shown the new owner.
@@ -453,12 +492,15 @@ impl Cluster {
             self.end_export(name, JobState::Success, "");
             return self.delete_granted_keys(name, &slots);
         }
+        // A successor or an operator has taken some of the slots, so they are not this node's to give.
         if !may_be_taken && owners.iter().any(|owner| *owner != Some(myself)) {
             self.reclaim_slots(name);
             return self.end_export(name, JobState::Failed, "the slots are not this node's any more");
         }
         match state {
             State::Waiting { until } if until <= now.mono => self.start_attempt(name),
+            // Clients wait, so the pause is bounded. That is safe only before GRANT, which is why the later
+            // states have no timeout.
             State::Paused { since } | State::Releasing { since, .. }
                 if now.mono.since(since) >= self.handover_timeout() =>
             {
@@ -476,13 +518,17 @@ impl Cluster {
     fn start_attempt(&mut self, name: JobId) {
         let now = self.now;
         let Export { target, shard, .. } = self.migrations.exports[&name];
+        // The manager has chosen a shard, and not a node. The slots must not follow that node into another
+        // shard, or to one without replicas.
         if shard.is_some() && self.members.get(target).is_some_and(|node| node.shard != shard) {
             return self.end_export(name, JobState::Failed, "the target has left its shard");
         }
         match self.connect_to_shard(target, name) {
             Some((link, primary)) => {
                 let export = self.migrations.export_mut(name);
-                (export.link, export.target, export.status.target) = (Some(link), primary, primary);
+                export.link = Some(link);
+                export.target = primary;
+                export.status.target = primary;
                 export.enter(State::Connecting, now);
             }
             None => self.attempt_failed(name, "the target's shard has no primary that works"),
@@ -495,7 +541,10 @@ impl Cluster {
         let connection = self.connect_to_shard(target, name);
         let export = self.migrations.export_mut(name);
         match connection {
-            Some((link, primary)) => (export.link, export.target) = (Some(link), primary),
+            Some((link, primary)) => {
+                export.link = Some(link);
+                export.target = primary;
+            }
             None => {
                 let State::Asking { since, .. } = export.state else { return };
                 export.enter(State::Asking { since, next: now.mono + RETRY_DELAY }, now);

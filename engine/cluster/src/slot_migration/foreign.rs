@@ -1,5 +1,5 @@
-//! Migrations whose other end is a node of Redis or Valkey. The server translates their protocols into the messages of
-//! `protocol`, so the states are the same. The differences are who begins, and who tries again:
+//! Migrations whose other end is a node of Redis or Valkey. The server translates their protocols into the
+//! messages of `protocol`, so the states are the same. The differences are who begins, and who tries again:
 //!
 //! | other end | connects | after a failure |
 //! | --- | --- | --- |
@@ -26,7 +26,8 @@ pub enum MigrationProtocol {
 }
 
 impl Cluster {
-    /// A target wants slots over its own connection. Its ACCEPTED has to follow.
+    /// Begins an export over a connection that the target has opened, as Redis does. The server has to report
+    /// the target's ACCEPTED next.
     pub fn export_over(
         &mut self,
         link: MigrationLink,
@@ -47,7 +48,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The connection has ended for this reason. `is_final`: another attempt would fail, too.
+    /// Reports that the connection has ended for this reason. `is_final` says that another attempt would fail
+    /// too.
     pub fn migration_failed(&mut self, link: MigrationLink, reason: &str, is_final: bool, now: Now) {
         self.now = now;
         match self.migrations.job_of(link) {

@@ -10,13 +10,15 @@ use crate::durability::Deferred;
 use crate::slots::SlotSet;
 use crate::{JobId, ManagementOptions, NodeId};
 
+/// A migration at its target.
 pub(crate) struct Import {
     pub slots: SlotSet,
     /// The primary that gives the slots, as far as this node knows.
     pub source: NodeId,
     pub link: Option<MigrationLink>,
     pub status: JobStatus,
-    /// Whether an operator ordered the migration at this node. Then this node requests it again after a failure.
+    /// Whether an operator ordered the migration at this node. Then this node requests it again after a
+    /// failure.
     pub ordered_here: bool,
     pub(super) state: State,
     /// Whether the record that announces the copy has yet to be secured.
@@ -28,33 +30,29 @@ pub(crate) struct Import {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
     /// This node has to ask the source for the slots.
-    Requesting {
-        next: Mono,
-    },
+    Requesting { next: Mono },
     /// The source has accepted, and is going to connect.
-    AwaitingSource {
-        until: Mono,
-    },
+    AwaitingSource { until: Mono },
     /// Keys that this node has of the slots are being deleted.
-    DeletingKeys {
-        then: AfterDeletion,
-    },
-    /// No such keys are left. The source may begin when the record of the import is secured. The first time, that can take
-    /// as long as a snapshot, which must not happen later, while requests are paused.
+    DeletingKeys { then: AfterDeletion },
+    /// The old keys are gone, and the source may begin once the record of the import is secured. Securing can
+    /// take as long as a snapshot the first time. It is done now so that it is quick later, while requests
+    /// are paused.
     Preparing,
+    /// The source sends keys and writes.
     Receiving,
     /// The copy is complete, and has to be secured with the record that says so.
     Recording,
+    /// READY has been sent, and this node waits for GRANT.
     Ready,
     /// The slots are taken once nodes.conf is on disk.
     Claiming,
-    /// The copy is complete, and the slots may have been granted to the former primary of this shard; or this
-    /// node may have been replaced itself. It asks the source's shard.
-    Asking {
-        next: Mono,
-    },
+    /// This node has a complete copy, and asks the source's shard whether the slots were granted. Either it
+    /// has replaced the primary that was ready, or it may have been replaced itself when GRANT came.
+    Asking { next: Mono },
 }
 
+/// What follows when the keys of the slots have been deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum AfterDeletion {
     Receive,
@@ -122,15 +120,18 @@ impl Cluster {
         self.durability.bump_version();
     }
 
-    /// This node became the primary of a shard that was importing slots: it has to finish or delete the copy.
+    /// Continues an import of this node's shard from its record. An incomplete copy is deleted. A complete
+    /// one may have been granted, so the source's shard is asked.
     pub(super) fn resume_import(&mut self, name: JobId, record: MigrationRecord) {
         let now = self.now;
+        // The slots were taken, and only the end of the record is missing.
         if self.members.common_owner(&record.slots) == Some(self.my_id()) {
             return self.push_migration_order(MigrationOrder::Record { job: name, record: None });
         }
         let MigrationRecord { mut kind, peer, mut slots } = record;
-        // The record may be outdated: the end of an import by Redis or Valkey is not in the append-only file, and a loss of
-        // power can take the end of any. Slots that are this node's by now must not be deleted with the copy.
+        // The record may be outdated: the end of an import by Redis or Valkey is not in the append-only file,
+        // and a loss of power can take the end of any. Slots that are this node's by now must not be deleted
+        // with the copy.
         let count = slots.len();
         slots.subtract(&self.members.me().slots);
         if slots.len() < count {
@@ -147,7 +148,7 @@ impl Cluster {
         }
     }
 
-    /// ESTABLISH: a source has connected.
+    /// Handles ESTABLISH, with which a source begins an attempt.
     pub(super) fn import_established(
         &mut self,
         link: MigrationLink,
@@ -155,7 +156,8 @@ impl Cluster {
         source: NodeId,
         slots: SlotSet,
     ) {
-        // A source has one migration for a slot. So another one, for which this node waits or asks, will not begin.
+        // A source has one migration for a slot, so another one that this node has requested will not begin.
+        // If that stayed, each end would refuse the other's migration until a timeout.
         let given_up = self.migrations.imports.iter().filter(|(other, import)| {
             **other != name
                 && import.source == source
@@ -173,17 +175,22 @@ impl Cluster {
             self.insert_import(name, slots.clone(), source, State::Receiving);
         }
         let import = self.migrations.import_mut(name);
-        (import.source, import.status.source, import.status.heard) = (source, source, now);
+        import.source = source;
+        import.status.source = source;
+        import.status.heard = now;
         import.slots = slots.clone();
         import.awaits_record = true;
         import.enter(State::DeletingKeys { then: AfterDeletion::Receive }, now);
         let previous = import.link.replace(link);
+        // Writes that still arrive on the connection of an earlier attempt must not mix with the new copy.
         if let Some(previous) = previous.filter(|previous| *previous != link) {
             self.close_migration_link(previous);
         }
         self.migrations.links.insert(link, Some(name));
         let record = MigrationRecord { kind: RecordKind::Importing, peer: source, slots: slots.clone() };
         self.push_migration_order(MigrationOrder::Record { job: name, record: Some(record) });
+        // Keys may be left from an earlier attempt or ownership. One that the source has deleted since would
+        // come back to life.
         self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots });
         self.durability.bump_version();
     }
@@ -195,22 +202,28 @@ impl Cluster {
             return Some("I am no primary");
         }
         // The source may not know yet that this node has left the shard that was to get the slots.
-        if import.is_none() && self.awaits_work() {
+        if import.is_none() && self.is_spare() {
             return Some("I belong to no shard");
         }
         if self.members.joined(source).is_none() {
             return Some("I don't know the source");
         }
+        // The source may have been replaced, so that its keys are outdated. Or the slots may be this node's
+        // own, whose keys an import would delete first.
         if self.members.common_owner(slots) != Some(source) {
             return Some("The slots are not the source's, as I see it");
         }
+        // A copy that may have been granted must not be deleted for a new attempt.
         if import.is_some_and(|import| import.pauses_requests() || import.slots != *slots) {
             return Some("That migration is at another point");
         }
         if self.has_replica_out_of_step() {
             return Some("A replica of mine is out of step");
         }
-        self.migrations.is_busy_with(slots, Some(name)).then_some("Another migration has some of these slots")
+        if self.migrations.is_busy_with(slots, Some(name)) {
+            return Some("Another migration has some of these slots");
+        }
+        None
     }
 
     pub(super) fn import_keys_deleted(&mut self, name: JobId) {
@@ -234,11 +247,15 @@ impl Cluster {
         }
     }
 
-    /// Lets the source begin, if the old keys are gone and the record is secured. These may happen in either order.
+    /// Lets the source begin, if the old keys are gone and the record is secured. These may happen in either
+    /// order.
     fn accept_if_prepared(&mut self, name: JobId) {
         let now = self.now;
         let import = self.migrations.import_mut(name);
-        if let (State::Preparing, Some(link), false) = (import.state, import.link, import.awaits_record) {
+        if import.state == State::Preparing
+            && let Some(link) = import.link
+            && !import.awaits_record
+        {
             import.enter(State::Receiving, now);
             self.send_migration_message(link, MigrationMessage::Accepted);
         }
@@ -252,18 +269,22 @@ impl Cluster {
             let message = import.status.message.clone();
             return self.end_import(name, JobState::Failed, &message);
         }
-        let (now, timeout) = (self.now, self.options.progress_timeout());
+        let now = self.now;
+        let timeout = self.options.progress_timeout();
         let import = self.migrations.import_mut(name);
         // The source was connected until now.
         import.last_progress = now.mono;
-        let state = match import.ordered_here {
-            true => State::Requesting { next: now.mono + RETRY_DELAY },
-            false => State::AwaitingSource { until: now.mono + timeout },
+        let state = if import.ordered_here {
+            State::Requesting { next: now.mono + RETRY_DELAY }
+        } else {
+            State::AwaitingSource { until: now.mono + timeout }
         };
         import.enter(state, now);
         self.durability.bump_version();
     }
 
+    /// Handles COMPLETE: the copy is whole. The record that says so has to be secured before READY, so that a
+    /// successor of this node would keep the copy.
     pub(super) fn import_complete(&mut self, link: MigrationLink) {
         let now = self.now;
         let Some(name) = self.import_in_state(link, State::Receiving) else { return };
@@ -274,12 +295,15 @@ impl Cluster {
         self.push_migration_order(MigrationOrder::Record { job: name, record: Some(record) });
     }
 
+    /// Goes on with an import whose latest record is secured.
     pub(super) fn import_recorded(&mut self, name: JobId) {
         let now = self.now;
         let lacks_replica = self.has_replica_out_of_step();
         let Some(import) = self.migrations.imports.get_mut(&name) else { return };
         import.awaits_record = false;
-        if let (State::Recording, Some(link)) = (import.state, import.link) {
+        if import.state == State::Recording
+            && let Some(link) = import.link
+        {
             if lacks_replica {
                 return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
             }
@@ -289,8 +313,8 @@ impl Cluster {
         self.accept_if_prepared(name);
     }
 
-    /// This node cannot make the copy durable. The source keeps the slots, and learns why. It then closes the
-    /// connection, which drops the copy; if this node closed it, the reason would not arrive.
+    /// Reports that the copy cannot be made durable. The source is told why, keeps the slots, and closes the
+    /// connection, which drops the copy. If this node closed it, the reason would not arrive.
     pub fn migration_not_secured(&mut self, name: JobId, cause: &str, now: Now) {
         self.now = now;
         let is_waiting = |import: &&Import| {
@@ -309,8 +333,11 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// Whether a replica that may be elected has not got the imported keys. The source deletes its own, so
-    /// they would be lost.
+    /// Whether a replica that may be elected is not online, and so does not get the imported keys. No slots
+    /// are taken then. Otherwise:
+    ///
+    /// 1. B takes the slots while its replica B1 is disconnected, and A deletes their keys.
+    /// 2. B fails. B1 is elected, and serves the slots without any keys.
     fn has_replica_out_of_step(&self) -> bool {
         let may_be_elected =
             |node: &&crate::Member| node.has_joined() && !node.is_failed() && !node.no_failover;
@@ -333,10 +360,12 @@ impl Cluster {
         found
     }
 
-    /// Takes the slots; they are served and announced once that is on disk. If a successor may have replaced
-    /// this node, the slots may be the successor's, so this node first asks the source's shard.
+    /// Takes the granted slots under a new epoch. They are served and announced once that is on disk.
     pub(super) fn claim_slots(&mut self, name: JobId) {
-        let (myself, now) = (self.my_id(), self.now);
+        let myself = self.my_id();
+        let now = self.now;
+        // A new epoch would take this shard's other slots back from a successor. So the copy is kept, and the
+        // decision is put off by asking the source's shard again.
         if self.may_have_been_replaced() {
             let import = self.migrations.import_mut(name);
             import.enter(State::Asking { next: now.mono + RETRY_DELAY }, now);
@@ -353,14 +382,16 @@ impl Cluster {
         self.durability.defer(Deferred::SlotsTaken(name));
     }
 
-    /// nodes.conf lists the slots as this node's.
+    /// Answers OWNED, now that nodes.conf lists the slots as this node's. The source deletes its keys on that
+    /// answer, so a crash must no longer undo the claim.
     pub(crate) fn claim_is_durable(&mut self, name: JobId) {
         let Some(import) = self.migrations.imports.get(&name) else { return };
         if import.state != State::Claiming {
             return;
         }
         if let Some(link) = import.link {
-            let (owner, epoch) = (self.my_id(), self.members.me().config_epoch);
+            let owner = self.my_id();
+            let epoch = self.members.me().config_epoch;
             self.send_migration_message(link, MigrationMessage::Owned { owner, epoch });
         }
         self.migrations.import_mut(name).link = None;
@@ -382,6 +413,8 @@ impl Cluster {
                 import.state = State::DeletingKeys { then: AfterDeletion::Retry };
             }
             State::DeletingKeys { .. } => {}
+            // The copy can go even if a GRANT was lost with the connection. The source deletes nothing before
+            // OWNED, and will be told NOTMINE when it asks.
             State::Preparing | State::Receiving | State::Recording | State::Ready => {
                 self.drop_copy(name, AfterDeletion::Retry, "the connection to the source is lost");
             }
@@ -394,15 +427,18 @@ impl Cluster {
         let import = self.migrations.import_mut(name);
         import.status.message = reason.to_owned();
         import.status.retries += 1;
-        let (had_keys, slots, link) = (import.has_keys(), import.slots.clone(), import.link.take());
+        let had_keys = import.has_keys();
+        let slots = import.slots.clone();
+        let link = import.link.take();
         import.enter(State::DeletingKeys { then }, now);
         if let Some(link) = link {
             self.close_migration_link(link);
         }
         self.notice(format!("Slot migration {name}: {reason}"));
-        match had_keys {
-            true => self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots }),
-            false => self.import_keys_deleted(name),
+        if had_keys {
+            self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots })
+        } else {
+            self.import_keys_deleted(name)
         }
     }
 
@@ -428,7 +464,7 @@ impl Cluster {
         self.durability.bump_version();
     }
 
-    /// The connection to the source is open: sends REQUEST or OUTCOME.
+    /// Sends REQUEST or OUTCOME on the connection that this node has opened to the source.
     pub(super) fn import_link_opened(&mut self, name: JobId, link: MigrationLink) {
         let myself = self.my_id();
         let import = &self.migrations.imports[&name];
@@ -443,13 +479,15 @@ impl Cluster {
         }
     }
 
+    /// Handles the source's answer to REQUEST or OUTCOME, which ends that connection.
     pub(super) fn handle_import_reply(
         &mut self,
         name: JobId,
         link: MigrationLink,
         message: MigrationMessage,
     ) {
-        let (now, timeout) = (self.now, self.options.progress_timeout());
+        let now = self.now;
+        let timeout = self.options.progress_timeout();
         self.close_migration_link(link);
         let import = self.migrations.import_mut(name);
         import.link = None;
@@ -502,6 +540,8 @@ impl Cluster {
             State::Requesting { next } | State::Asking { next }
                 if next <= now.mono && import.link.is_none() =>
             {
+                // A request goes to whoever owns the slots now. The question for the outcome has to go to the
+                // shard that may have granted them.
                 let source = new_owner.filter(|_| matches!(import.state, State::Requesting { .. }));
                 self.connect_to_source(name, source.unwrap_or(import.source));
             }
@@ -515,7 +555,9 @@ impl Cluster {
         let import = self.migrations.import_mut(name);
         match (connection, import.state) {
             (Some((link, primary)), _) => {
-                (import.link, import.source, import.status.source) = (Some(link), primary, primary);
+                import.link = Some(link);
+                import.source = primary;
+                import.status.source = primary;
             }
             (None, State::Requesting { .. }) => {
                 import.enter(State::Requesting { next: now.mono + RETRY_DELAY }, now);
@@ -524,8 +566,9 @@ impl Cluster {
         }
     }
 
-    /// Whether the manager has yet to give this node a shard. Slots that it took would have a single copy.
-    fn awaits_work(&self) -> bool {
+    /// Whether this node is a spare that the manager has yet to put into a shard. Slots that it took would
+    /// have a single copy.
+    fn is_spare(&self) -> bool {
         let me = self.members.me();
         let is_alone = self.group.is_none() && self.members.replicas_of(me.id).next().is_none();
         let wants_copies = |policy: &ManagementOptions| policy.replicas > 0 && !policy.is_paused;

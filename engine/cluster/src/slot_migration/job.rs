@@ -25,13 +25,14 @@ pub enum MigrationOrder {
     Close { link: MigrationLink },
     /// Send the message after everything that was sent before on that link.
     Send { link: MigrationLink, message: MigrationMessage },
-    /// Send all keys of the slots, then each write to them; call `migration_copied` when few writes are waiting.
+    /// Send all keys of the slots, then each write to them; call `migration_copied` when few writes are
+    /// waiting.
     CopyKeys { link: MigrationLink, slots: SlotSet },
     /// Delete the keys of these slots, then call `migration_keys_deleted`.
     DeleteKeys { job: JobId, slots: SlotSet },
     /// Write the record into the replication stream; `None` deletes it. Call `migration_recorded` when the
-    /// replicas that are online have acknowledged it. The records of an import also have to be secured first, with all
-    /// that precedes them; if that is impossible, call `migration_not_secured`.
+    /// replicas that are online have acknowledged it. The records of an import also have to be secured first,
+    /// with all that precedes them; if that is impossible, call `migration_not_secured`.
     Record { job: JobId, record: Option<MigrationRecord> },
 }
 
@@ -55,7 +56,7 @@ pub enum RecordKind {
     Granted,
 }
 
-/// A migration by this node's side in it.
+/// A migration, and whether this node is its source or its target.
 pub(super) enum Job {
     Export(JobId),
     Import(JobId),
@@ -122,7 +123,7 @@ pub struct JobStatus {
     pub message: String,
     /// How many attempts have failed.
     pub retries: u64,
-    /// How long requests were paused for it.
+    /// How long requests were paused for the migration.
     pub paused_ms: u64,
 }
 

@@ -15,8 +15,13 @@
 //!   redirects clients to the target; deletes the keys, then the record
 //! ```
 //!
-//! *Secured* means that the target and its replicas would still have it after a loss of power. Without that, the
-//! slots could change hands while the only saved copy of their keys is at the source, which deletes it.
+//! The **source** exports the slots, and the **target** imports them. A **record** is an entry of a shard's
+//! replication stream that says how far a migration has come, so that a replica that takes over can continue
+//! it. In the examples, A is the source and B the target.
+//!
+//! **Secured** means that the target and its replicas would still have it after a loss of power. Without
+//! that, the slots could change hands while the only saved copy of their keys is at the source, which deletes
+//! it.
 //!
 //! Until GRANT the source decides alone: after any error it keeps the slots, and the target deletes its copy.
 //! After GRANT only the target's shard knows whether it took them. If the connection breaks then, the source,
@@ -74,8 +79,10 @@ pub struct SlotMigrations {
     imports: BTreeMap<JobId, Import>,
     /// The records in this shard's replication stream, for the case that this node becomes its primary.
     records: BTreeMap<JobId, MigrationRecord>,
-    /// The primary has taken slots since the last election. The end of its record can overtake the news of its epoch.
+    /// Whether the primary has been about to take slots since this node's last election. It may then have
+    /// taken a new epoch, and the stream can delete the record before the bus brings that epoch.
     pub has_seen_taking: bool,
+    /// The open connections, each with its migration once that is known.
     links: BTreeMap<MigrationLink, Option<JobId>>,
     last_link: u64,
     history: History,
@@ -84,11 +91,12 @@ pub struct SlotMigrations {
 impl Cluster {
     // --- Reports of the server ---
 
-    /// A source or target has connected to this node.
+    /// Reports that a source or a target has connected to this node.
     pub fn migration_accepted(&mut self) -> MigrationLink {
         self.migrations.add_link(None)
     }
 
+    /// Reports that the connection of a [`MigrationOrder::Connect`] is open.
     pub fn migration_opened(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
         match self.migrations.job_of(link) {
@@ -99,6 +107,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Reports that a connection has ended, or could not be opened.
     pub fn migration_closed(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
         match self.migrations.job_of(link) {
@@ -110,6 +119,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Handles a message from the other end of a migration.
     pub fn migration_message(&mut self, link: MigrationLink, message: MigrationMessage, now: Now) {
         self.now = now;
         match message {
@@ -118,6 +128,8 @@ impl Cluster {
             }
             MigrationMessage::Complete => self.import_complete(link),
             MigrationMessage::Grant => {
+                // A GRANT counts only on the connection on which this node has said READY. After anything
+                // else it may have deleted its copy, or told the source that it does not take the slots.
                 if let Some(name) = self.import_in_state(link, import::State::Ready) {
                     self.claim_slots(name);
                 }
@@ -135,7 +147,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// All keys were sent, and few writes are still waiting to be sent.
+    /// Reports that all keys have been sent, and that only few writes still wait to be sent.
     pub fn migration_copied(&mut self, link: MigrationLink, now: Now) {
         self.now = now;
         if let Some(Job::Export(name)) = self.migrations.job_of(link) {
@@ -144,6 +156,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Reports that a [`MigrationOrder::DeleteKeys`] is done.
     pub fn migration_keys_deleted(&mut self, job: JobId, now: Now) {
         self.now = now;
         self.import_keys_deleted(job);
@@ -151,6 +164,7 @@ impl Cluster {
         self.save_if_due(false);
     }
 
+    /// Reports that a [`MigrationOrder::Record`] is done.
     pub fn migration_recorded(&mut self, job: JobId, now: Now) {
         self.now = now;
         self.export_recorded(job);
@@ -158,7 +172,8 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// The whole dataset was deleted or replaced, so what was copied does not match it.
+    /// Reports that the whole dataset was deleted or replaced. What has been copied no longer matches the
+    /// source, so the attempts begin again.
     pub fn dataset_replaced(&mut self, now: Now) {
         self.now = now;
         self.restart_exports("the dataset was replaced");
@@ -168,7 +183,8 @@ impl Cluster {
 
     /// Sets the records of this shard's replication stream. To call whenever they change.
     pub fn set_migration_records(&mut self, records: BTreeMap<JobId, MigrationRecord>) {
-        // A slot in an atomic migration had an owner before: an earlier SETSLOT is settled.
+        // A slot in an atomic migration has a settled owner. An earlier SETSLOT must not be applied to it
+        // after a failover.
         let is_moving = |slot: &crate::Slot| records.values().any(|record| record.slots.contains(*slot));
         self.unconfirmed_owners.retain(|slot, _| !is_moving(slot));
         self.migrations.has_seen_taking |= self.migrations.is_about_to_take_slots();
@@ -176,7 +192,7 @@ impl Cluster {
         self.durability.bump_version();
     }
 
-    /// The dataset is loaded, and this node has the role that nodes.conf says.
+    /// Reports that the dataset is loaded, with its records. A primary continues their migrations.
     pub fn dataset_loaded(&mut self, now: Now) {
         self.now = now;
         if self.members.me().is_primary() {
@@ -206,7 +222,7 @@ impl Cluster {
         slots
     }
 
-    /// This node became a primary, or restarted as one: continues the migrations of the records.
+    /// Continues the migrations of the records, because this node has become a primary or restarted as one.
     pub(crate) fn resume_slot_migrations(&mut self) {
         for (job, record) in self.migrations.records.clone() {
             match record.kind {
@@ -216,16 +232,21 @@ impl Cluster {
         }
     }
 
-    /// This node became a replica: its primary continues the migrations.
+    /// Ends all migrations here, because this node has become a replica. The records stay, and its primary
+    /// continues from them.
     pub(crate) fn abandon_slot_migrations(&mut self) {
         let links: Vec<MigrationLink> = self.migrations.links.keys().copied().collect();
-        links.into_iter().for_each(|link| self.close_migration_link(link));
+        for link in links {
+            self.close_migration_link(link);
+        }
         for name in self.migrations.exports.keys().copied().collect::<Vec<_>>() {
             let export = &self.migrations.exports[&name];
-            // A primary that has given its last slots away follows their new owner.
-            match export.may_be_taken() && self.members.common_owner(&export.slots) == Some(export.target) {
-                true => self.end_export(name, JobState::Success, ""),
-                false => self.end_export(name, JobState::Failed, "this node is no primary any more"),
+            // A primary that has given its last slots away follows their new owner. Its migration has then
+            // succeeded.
+            if export.may_be_taken() && self.members.common_owner(&export.slots) == Some(export.target) {
+                self.end_export(name, JobState::Success, "")
+            } else {
+                self.end_export(name, JobState::Failed, "this node is no primary any more")
             }
         }
         for name in self.migrations.imports.keys().copied().collect::<Vec<_>>() {
@@ -251,7 +272,8 @@ impl Cluster {
     fn connect_to_shard(&mut self, node: NodeId, job: JobId) -> Option<(MigrationLink, NodeId)> {
         let primary = self.members.shard_primary_of(node)?;
         let node = self.members.get(primary).filter(|node| !node.host.is_empty())?;
-        let (host, port) = (node.host.clone(), node.ports.client);
+        let host = node.host.clone();
+        let port = node.ports.client;
         let link = self.migrations.add_link(Some(job));
         self.push_migration_order(MigrationOrder::Connect { link, node: primary, host, port });
         Some((link, primary))
@@ -271,8 +293,8 @@ impl Options {
 }
 
 impl SlotMigrations {
-    /// At a replica: whether its primary has a complete copy of some slots, and takes them as soon as they
-    /// are granted.
+    /// Whether this replica's primary has a complete copy of some slots, and takes them as soon as they are
+    /// granted.
     pub fn is_about_to_take_slots(&self) -> bool {
         self.records.values().any(|record| record.kind == RecordKind::Taking)
     }
@@ -299,7 +321,8 @@ impl SlotMigrations {
         import.map(|_| Job::Import(name))
     }
 
-    /// Whether a migration other than `but` has some of these slots.
+    /// Whether a migration other than `but` has some of these slots. A slot is in one migration at a time, or
+    /// two targets could both be granted it.
     fn is_busy_with(&self, slots: &SlotSet, but: Option<JobId>) -> bool {
         let (exports, imports) = self.jobs_for_slots(slots);
         exports.into_iter().chain(imports).any(|job| Some(job) != but)
@@ -327,8 +350,9 @@ impl SlotMigrations {
         grants.flat_map(|record| record.slots.iter())
     }
 
-    /// Whether a record leaves open that its slots end up at this node's shard. A primary that has died leaves other records
-    /// behind, too.
+    /// Whether the slots of a record may still end up at this node's shard, so that its copy of their keys
+    /// may be needed. A primary that has died also leaves records that are settled, and these must not keep
+    /// its replica from being drained.
     pub(crate) fn may_get_recorded_slots(&self, members: &Members) -> bool {
         self.records.values().any(|record| match record.kind {
             RecordKind::Importing => false,
@@ -372,6 +396,7 @@ impl SlotMigrations {
         self.imports.get_mut(&name).expect("the caller has looked it up")
     }
 
+    /// The exports and the imports that have any of these slots.
     fn jobs_for_slots(&self, slots: &SlotSet) -> (Vec<JobId>, Vec<JobId>) {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
         let exports = self.exports.iter().filter(|(_, export)| overlaps(&export.slots));

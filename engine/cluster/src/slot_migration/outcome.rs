@@ -1,5 +1,11 @@
-//! Answers to OUTCOME: after the connection broke, the other shard asks what became of granted slots. The
-//! answer is final for this shard.
+//! Answers to OUTCOME: after the connection broke or a primary was replaced, one shard asks the other what
+//! became of slots that may have been granted.
+//!
+//! The asking shard acts on the answer, so the answer has to stay true. Before it says that nothing has
+//! happened, a node therefore ends its own attempt. Otherwise:
+//!
+//! 1. A's GRANT is delayed, and A asks. B answers NOTMINE, and A accepts writes again.
+//! 2. The GRANT arrives. B takes the slots with a copy that lacks those writes.
 
 use super::import::{AfterDeletion, State};
 use super::{MigrationLink, MigrationMessage};
@@ -9,20 +15,25 @@ use crate::slots::SlotSet;
 
 impl Cluster {
     pub(super) fn answer_outcome(&mut self, link: MigrationLink, asker: NodeId, slots: &SlotSet) {
-        let answer = match self.members.me().is_primary() {
-            true => self.outcome_of(asker, slots),
-            false => MigrationMessage::Refused("ERR I am no primary".to_owned()),
+        // A replica cannot give a final answer, because its primary may still decide otherwise.
+        let answer = if self.members.me().is_primary() {
+            self.outcome_of(asker, slots)
+        } else {
+            MigrationMessage::Refused("ERR I am no primary".to_owned())
         };
         self.send_migration_message(link, answer);
     }
 
+    /// Decides the fate of the slots, and returns the answer.
     fn outcome_of(&mut self, asker: NodeId, slots: &SlotSet) -> MigrationMessage {
         let (exports, imports) = self.migrations.jobs_for_slots(slots);
         for job in imports {
             let import = &self.migrations.imports[&job];
             match import.state {
+                // The claim is not on disk yet, so neither OWNED nor NOTMINE would be sure to hold.
                 State::Claiming => return try_again(),
-                // The asking shard has granted the slots, or it would not ask.
+                // Both shards ask. The source's shard does so only after it has granted the slots, which
+                // answers this node's own question.
                 State::Asking { .. } if self.members.same_shard(import.source, asker) => {
                     self.claim_slots(job);
                     return try_again();
@@ -40,10 +51,12 @@ impl Cluster {
         }
         for job in exports {
             let export = &self.migrations.exports[&job];
+            // The grant stands, but only for the target's shard.
             if export.may_be_taken() {
-                return match self.members.same_shard(export.target, asker) {
-                    true => MigrationMessage::Yours,
-                    false => try_again(),
+                return if self.members.same_shard(export.target, asker) {
+                    MigrationMessage::Yours
+                } else {
+                    try_again()
                 };
             }
             self.abort_attempt(job, "the target has asked, and nothing was granted");

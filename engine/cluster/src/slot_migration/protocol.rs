@@ -8,7 +8,7 @@ const REASON_CHARACTERS_MAX: usize = 200;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MigrationMessage {
-    // From the source.
+    /// The source begins an attempt.
     Establish {
         job: JobId,
         source: NodeId,
@@ -16,20 +16,22 @@ pub enum MigrationMessage {
     },
     /// All keys and writes of the slots have been sent.
     Complete,
+    /// The source no longer claims the slots, and the target may take them.
     Grant,
-    // From a target whose operator ordered an import.
+    /// A target whose operator has ordered an import asks the source to begin.
     Request {
         job: JobId,
         target: NodeId,
         slots: SlotSet,
     },
-    /// From either end, after the connection broke at the wrong moment: what became of these slots?
+    /// Either end asks what has become of slots that may have been granted.
     Outcome {
         asker: NodeId,
         slots: SlotSet,
     },
-    // Replies.
+    /// The reply to ESTABLISH or REQUEST: the migration may go on.
     Accepted,
+    /// The reply to COMPLETE: the target has secured its copy.
     Ready,
     /// The owner of the slots and its epoch.
     Owned {
@@ -44,7 +46,7 @@ pub enum MigrationMessage {
 }
 
 impl MigrationMessage {
-    /// The arguments of `CLUSTER SYNCSLOTS`; of a reply, the words of its line.
+    /// Encodes a request as the arguments of `CLUSTER SYNCSLOTS`, and a reply as the words of its line.
     pub fn to_args(&self) -> Vec<String> {
         let with_slots = |head: Vec<String>, slots: &SlotSet| {
             let ranges = slots.ranges().iter();

@@ -14,10 +14,12 @@ use crate::wire::{Body, Header};
 use crate::{Epoch, NodeId};
 
 impl Cluster {
+    /// Applies the claim in a primary's header.
     pub(crate) fn apply_claims(&mut self, header: &Header) {
         let sender = header.sender;
         self.members.record_claims(sender, &header.slots);
         let node = self.members.known(sender);
+        // This is the usual case, and most messages end here.
         if node.slots == header.slots {
             return;
         }
@@ -30,6 +32,8 @@ impl Cluster {
     pub(crate) fn assign_claimed_slots(&mut self, sender: NodeId, epoch: Epoch, slots: &SlotSet) {
         let myself = self.my_id();
         self.keep_taken_slots(sender, epoch, slots);
+        // A primary that has been replaced gets no slots, not even free ones: it is about to become a
+        // replica.
         if self.members.was_replaced(sender, epoch) {
             return self.take_claims_of_predecessor(sender, epoch, slots);
         }
@@ -50,7 +54,8 @@ impl Cluster {
         }
         self.members.assign(&taken, Some(sender));
         self.durability.save_now();
-        // If a successor has replaced this node, slots that this node took since then belong to the successor.
+        // A shard's nodes follow a new primary when their own has lost its last slot. A replaced primary does
+        // so even if it still has some: it took those without knowing of its successor, to which they belong.
         let is_replaced = self.members.was_replaced(myself, self.members.me().config_epoch);
         let is_without_slots =
             had_slots && self.members.get(shard_primary).is_none_or(|node| node.slots.is_empty());
@@ -60,17 +65,24 @@ impl Cluster {
             && sender != myself
             && self.succeeds_my_shard(sender, lost_by_shard)
         {
+            // The last slot may have gone to another shard while a successor has the rest. Following the
+            // sender would leave that successor without replicas.
             let successor = self.members.shard_successor(shard_primary).unwrap_or(sender);
             self.notice(format!("Configuration change detected. I follow {successor} from now on"));
             self.follow(successor);
         } else if !lost.is_empty() && !self.is_forgotten() {
+            // This node stays a primary, so it deletes the keys itself. A forgotten node does not, because it
+            // first sets its whole dataset aside.
             self.push(Event::SlotsLost(lost));
         }
         self.update_availability();
     }
 
-    /// The sender was replaced by this node, did not know it, and took further slots. Their former owners no
-    /// longer claim them, and no other node would, so this node takes them.
+    /// Takes over the slots that this node's predecessor has acquired after it was replaced. Otherwise:
+    ///
+    /// 1. A1 replaces A. A does not know that yet, and takes a slot from B.
+    /// 2. B stops claiming the slot. A hears of A1, and becomes its replica.
+    /// 3. No node claims the slot any more.
     fn take_claims_of_predecessor(&mut self, sender: NodeId, epoch: Epoch, slots: &SlotSet) {
         let me = self.members.me();
         let theirs = self.members.get(sender).and_then(|node| node.shard);
@@ -89,7 +101,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the node that took the last slots of this shard is its new primary.
+    /// Whether this node should follow the node that took its shard's last slots. With replica migration it
+    /// follows any such node, so that it stays of use. Without, it follows only a successor within its shard.
     fn succeeds_my_shard(&self, sender: NodeId, lost_by_shard: usize) -> bool {
         if self.options.allow_replica_migration {
             return true;
@@ -103,8 +116,7 @@ impl Cluster {
         }
     }
 
-    /// A member has announced its shard. It may be this node's shard, whose slots the member took before.
-    /// `is_first`: its shard was unknown until now.
+    /// Handles the news of a member's shard. `is_first` says that its shard was unknown until now.
     pub(crate) fn handle_shard_id(&mut self, sender: NodeId, is_first: bool) {
         let shard_primary = self.members.my_shard_primary();
         let Some(node) = self.members.get(sender) else { return };
@@ -114,6 +126,9 @@ impl Cluster {
             self.members.me_mut().shard = node.shard;
             return;
         }
+        // The sender may have taken this shard's slots before its shard was known, so that
+        // `succeeds_my_shard` refused. Without following it now, this node would stay without slots and
+        // without a primary.
         let same_shard = node.shard.is_some() && node.shard == self.members.me().shard;
         let replaced = node.is_voter() && sender != shard_primary && sender != self.my_id();
         let is_without_slots = self.members.get(shard_primary).is_none_or(|node| node.slots.is_empty());
@@ -124,8 +139,9 @@ impl Cluster {
         }
     }
 
-    /// Sends an UPDATE if the header claims slots of an owner with a newer epoch. One owner per message: the
-    /// next message of the sender gets the next one.
+    /// Sends an UPDATE if the header claims slots whose owner has a newer epoch. The sender may not hear that
+    /// owner, and would go on accepting writes for them. An UPDATE names one owner, and the sender's next
+    /// message gets the next one.
     fn correct_outdated_claims(&mut self, header: &Header) {
         let sender = self.members.known(header.sender);
         let mut refused = header.slots.clone();
@@ -140,31 +156,38 @@ impl Cluster {
         }
     }
 
+    /// Tells a node the claim of `owner`.
     pub(crate) fn send_update(&mut self, to: NodeId, owner: NodeId) {
         let Some(header) = self.header() else { return };
         let node = self.members.known(owner);
         // Of this node itself only the state on disk may be announced.
-        let (config_epoch, slots) = match owner == self.my_id() {
-            true => (header.config_epoch, header.slots.clone()),
-            false => (node.config_epoch, self.members.claimed_by(owner)),
+        let (config_epoch, slots) = if owner == self.my_id() {
+            (header.config_epoch, header.slots.clone())
+        } else {
+            (node.config_epoch, self.members.claimed_by(owner))
         };
         self.send_to(to, &header, &Body::Update { config_epoch, node: owner, slots });
     }
 
-    /// Two primaries have the same configuration epoch. One of them takes a new one: the node that has not
-    /// announced the epoch yet, or else the one with the smaller id.
+    /// Takes a new epoch if the sender is a primary with the same configuration epoch, and this node is the
+    /// one to give way.
+    ///
+    /// Epochs that are taken without a vote can be equal. If both primaries then claimed one slot, each node
+    /// would believe the claim that it heard first, for ever. Only one of the two may give way, or they would
+    /// collide again: the one that has not announced its epoch yet, or else the one with the smaller id.
     pub(crate) fn resolve_epoch_collision(&mut self, header: &Header) {
         let me = self.members.me();
         let sender_is_primary = self.members.get(header.sender).is_some_and(Member::is_primary);
         let collides = me.is_primary() && sender_is_primary && header.config_epoch == me.config_epoch;
-        // An epoch without slots decides nothing, and all new nodes have the same.
+        // An epoch without slots decides nothing. All new nodes have the same, and resolving that would flood
+        // a large cluster with news.
         let is_idle = self.members.is_partial_mesh() && (me.slots.is_empty() || header.slots.is_empty());
         let collides = collides && !is_idle;
         // An epoch that was won in an election is known to the voters, so it counts as announced.
         let saved = &self.durability.saved;
         let is_announced = saved.primary.is_some() || saved.config_epoch == me.config_epoch;
-        // If a successor may have replaced this node, a higher epoch would take back the slots. The next
-        // message collides again.
+        // A primary that may have been replaced waits, because a higher epoch would take its slots back from
+        // its successor. The next message shows the collision again.
         if !collides || (is_announced && header.sender <= me.id) || self.may_have_been_replaced() {
             return;
         }

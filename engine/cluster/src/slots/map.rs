@@ -7,7 +7,7 @@ use super::set::{SlotRange, range_at};
 use super::{SLOT_COUNT, Slot, SlotSet};
 use crate::NodeId;
 
-/// An owner is stored as an index into `owner_ids`, so that the map stays small.
+/// The owner of each slot. It is stored as an index into `owner_ids`, so that the map stays small.
 pub struct SlotMap {
     owners: Box<[u16]>,
     owner_ids: Vec<Option<NodeId>>,
@@ -68,8 +68,8 @@ impl SlotMap {
         })
     }
 
-    /// Makes `owner` the owner of the slots; `None`: no node owns them. Returns the former owners that lost slots.
-    /// `owned` is one of the slots that `owner` has already, if it has any.
+    /// Makes `owner` the owner of the slots; `None`: no node owns them. Returns the former owners that lost
+    /// slots. `owned` is one of the slots that `owner` has already, if it has any.
     pub fn assign(&mut self, slots: &SlotSet, owner: Option<NodeId>, owned: Option<Slot>) -> Vec<NodeId> {
         let mut losers = Vec::new();
         if slots.is_empty() {
@@ -83,7 +83,8 @@ impl SlotMap {
         for (first, last) in slots.ranges() {
             let owners = &mut self.owners[first.index()..=last.index()];
             for run in owners.chunk_by_mut(|one, next| one == next) {
-                let (previous, len) = (run[0], run.len());
+                let previous = run[0];
+                let len = run.len();
                 if previous == index {
                     continue;
                 }

@@ -1,6 +1,6 @@
-//! Sets of hash slots, kept as ranges: every node has one set for each other node, and most have one range or none.
-//! Copies share their memory until one of them is changed. On the bus a set is 16384 bits, slot `n` being bit `n % 8`
-//! of byte `n / 8`.
+//! Sets of hash slots, kept as ranges: every node has one set for each other node, and most have one range or
+//! none. Copies share their memory until one of them is changed. On the bus a set is 16384 bits, slot `n`
+//! being bit `n % 8` of byte `n / 8`.
 
 use std::fmt;
 use std::ops::Range;
@@ -19,7 +19,7 @@ enum Ranges {
     #[default]
     None,
     One([SlotRange; 1]),
-    /// In ascending order, with gaps between them.
+    /// The ranges are in ascending order, with gaps between them.
     Many(Arc<Vec<SlotRange>>),
 }
 
@@ -48,7 +48,8 @@ impl SlotSet {
         let blocks = bytes.as_chunks::<BLOCK_BYTES>().0.iter().enumerate();
         for (number, block) in blocks.filter(|(_, block)| **block != [0; BLOCK_BYTES]) {
             for (index, word) in block.as_chunks().0.iter().enumerate() {
-                let (mut word, base) = (u64::from_le_bytes(*word), number * BLOCK_BYTES * 8 + index * 64);
+                let mut word = u64::from_le_bytes(*word);
+                let base = number * BLOCK_BYTES * 8 + index * 64;
                 while word != 0 {
                     let bit = word.trailing_zeros();
                     let end = bit + (word >> bit).trailing_ones();
@@ -63,8 +64,10 @@ impl SlotSet {
     pub fn wire(&self) -> [u8; SET_BYTES] {
         let mut wire = [0; SET_BYTES];
         for (first, last) in self.ranges() {
-            let (begin, end) = (first.index() / 8, last.index() / 8);
-            let (from, to) = (0xff << (first.number() % 8), 0xff >> (7 - last.number() % 8));
+            let begin = first.index() / 8;
+            let end = last.index() / 8;
+            let from = 0xff << (first.number() % 8);
+            let to = 0xff >> (7 - last.number() % 8);
             if begin == end {
                 wire[begin] |= from & to;
             } else {
@@ -158,7 +161,9 @@ impl SlotSet {
 
     /// The ranges of the slots that `keeps` accepts. It is told which of the two sets has them.
     fn combined(&self, other: &SlotSet, keeps: impl Fn(bool, bool) -> bool) -> Vec<SlotRange> {
-        let (mut sets, mut ranges, mut at) = ([self.ranges(), other.ranges()], Vec::new(), 0);
+        let mut sets = [self.ranges(), other.ranges()];
+        let mut ranges = Vec::new();
+        let mut at = 0;
         while at < SLOT_COUNT {
             // For each set: whether it has the slot, and where that changes.
             let [mine, theirs] = sets.each_mut().map(|set| {
@@ -209,7 +214,9 @@ impl FromIterator<SlotRange> for SlotSet {
         let mut sorted: Vec<SlotRange> = ranges.into_iter().collect();
         sorted.sort_unstable();
         let mut ranges = Vec::new();
-        sorted.into_iter().for_each(|range| append(&mut ranges, range));
+        for range in sorted {
+            append(&mut ranges, range);
+        }
         SlotSet::of(ranges)
     }
 }
@@ -270,12 +277,14 @@ mod tests {
                 0..200,
             )
         ) {
-            let (mut set, mut model) = (SlotSet::default(), BTreeSet::new());
+            let mut set = SlotSet::default();
+            let mut model = BTreeSet::new();
             for (number, insert) in changes {
                 let slot = Slot::checked(number).unwrap();
-                let (changed, expected) = match insert {
-                    true => (set.insert(slot), model.insert(slot)),
-                    false => (set.remove(slot), model.remove(&slot)),
+                let (changed, expected) = if insert {
+                    (set.insert(slot), model.insert(slot))
+                } else {
+                    (set.remove(slot), model.remove(&slot))
                 };
                 prop_assert_eq!(changed, expected);
             }

@@ -1,5 +1,9 @@
 //! Moving slots key by key, as ordered by an operator: SETSLOT MIGRATING at the source, IMPORTING at the
 //! target, then NODE at both.
+//!
+//! A primary sends each step to its replicas first, through the replication stream, and then executes it. So
+//! a replica that takes over knows which slots are open. An owner that a replica knows only from such a step
+//! is **unconfirmed** until a claim on the bus shows it.
 
 use squall_clock::{Mono, Nanos, Now};
 
@@ -21,7 +25,7 @@ pub enum SetSlot {
     Owner(NodeId),
 }
 
-/// Owner of a slot according to a SETSLOT that has not reached all nodes.
+/// The new or former owner of a slot according to a SETSLOT NODE, while not all nodes know of that step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UnconfirmedOwner {
     pub owner: NodeId,
@@ -40,8 +44,8 @@ impl Cluster {
             return Err("ERR Please use SETSLOT only with masters.".into());
         }
         let is_mine = self.members.owner(slot) == Some(self.my_id());
-        // If a successor has replaced this node, the new epoch that comes with the slot would take back all
-        // other slots.
+        // Taking a slot takes a new epoch. If a successor has replaced this node, that epoch would take back
+        // all its other slots too.
         if step == SetSlot::Owner(self.my_id()) && !is_mine && self.may_have_been_replaced() {
             return Err("ERR This node may have been replaced meanwhile: it hands over, has voted for a replica of its own, \
                         or has been without the majority. Try again after a node timeout."
@@ -64,6 +68,7 @@ impl Cluster {
             Some(node) if !node.is_primary() => return Err("ERR Target node is not a master".into()),
             Some(_) => {}
         }
+        // Keys that have not moved yet would be lost: clients are sent to the new owner from now on.
         if matches!(step, SetSlot::Owner(_)) && is_mine && other != self.my_id() && has_keys {
             return Err(format!(
                 "ERR Can't assign hashslot {slot} to a different node while I still hold keys for this hash slot."
@@ -89,9 +94,10 @@ impl Cluster {
                 self.durability.save_open_slots(step);
             }
             SetSlot::Owner(owner) => {
-                match owner == self.my_id() {
-                    true => self.take_slot(slot),
-                    false => self.give_slot(slot, owner),
+                if owner == self.my_id() {
+                    self.take_slot(slot)
+                } else {
+                    self.give_slot(slot, owner)
                 }
                 self.update_availability();
             }
@@ -108,8 +114,8 @@ impl Cluster {
             .unwrap_or(SetSlot::Stable)
     }
 
-    /// At a replica: a SETSLOT from the replication stream. Its primary will have done it before the operator
-    /// gets an answer; the replica remembers it in case it has to replace the primary.
+    /// Applies a SETSLOT from the replication stream at a replica. The replica only remembers the step, in
+    /// case it has to replace its primary.
     pub fn replay_set_slot(&mut self, slot: Slot, step: SetSlot, now: Now) {
         self.now = now;
         if self.members.me().is_primary() {
@@ -117,7 +123,8 @@ impl Cluster {
         }
         let was_unconfirmed = self.unconfirmed_owners.remove(&slot).is_some();
         let owner = self.members.owner(slot);
-        // The stream may bring a step that is outdated by now, and does not say so.
+        // The stream may lag behind the bus, and bring the beginning of a move whose end a claim has already
+        // shown. The slot would then stay open for ever.
         let is_over = match step {
             SetSlot::Migrating(to) => owner == Some(to) && !was_unconfirmed,
             SetSlot::Importing(_) => owner == self.members.me().primary && !was_unconfirmed,
@@ -125,13 +132,17 @@ impl Cluster {
         };
         let imported_from = self.importing.get(&slot).copied();
         self.set_open_slot(slot, if is_over { SetSlot::Stable } else { step });
+        // The primary may yet fail before it executes the step. So the owner in the table does not change
+        // until a claim confirms it.
         if let SetSlot::Owner(new_owner) = step
             && owner != Some(new_owner)
         {
             self.unconfirmed_owners.insert(slot, UnconfirmedOwner { owner: new_owner, since: now.mono });
-            // nodes.conf has no unconfirmed owners. If it called the slot stable before the primary's claim arrives, this
-            // node would take the imported keys for strays after a restart.
-            if let Some(source) = imported_from.filter(|_| Some(new_owner) == self.members.me().primary) {
+            // nodes.conf has no unconfirmed owners. If it called the slot stable before the primary's claim
+            // arrives, this node would take the imported keys for strays after a restart.
+            if let Some(source) = imported_from
+                && Some(new_owner) == self.members.me().primary
+            {
                 self.importing.insert(slot, source);
             }
         }
@@ -139,7 +150,8 @@ impl Cluster {
         self.save_if_due(false);
     }
 
-    /// At a replica that may have missed steps: its primary is going to send the open slots again.
+    /// Forgets the open slots at a replica that may have missed steps. Its primary is going to send them
+    /// again.
     pub fn clear_open_slots(&mut self, now: Now) {
         self.now = now;
         if !self.members.me().is_primary() {
@@ -153,13 +165,16 @@ impl Cluster {
     fn set_open_slot(&mut self, slot: Slot, step: SetSlot) {
         match step {
             SetSlot::Migrating(to) => {
-                // The slot goes back, so the next claim of its former owner is a new one. Otherwise both nodes would
-                // keep the slot, each with an ever higher epoch.
+                // The slot goes back, so the next claim of its former owner is a new one, and
+                // `keep_taken_slots` must not fight it. Otherwise both nodes would keep the slot, each with
+                // an ever higher epoch.
                 self.former_owners
                     .retain(|taken, from| *taken != slot || !self.members.same_shard(from.owner, to));
                 self.migrating.insert(slot, to);
             }
-            SetSlot::Importing(from) => drop(self.importing.insert(slot, from)),
+            SetSlot::Importing(from) => {
+                self.importing.insert(slot, from);
+            }
             SetSlot::Stable | SetSlot::Owner(_) => {
                 self.importing.remove(&slot);
                 self.migrating.remove(&slot);
@@ -167,16 +182,22 @@ impl Cluster {
         }
     }
 
-    /// This node replaces `primary`, and applies the slot owners that the primary may not have announced.
+    /// Applies the SETSLOT NODE steps that `primary` may not have announced, now that this node replaces it.
+    /// Otherwise:
+    ///
+    /// 1. An operator moves a slot from B to A, and ends with SETSLOT NODE at both.
+    /// 2. A fails before its claim has left, and A1 is elected without the slot.
+    /// 3. B no longer claims the slot either, so nobody serves it.
     pub(crate) fn apply_unconfirmed_owners(&mut self, primary: NodeId) {
         let myself = self.my_id();
         let last_contact = self.members.get(primary).and_then(|node| node.data_received).unwrap_or(Mono(0));
         for (slot, unconfirmed) in std::mem::take(&mut self.unconfirmed_owners) {
-            // Long after the SETSLOT the primary still claimed otherwise, so it did not execute it.
+            // The primary was still heard long after the step, and its claim never showed it. So it did not
+            // execute the step.
             if unconfirmed.since + self.set_slot_timeout() < last_contact {
                 continue;
             }
-            // The SETSLOT may be older than the primary, and name the one before it.
+            // The step may name an earlier primary of this shard, if there have been several failovers since.
             if unconfirmed.owner == primary || self.members.same_shard(unconfirmed.owner, myself) {
                 self.members.set_owner(slot, Some(myself));
             } else if self.members.owner(slot) == Some(myself)
@@ -196,7 +217,8 @@ impl Cluster {
         !(self.unconfirmed_owners.is_empty() && self.migrating.is_empty() && self.importing.is_empty())
     }
 
-    /// Another node's claim changes the owner of the slot: updates what this node knows of its transfer.
+    /// Updates what this node knows of a slot's transfer, after a claim has changed its owner from `before`
+    /// to `owner`.
     pub(crate) fn update_open_slot(&mut self, slot: Slot, before: Option<NodeId>, owner: NodeId) {
         let shard_primary = self.members.my_shard_primary();
         // Older messages may still name the primary as the owner of a slot that it gave away.
@@ -212,14 +234,18 @@ impl Cluster {
             self.migrating.remove(&slot);
         }
         match self.importing.get(&slot) {
-            Some(_) if owner == shard_primary => drop(self.importing.remove(&slot)),
+            Some(_) if owner == shard_primary => {
+                self.importing.remove(&slot);
+            }
             // A replica of the source has replaced it, and has the remaining keys.
-            Some(source) if Some(*source) == before => drop(self.importing.insert(slot, owner)),
+            Some(source) if Some(*source) == before => {
+                self.importing.insert(slot, owner);
+            }
             Some(_) | None => {}
         }
     }
 
-    /// SETSLOT NODE with this node's id: takes the slot under an epoch that all other nodes accept.
+    /// Executes SETSLOT NODE with this node's id: takes the slot under an epoch that all other nodes accept.
     pub(crate) fn take_slot(&mut self, slot: Slot) {
         let myself = self.my_id();
         let was_importing = self.importing.remove(&slot).is_some();
@@ -229,7 +255,8 @@ impl Cluster {
             self.former_owners.insert(slot, UnconfirmedOwner { owner, since: self.now.mono });
         }
         self.members.set_owner(slot, Some(myself));
-        // Also without IMPORTING: a claim with a low epoch would be ignored for ever.
+        // The claim has to beat the former owner's, or the other nodes would ignore it. That holds even if
+        // the operator has skipped IMPORTING. No new epoch is needed if this node has the highest already.
         let highest = self.members.iter().map(|node| node.config_epoch).max().unwrap_or_default();
         let is_highest = self.members.me().config_epoch == highest && highest.0 > 0;
         if (was_importing || former.is_some()) && !is_highest {
@@ -239,24 +266,32 @@ impl Cluster {
         }
     }
 
-    /// The former owner of slots that this node took by SETSLOT, or that owner's successor, claims them again
-    /// with a higher epoch, because it has not received the SETSLOT yet. This node keeps them: the former
-    /// owner will give them up later, and then no node would claim them.
+    /// Defends slots that this node has just taken by SETSLOT NODE against their former owner's shard, by
+    /// taking a still higher epoch. Otherwise:
+    ///
+    /// 1. A takes a slot from B under epoch 5. B has not got its own SETSLOT NODE yet.
+    /// 2. B, or its successor, gets epoch 6 for another reason, and its claim wins the slot back. A deletes
+    ///    the keys.
+    /// 3. B gets the SETSLOT NODE and gives the slot up. Nobody owns it, and its keys are lost.
     pub(crate) fn keep_taken_slots(&mut self, claimant: NodeId, epoch: Epoch, claims: &SlotSet) {
-        let (now, timeout, myself) = (self.now.mono, self.set_slot_timeout(), self.my_id());
+        let now = self.now.mono;
+        let timeout = self.set_slot_timeout();
+        let myself = self.my_id();
         let members = &self.members;
         let was_theirs = |taken: &UnconfirmedOwner| members.same_shard(taken.owner, claimant);
+        // The defence ends when the former owner stops claiming the slot, or after the timeout.
         self.former_owners.retain(|slot, taken| {
             let is_mine = members.owner(*slot) == Some(myself) && taken.since + timeout > now;
             is_mine && (!was_theirs(taken) || claims.contains(*slot))
         });
         let is_contested = self.former_owners.values().any(was_theirs);
+        // A lower claim loses anyway. And a primary that may have been replaced takes no new epoch.
         if is_contested && epoch >= self.members.me().config_epoch && !self.may_have_been_replaced() {
             self.take_next_epoch();
         }
     }
 
-    /// SETSLOT NODE with another node's id.
+    /// Executes SETSLOT NODE with another node's id.
     pub(crate) fn give_slot(&mut self, slot: Slot, to: NodeId) {
         let was_mine = self.members.owner(slot) == Some(self.my_id());
         if was_mine {
@@ -273,8 +308,8 @@ impl Cluster {
         }
     }
 
-    /// This primary has given slots to `new_owner`. If those were its last ones, it becomes a replica of that
-    /// node, as its replicas will.
+    /// Makes this primary a replica of `new_owner` if it has given its last slots to that node. Its replicas
+    /// will follow that node too.
     pub(crate) fn follow_if_without_slots(&mut self, new_owner: NodeId) {
         let me = self.members.me();
         let is_without_slots = me.is_primary() && me.slots.is_empty() && self.options.allow_replica_migration;
@@ -286,8 +321,9 @@ impl Cluster {
 }
 
 impl Durability {
-    /// Keys begin to move as soon as a slot is open. A node that forgot the open slot in a crash would delete those that
-    /// it has got, or deny those that it has given away.
+    /// Schedules the write of nodes.conf after a step. An opened slot is saved at once, because keys begin to
+    /// move. A node that forgot it in a crash would delete the keys that it has got, or deny those that it
+    /// has given away.
     fn save_open_slots(&mut self, step: SetSlot) {
         match step {
             SetSlot::Migrating(_) | SetSlot::Importing(_) => self.save_now(),

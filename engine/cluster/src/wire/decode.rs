@@ -128,6 +128,8 @@ fn header(mut fields: FieldReader<'_>, client_port: u16) -> Result<(Header, u16)
     Ok((header, extensions))
 }
 
+/// Decodes the data of a PING, PONG or MEET. Returns `None` if its length does not fit the counts in the
+/// header.
 fn gossip(kind: GossipKind, data: &[u8], entries: u16, extensions: u16) -> Option<Result<Body, WireError>> {
     let (entry_bytes, mut rest) = data.split_at_checked(usize::from(entries) * GOSSIP_BYTES)?;
     let entries: Result<Vec<GossipEntry>, WireError> =
@@ -142,7 +144,10 @@ fn gossip(kind: GossipKind, data: &[u8], entries: u16, extensions: u16) -> Optio
             Err(error) => return Some(Err(error)),
         }
     }
-    rest.is_empty().then(|| Ok(Body::Gossip { kind, entries: entries?, extensions: decoded }))
+    if !rest.is_empty() {
+        return None;
+    }
+    Some(entries.map(|entries| Body::Gossip { kind, entries, extensions: decoded }))
 }
 
 fn entry(bytes: &[u8; GOSSIP_BYTES]) -> Result<GossipEntry, WireError> {

@@ -21,8 +21,12 @@ pub fn encode(header: &Header, body: &Body) -> Bytes {
     put_header(&mut output, header, body.kind().number(), entries as u16, extensions as u16);
     match body {
         Body::Gossip { entries, extensions, .. } => {
-            entries.iter().for_each(|entry| put_entry(&mut output, entry));
-            extensions.iter().for_each(|extension| extension.encode(&mut output));
+            for entry in entries {
+                put_entry(&mut output, entry);
+            }
+            for extension in extensions {
+                extension.encode(&mut output);
+            }
         }
         Body::Fail(node) => output.put_slice(&node.text()),
         Body::Publish(published) => put_published(&mut output, published),

@@ -105,7 +105,8 @@ impl Extension {
         if len < EXTENSION_HEADER_BYTES || !len.is_multiple_of(8) || len > input.len() {
             return Err(WireError::Extension);
         }
-        let (content, rest) = (&input[EXTENSION_HEADER_BYTES..len], &input[len..]);
+        let content = &input[EXTENSION_HEADER_BYTES..len];
+        let rest = &input[len..];
         Ok((Extension::read(kind, content).unwrap_or(Extension::Unknown(kind)), rest))
     }
 
@@ -142,5 +143,8 @@ fn text(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(&bytes[..end]).ok()?;
     let is_forbidden =
         |letter: char| letter.is_whitespace() || letter.is_control() || ",\"'\\=".contains(letter);
-    (text.len() <= TEXT_BYTES_MAX && !text.contains(is_forbidden)).then(|| text.to_owned())
+    if text.len() > TEXT_BYTES_MAX || text.contains(is_forbidden) {
+        return None;
+    }
+    Some(text.to_owned())
 }

@@ -16,7 +16,8 @@
 //!
 //! ```text
 //! PING PONG MEET   n entries of 104 bytes, then x extensions
-//!   entry          | node id 40 | ping sent 4 | pong received 4 | address 46 | port 2 | cport 2 | flags 2 | pport 2 | 0 2 |
+//!   entry          | node id 40 | ping sent 4 | pong received 4 | address 46 |
+//!                  | port 2 | cport 2 | flags 2 | pport 2 | 0 2 |
 //!   extension      | len 4 | type 2 | 0 2 | ... |           len is a multiple of 8 and counts these 8 bytes
 //! FAIL             | node id 40 |
 //! PUBLISH (SHARD)  | channel len 4 | message len 4 | channel | message |
@@ -84,9 +85,9 @@ impl NodeFlags {
     pub const MEET: u16 = 1 << 7;
     pub const MIGRATE_TO: u16 = 1 << 8;
     pub const NO_FAILOVER: u16 = 1 << 9;
-    /// Of the sender: it reads published messages with a light header.
+    /// The sender reads published messages with a light header.
     pub const READS_LIGHT: u16 = 1 << 11;
-    /// Between Squall nodes, of a third node: it answers late, but is not suspected yet.
+    /// The node of a gossip entry answers late, but is not suspected yet. Only Squall nodes know this flag.
     pub const DOUBTED: u16 = 1 << 15;
 
     pub fn has(self, flag: u16) -> bool {
@@ -101,10 +102,11 @@ impl NodeFlags {
 /// The first byte of `mflags`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MessageFlags {
-    /// The sender is a primary that blocks writes for a manual failover, so its offset does not change. From a replica
-    /// of Squall: it is loading its files, and has no offset yet.
+    /// The sender is a primary that blocks writes for a manual failover, so its offset does not change. From
+    /// a replica of Squall: it is loading its files, and has no offset yet.
     pub paused: bool,
-    /// A manual failover: vote although the primary is not failed.
+    /// The sender is in a manual failover, or leads its group: vote for it although its primary has not
+    /// failed.
     pub force_vote: bool,
     /// The sender reads extensions.
     pub extensions: bool,
@@ -169,6 +171,7 @@ pub enum GossipKind {
     Meet,
 }
 
+/// What follows the header of a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
     Gossip {
@@ -320,7 +323,8 @@ pub enum WireError {
         kind: u16,
         bytes: usize,
     },
-    /// Too high: no cluster reaches it. A flipped bit would otherwise leave no higher epoch to other nodes.
+    /// The epoch is higher than any cluster reaches. Believing a flipped bit would leave no epochs for
+    /// further elections.
     Epoch(Epoch),
     SenderId,
     NodeId,
