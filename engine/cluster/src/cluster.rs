@@ -345,7 +345,8 @@ impl Cluster {
         }
     }
 
-    /// Ends every call from outside: writes nodes.conf if something in it has changed.
+    /// Ends every call from outside: writes nodes.conf if something in it has changed. A change that is not
+    /// urgent waits for a tick.
     pub(crate) fn save_if_due(&mut self, is_tick: bool) {
         if self.durability.is_save_due(is_tick, self.now.mono) {
             let generation = self.durability.begin_save(self.state_to_save());

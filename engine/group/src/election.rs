@@ -124,9 +124,10 @@ impl Group {
         // 2. A fails before C knows that it is readmitted. A majority elects C under its old number.
         // 3. C's own copy counts in no majority, so the next failure of a member stops the group.
         let yes = is_free && !self.is_short() && !is_short && end >= self.end;
-        // The candidate is behind this member, which therefore stands at once. Equal logs must not have this
-        // effect: after a restart of all members, each would abandon the others' recovery as soon as it was
-        // asked.
+        // A candidate that is behind this member cannot get its vote, but shows that the primary is missed.
+        // So this member stands at once, which spares the group the rest of its random delay. Equal logs must
+        // not have this effect: after a restart of all members, each would abandon the others' recovery as
+        // soon as it was asked.
         if is_free && end < self.end && matches!(self.role, Role::Replica(_)) {
             self.promise.election_deadline = self.now;
         }

@@ -16,7 +16,8 @@
 //!   `group-timeout`. The promises of a majority give the primary a **lease**: a time in which no other
 //!   primary can be elected.
 //! - A member is **short** if it may lack something that it has acknowledged, for example after the loss of
-//!   its disk. Otherwise it is **whole**. A short member counts in no majority.
+//!   its disk. Otherwise it is **whole**. A short member counts in no majority. The one exception
+//!   is a recovery, whose primary takes the answers of the members that it is bringing back.
 //! - A member's **number** ([`MemberId`]) names one copy of the data. A short member becomes whole again
 //!   under a new number.
 //! - A **recovery**, or election by all, takes place when so many members are short that no majority is

@@ -54,7 +54,7 @@ pub(crate) struct Successor {
     id: MemberId,
     /// Whether the primary has given its lease up and told the successor to stand.
     pub(crate) is_asked: bool,
-    /// When the primary gives the handover up, and serves again.
+    /// When the primary abandons the handover, and serves again.
     deadline: Mono,
 }
 
@@ -93,12 +93,11 @@ impl PrimaryState {
             others.map(|member| self.acked_rounds.get(&member.id).copied().unwrap_or(0)).collect();
         answered.sort_unstable_by(|a, b| b.cmp(a));
         // The primary itself is one of the majority, so it needs `majority - 1` others. The slowest of those
-        // is at index `majority - 2`. A list of one member needs no other.
-        let Some(wanted) = list.majority().checked_sub(2) else {
-            self.lease_until = self.lease_until.max(self.next_heartbeat + timeout);
-            return;
+        // is at index `majority - 2`. A list of one member needs no other, so every heartbeat counts at once.
+        let round = match list.majority().checked_sub(2) {
+            Some(wanted) => answered.get(wanted).copied().unwrap_or(0),
+            None => self.round,
         };
-        let round = answered.get(wanted).copied().unwrap_or(0);
         // The lease counts from when the heartbeat was sent, because no promise began before that. Counted
         // from the answer's arrival, it would outlast the promise by as long as the answer was delayed.
         if let Some((_, sent_at)) = self.sent_heartbeats.iter().find(|(number, _)| *number == round) {
@@ -128,6 +127,8 @@ impl Group {
             primary.lease_until = now;
             self.warning("No member has taken over: this one goes on as the primary");
         }
+        let me = self.me();
+        let list_of_one = self.list().filter(|list| list.members.len() == 1).cloned();
         let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };
         // A primary that has had no lease for a whole `group-timeout` steps down. Otherwise:
         // 1. A's messages still reach B and C, but theirs do not reach A. So A can serve nothing.
@@ -147,6 +148,10 @@ impl Group {
         primary.sent_heartbeats.push_back((primary.round, now));
         if primary.sent_heartbeats.len() > HEARTBEATS_REMEMBERED {
             primary.sent_heartbeats.pop_front();
+        }
+        // Answers renew the lease, and the last member of a group gets none. It would never serve again.
+        if let Some(list) = list_of_one {
+            primary.renew_lease(me, &list, timeout);
         }
         let term = primary.term;
         let round = primary.round;

@@ -80,10 +80,10 @@ impl Management {
     /// Sends a probe, or the answer to one.
     pub(super) fn send_hello(&mut self, cluster: &mut Cluster, link: BusLink, message: fn(Hello) -> Message) {
         let stored = &cluster.membership;
-        let is_unsaved = stored.promise.is_some() || stored.cluster_id.is_none();
+        let may_tell_a_promise = stored.promise.is_some() || stored.cluster_id.is_none();
         // A promise is told only when it is on disk. A node that forgot it in a crash could count for a
         // second founder.
-        if self.facts.is_none() || is_unsaved && cluster.durability.pending_generation().is_some() {
+        if self.facts.is_none() || may_tell_a_promise && cluster.durability.pending_generation().is_some() {
             return;
         }
         let may_found =

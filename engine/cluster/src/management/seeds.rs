@@ -135,10 +135,12 @@ impl Management {
             .members
             .restless_peers()
             .any(|node| node.host.is_empty() && node.replaced_by.is_some_and(is_stranger));
-        let is_lost = is_member && (self.survey.is_some() || !self.hears_manager(cluster) || misses_node);
+        let probes_as_member =
+            is_member && (self.survey.is_some() || !self.hears_manager(cluster) || misses_node);
         let is_seeking = !is_member && !cluster.membership.is_draining;
-        let addresses = if is_lost || is_seeking { self.seed_addresses(cluster) } else { Ok(Vec::new()) };
-        let period = match (is_lost, misses_node) {
+        let addresses =
+            if probes_as_member || is_seeking { self.seed_addresses(cluster) } else { Ok(Vec::new()) };
+        let period = match (probes_as_member, misses_node) {
             (false, _) => PROBE_PERIOD,
             (true, true) => LOOKUP_PERIOD,
             (true, false) => cluster.options.node_timeout.max(LOOKUP_PERIOD),

@@ -87,7 +87,7 @@ pub(super) struct Received {
 impl Survey {
     /// Sends the rows that have changed, or all rows to the nodes that have asked for them.
     pub(super) fn send_table(&mut self, cluster: &mut Cluster, is_asked: impl Fn(&Member) -> bool) {
-        let has_heard_all = self.since.is_some();
+        let has_ended_a_round = self.since.is_some();
         let sent = &mut self.table;
         let is_missing = |node: &&Member| !sent.reported.contains(&node.id) || node.outbound_link.is_none();
         let missing: Vec<NodeId> = cluster.members.peers().filter(is_missing).map(|node| node.id).collect();
@@ -97,7 +97,7 @@ impl Survey {
         // A new manager sends nothing in its first round. Its table may be old until those pings are
         // answered, and it would spread old addresses and failures to all nodes.
         if let Some(header) = cluster.header()
-            && has_heard_all
+            && has_ended_a_round
             && has_authority(cluster)
         {
             let joined = cluster.members.iter().filter(|node| node.has_joined());

@@ -79,6 +79,27 @@ fn members_with_snapshots_alone_go_on_after_one_of_them_got_another_number() {
 }
 
 #[test]
+fn the_last_member_of_a_group_goes_on_serving() {
+    let mut world = begun(3, Persistence::Always);
+    let primary = world.primary().expect("the group has begun");
+    for other in [1, 2] {
+        let leaving = world.servers[(primary + other) % 3].address.clone();
+        world.with(primary, |group, now| group.remove(&leaving, now).unwrap());
+        let until = world.time + 3 * SECOND;
+        world.run_until(until);
+    }
+    for restarts in [false, true] {
+        if restarts {
+            world.crash(primary, true, 100 * MILLISECOND);
+        }
+        let answered = world.answered;
+        let until = world.time + 4 * SECOND;
+        world.run_until(until);
+        assert!(world.answered > answered, "{}\n{}", world.log.join("\n"), world.state());
+    }
+}
+
+#[test]
 fn members_come_and_go_while_requests_are_served() {
     let mut world = begun(3, Persistence::Always);
     let primary = world.primary().expect("the group has begun");

@@ -6,7 +6,7 @@ use squall_resp::Args;
 
 use crate::{Position, ReplId, ReplOffset};
 
-/// A longer announced address is refused; the bound is that of Redis.
+/// An announced address of this length or more is refused; the bound is that of Redis.
 const ADDRESS_BYTES_MAX: usize = 256;
 
 /// A request of PSYNC or SYNC.

@@ -7,9 +7,9 @@
 //!    +------------- after any failure, silence or refusal --------------------+
 //! ```
 //!
-//! The position survives failures. It changes only when the server reports that it has applied a unit of the
-//! stream or loaded a whole dataset. A primary that does not answer has refused nothing, so the position is
-//! dropped only when the primary itself names another one.
+//! The position survives failures of the link. It advances when the server reports that it has applied a unit
+//! of the stream or loaded a whole dataset. A primary that does not answer has refused nothing, so the position
+//! is dropped only when the primary names another one, or when the server can no longer vouch for its data.
 //!
 //! A primary that hands its role to one of its replicas (FAILOVER) becomes a replica of that server, and
 //! sends `PSYNC ... FAILOVER` to promote it ([`Replica::with_failover`]).

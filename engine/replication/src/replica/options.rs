@@ -19,7 +19,7 @@ pub struct ReplicaOptions {
     pub version: String,
     /// `repl-timeout`.
     pub timeout: Nanos,
-    /// How long a connection may take until the primary has answered PSYNC.
+    /// How long the primary may stay silent before it has answered PSYNC.
     pub handshake_timeout: Nanos,
     /// Delay between a failure of the link and the next attempt.
     pub retry_delay: Nanos,
@@ -30,6 +30,8 @@ pub struct ReplicaOptions {
     /// 1. R is far behind. It gets `+CONTINUE` from the primary of term 2, takes its id, and loses the link.
     /// 2. R's log seems to end in term 2. It is elected over S, which has all of term 1, and acknowledged
     ///    writes are lost.
+    ///
+    /// Such a replica also announces `capa group`, without which the primary of a group refuses it.
     pub renamed_by_stream: bool,
     /// The site that this server belongs to.
     pub site: Option<String>,
