@@ -8,7 +8,6 @@ use squall_site::{
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
 use crate::elements::{content_of, expiry_of, kind_of, try_each_name};
-use crate::eviction::begins_anew;
 use crate::site::{Shared, SiteData};
 
 pub(crate) struct Author<'a> {
@@ -18,6 +17,8 @@ pub(crate) struct Author<'a> {
     pub whole_bytes: &'a mut u64,
     minus_zeros: &'a mut Vec<(usize, Vec<u8>, Vec<u8>)>,
     config: &'a Config,
+    /// The command puts only what is missing, as SET NX does.
+    only_creates: bool,
     writer: Writer,
 }
 
@@ -34,6 +35,7 @@ impl SiteData<'_> {
             whole_bytes: &mut site.whole_bytes,
             minus_zeros: &mut site.minus_zeros,
             config: &self.data.config,
+            only_creates: site.only_creates,
             writer: range.writer?,
         })
     }
@@ -64,6 +66,7 @@ impl<'a> Author<'a> {
             whole_bytes: &mut 0,
             minus_zeros: &mut Vec::new(),
             config: &data.config,
+            only_creates: false,
             writer,
         });
         scratch.state.seal().expect("an effect was written")
@@ -86,17 +89,28 @@ impl<'a> Author<'a> {
 
     #[inline]
     pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
-        let Shared { state, beside, .. } = &mut *self.shared;
-        match change {
-            _ if begins_anew(change) => beside.lists.forget(key),
-            Change::Flush => beside.lists.flush(key.db),
-            _ => {}
+        self.open_batch();
+        if self.only_creates {
+            self.note_condition(key, change);
         }
-        beside.evictions.note(&Effect { key, change });
-        state.open(self.writer, &self.config.site_id, self.now_ms);
-        state.note(&Effect { key, change });
+        self.shared.beside.note(&Effect { key, change });
+        self.shared.state.note(&Effect { key, change });
     }
 
+    /// Before a put with NX. If an expired value may come back, the put has to yield to it.
+    #[cold]
+    fn note_condition(&mut self, key: Key<'_>, change: Change<'_>) {
+        let condition = match change {
+            Change::Set { .. } => Change::IfMissing { kind: Kind::String, element: b"" },
+            Change::Put { kind, element, .. } => Change::IfMissing { kind, element },
+            _ => return,
+        };
+        if self.has_generations() && self.shared.state.versions.follows_expiries(key) {
+            self.shared.state.note(&Effect { key, change: condition });
+        }
+    }
+
+    #[inline]
     pub fn open_batch(&mut self) {
         self.shared.state.open(self.writer, &self.config.site_id, self.now_ms);
     }

@@ -53,6 +53,8 @@ pub struct SiteCommand<'a, H: 'static> {
     pub footprint: Footprint,
     pub db: usize,
     pub args: Args<'a>,
+    /// It writes a key or an element only if that is missing, as SET NX does.
+    pub only_creates: bool,
 }
 
 /// A write whose handler runs.
@@ -77,7 +79,7 @@ impl SiteData<'_> {
     /// Before any handler runs. True for a write, which has to be captured.
     #[inline]
     pub fn admit<H: Copy>(&mut self, request: &SiteCommand<'_, H>) -> Result<bool, CommandError> {
-        let SiteCommand { command, full_name, footprint, db, args } = *request;
+        let SiteCommand { command, full_name, footprint, db, args, .. } = *request;
         if !matches!(command.handler, Handler::Data(_)) || self.open_bytes() > BATCH_BYTES {
             // Earlier requests must not wait for the end of a script, and a snapshot needs whole batches.
             self.seal_batch();
@@ -138,6 +140,11 @@ impl SiteData<'_> {
     ) -> Result<Capture<'a>, CommandError> {
         let SiteCommand { command, footprint, db, args, .. } = *request;
         self.invalidate_evicted(request);
+        if request.only_creates && !matches!(footprint, Footprint::Within(_)) {
+            let names =
+                command.find_keys(args).unwrap_or_default().into_iter().map(|found| args.at(found.index));
+            self.expire_before_creating(db, names);
+        }
         let known = match footprint {
             Footprint::Within(part) => {
                 let befores = self.look_before(command, db, Call { args, part });
@@ -171,6 +178,13 @@ impl SiteData<'_> {
     /// After the handler: writes the effects into the open batch.
     #[inline]
     pub fn end_write<H>(&mut self, request: &SiteCommand<'_, H>, capture: Capture<'_>, is_ok: bool) {
+        self.site.only_creates = request.only_creates;
+        self.send_write(request, capture, is_ok);
+        self.site.only_creates = false;
+    }
+
+    #[inline]
+    fn send_write<H>(&mut self, request: &SiteCommand<'_, H>, capture: Capture<'_>, is_ok: bool) {
         let SiteCommand { footprint, db, args, .. } = *request;
         let has_changed = self.data.dirty != capture.dirty;
         self.site.selected = capture.selected;

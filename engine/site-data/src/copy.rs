@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use squall_dataset::removal::Removal;
 use squall_dataset::{Dataset, Role, access_clock};
-use squall_site::{Key, Rebase, Record, SlotRange, State};
+use squall_site::{Key, Present, Rebase, Record, SlotRange, State};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
 use squall_store::{Entry, Slot, Stream};
 
@@ -222,9 +222,13 @@ impl SiteRange {
         home.clone_into(&mut received.shared.home);
         if let Some(own) = self.shared.as_ref().filter(|_| keeps_own) {
             let (mut rebaser, reconciled) = (None, &mut Reconciled::default());
-            while !catch_up((data, own), rebase, &mut rebaser, &mut Changes::to(received, reconciled, find))?
-            {
-            }
+            while !catch_up(
+                (data, own),
+                rebase,
+                &mut rebaser,
+                Present::TIMELESS,
+                &mut Changes::to(received, reconciled, find),
+            )? {}
             received.put_in_order();
         }
         if self.slots.is_all() {

@@ -1,12 +1,16 @@
-//! Keeps expired keys from coming back. Such a key stays until no site can have prolonged it, and would take the longer
-//! time of any write that it meets meanwhile. So this site deletes it when it must not come back. The same holds
-//! for the fields of a hash.
+//! Deletes expired keys that are in the way of a write. Such a key stays until no site can have prolonged it, so a command
+//! that finds it missing has to say what it does to it.
+//!
+//! While a site runs a release without generations, the same is done before a batch of another site merges, because the key
+//! would take the longer time of its namesake. That works only at the site that has written the key, and only while it takes
+//! writes. [Contests](crate::contests) take its place once all sites have the sixth protocol.
 
 use std::collections::BTreeSet;
 
-use squall_site::{Batch, Change, Effect, Key, Kind, SlotRange, Version};
+use squall_site::{Batch, Change, Effect, Key, Kind, Protocol, SlotRange, Version};
 
 use crate::eviction::begins_anew;
+use crate::expiry::has_expired;
 use crate::site::{Shared, SiteData, SiteRange, is_in};
 
 impl SiteRange {
@@ -28,6 +32,9 @@ impl SiteData<'_> {
     /// Before a batch of another site merges: deletes the expired keys whose names it uses anew. Only a site that has
     /// written such a key does so, since the clock of another one may be ahead.
     pub fn delete_expired_namesakes(&mut self, slots: SlotRange, batch: &Batch) {
+        if self.site.shared_of(slots).is_none_or(|own| own.state.ledger.protocol >= Protocol::Sixth) {
+            return;
+        }
         let has_volatile = (0..self.data.keyspace.databases())
             .map(|db| self.data.keyspace.db(db))
             .any(|db| db.volatile_len() + db.expiring_collections_len() > 0);
@@ -55,6 +62,9 @@ impl SiteData<'_> {
     /// The same before this site's writes merge into the dataset `theirs`.
     pub(crate) fn delete_expired_namesakes_beside(&mut self, slots: SlotRange, theirs: &Shared) {
         let Some(Shared { state, .. }) = self.site.shared_of(slots) else { return };
+        if theirs.state.ledger.protocol >= Protocol::Sixth {
+            return;
+        }
         let is_namesake = |key: &Key<'_>| {
             theirs.state.versions.is_begun_beyond(*key, &state.ledger.seen) && self.has_expired(*key)
         };
@@ -123,10 +133,19 @@ impl SiteData<'_> {
         }
     }
 
+    /// Before SET NX and the like. A plain SET replaces an expired value for good, but these must leave it to come back.
+    pub(crate) fn expire_before_creating<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
+        for name in names {
+            if self.has_expired(Key { db, name })
+                && self.author().is_some_and(|author| author.has_generations())
+            {
+                self.delete_expired_now(Key { db, name }, false);
+            }
+        }
+    }
+
     pub(crate) fn has_expired(&self, key: Key<'_>) -> bool {
-        let (keyspace, now) = (&self.data.keyspace, self.data.now.unix_ms());
-        key.db < keyspace.databases()
-            && keyspace.db(key.db).lookup(key.name).is_some_and(|it| it.is_expired(now))
+        has_expired(self.data, key, None)
     }
 
     /// With `is_final`, no concurrent expiry time cancels it.

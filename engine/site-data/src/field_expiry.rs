@@ -60,9 +60,10 @@ impl SiteData<'_> {
     }
 
     /// A field that shows the time of one value may have a concurrent one that was put after that time. It gets the time of
-    /// that one, and the site of the other one removes its own. `None`, and nothing is done, for any other field.
+    /// that one, and the site of the other one removes its own. `None`, and nothing is done, for any other field, and
+    /// once all sites resolve such [contests](crate::contests) when they merge.
     fn keep_later_value(&mut self, key: Key<'_>, field: &[u8], shown: &Content, now: UnixMs) -> Option<()> {
-        let mut author = self.author().filter(Author::is_upgraded)?;
+        let mut author = self.author().filter(|author| author.is_upgraded() && !author.has_generations())?;
         let expires = author.shared.state.versions.with_element(key, Kind::Hash, field, |element| {
             let newest =
                 element.values.iter().max_by_key(|it| it.version).filter(|_| element.values.len() > 1)?;
@@ -99,6 +100,7 @@ impl Author<'_> {
     /// Lets that time cancel a concurrent expiry of the field.
     pub fn prolong_field(&mut self, key: Key<'_>, element: &[u8], expires: Option<u64>) {
         if self.expires_tentatively() {
+            self.confirm_cancellations(key, Some(element));
             let (state, origins) = (&self.shared.state, &mut Vec::new());
             state.versions.field_origins(key, element, &state.ledger.stable).write(origins);
             self.note(key, Change::ProlongField { element, expires, origins });

@@ -112,23 +112,36 @@ impl Keys<'_> {
             Change::Step { kind, element, .. } => (kind, element, 1),
             Change::Remove { kind, element } => (kind, element, 2),
             Change::FieldExpired(element) => (Kind::Hash, element, 2),
+            // The field stays, with the values that are left.
+            Change::FieldValuesExpired { element, .. } | Change::FieldValuesRemoved { element, .. } => {
+                (Kind::Hash, element, 0)
+            }
             Change::Expire(Some(_)) | Change::Prolong { expires: Some(_), .. } => {
                 return self.data.notify(EventClass::Generic, "expire", db, name);
             }
             Change::Expire(None) | Change::Prolong { .. } => {
                 return self.data.notify(EventClass::Generic, "persist", db, name);
             }
-            Change::Delete { .. } | Change::Expired(_) if self.entry(effect.key).is_some() => return,
+            Change::Delete { .. } | Change::Expired(_) | Change::GenerationExpired { .. }
+                if self.entry(effect.key).is_some() =>
+            {
+                return;
+            }
             Change::Delete { has_expired: false, .. } => {
                 return self.data.notify(EventClass::Generic, "del", db, name);
             }
-            Change::Delete { has_expired: true, .. } | Change::Expired(_) => {
+            Change::Delete { has_expired: true, .. }
+            | Change::Expired(_)
+            | Change::GenerationExpired { .. } => {
                 self.data.stats.expired_keys += 1;
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }
             Change::DropExpiry
             | Change::Begin
             | Change::ProlongField { .. }
+            | Change::Unite { .. }
+            | Change::IfMissing { .. }
+            | Change::ExpiryCancelled { .. }
             | Change::Flush
             | Change::WithinSite(_) => return,
         };

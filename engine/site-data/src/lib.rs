@@ -9,8 +9,9 @@
 //!   search indexes;
 //! - `edits`: changes within documents, series and the other types of modules; `numbers`: increments;
 //!   `orphans`: members whose value another site has emptied and created again;
-//! - `eviction`: keys that only this site drops; `expired_keys`: those that must not come back; `checkpoints`:
-//!   those that may; `prolonged_keys`: those that an older release loses;
+//! - `eviction`: keys that only this site drops; `pacing`: how quickly expired keys are deleted; `checkpoints`: expired
+//!   keys that may come back; `contests`: those that must not; `expired_keys`: the same before a write, or beside an older
+//!   release; `prolonged_keys`: those that an older release loses;
 //! - `copy`: the dataset of another site; `recovery`, `reconciliation`: this site's writes are added to it;
 //!   `losses`: those that may be lost by that;
 //! - `records`: the records of the replication stream; `check`: comparing two sites; `values`: SITES VALUES;
@@ -21,6 +22,7 @@ mod author;
 mod capture;
 mod check;
 mod checkpoints;
+mod contests;
 mod copy;
 mod definitions;
 mod deletes;
@@ -37,6 +39,7 @@ mod list_ids;
 mod losses;
 mod numbers;
 mod orphans;
+mod pacing;
 mod prolonged_keys;
 mod reconciliation;
 mod records;
@@ -49,6 +52,7 @@ mod values;
 
 pub use capture::SiteCommand;
 pub use check::{SlotScan, different_keys};
+pub use expiry::ExpirySlice;
 pub use invariants::{Histories, ObservedKeys};
 pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};

@@ -2,9 +2,10 @@
 //! the key counts it, and keeps its value.
 
 use squall_site::{Batch, Change, Effect, Key, Kind, SlotRange, State};
-use squall_store::{List, Stream};
+use squall_store::{Entry, List, Stream};
 
 use crate::elements::{ENTRY, kind_of, len_of};
+use crate::expiry::stored_entry;
 use crate::losses::Cause;
 use crate::site::{Shared, SiteData};
 
@@ -26,23 +27,23 @@ impl SiteData<'_> {
         state.versions.is_prolonged(key, (delete.version, knew), |by| own.is_home_of(by))
             && key.db < self.data.keyspace.databases()
             && !self.has_expired(key)
-            && (self.has_stable_elements(state, key) || {
+            && (stored_entry(self.data, key).is_some_and(|entry| has_stable_elements(state, key, entry)) || {
                 let mut is_same_key = false;
                 state.versions.for_each_element(key, |_, _, it| is_same_key |= it.is_partly_known(knew));
                 is_same_key
             })
     }
+}
 
-    /// Whether the key has elements without versions, which every site has seen.
-    fn has_stable_elements(&self, state: &State, key: Key<'_>) -> bool {
-        let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return false };
-        let (shown, mut unstable) = (kind_of(entry), 0);
-        state.versions.for_each_element(key, |kind, name, element| {
-            let is_counted = kind == shown && (kind != Kind::Stream || name.first() == Some(&ENTRY));
-            unstable += usize::from(is_counted && !element.values.is_empty());
-        });
-        let list_len = || entry.collection::<List>().map(|list| list.len());
-        let len = entry.collection::<Stream>().map(|stream| stream.len() as usize).or_else(list_len);
-        len.unwrap_or_else(|| len_of(entry)) > unstable
-    }
+/// Whether a key with this entry has elements without versions, which every site has seen.
+pub(crate) fn has_stable_elements(state: &State, key: Key<'_>, entry: &Entry) -> bool {
+    let shown = kind_of(entry);
+    let mut unstable = 0;
+    state.versions.for_each_element(key, |kind, name, element| {
+        let is_counted = kind == shown && (kind != Kind::Stream || name.first() == Some(&ENTRY));
+        unstable += usize::from(is_counted && !element.values.is_empty());
+    });
+    let list_len = || entry.collection::<List>().map(|list| list.len());
+    let len = entry.collection::<Stream>().map(|stream| stream.len() as usize).or_else(list_len);
+    len.unwrap_or_else(|| len_of(entry)) > unstable
 }

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | at one site | that site's value, or none if it has deleted the key |
 //! | at both, and is a hash, a set, a sorted set or a stream | the elements of both; of equal names, that of the later site |
+//! | at both, and has expired at one | the value of the other site |
 //! | at both, otherwise | the value of the site that has changed it last. A value outlasts a delete |
 //!
 //! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
@@ -123,6 +124,7 @@ impl Reconciler {
                 self.appended.extend(change.is_append().then(|| (key.db, key.name.to_vec())));
                 match change {
                     Change::WithinSite(_) => {}
+                    _ if change.is_remark() => {}
                     // It names no keys. Only a new pass finds those that are missing now.
                     Change::Flush => self.scan = (0, Cursor::START),
                     _ => {
@@ -190,9 +192,23 @@ impl Reconciler {
         let is_current = own.state.ledger.seen.covers(&their_state.ledger.agreed);
         // Otherwise a key may be missing because this site has lost or evicted it. A cache may lose any key.
         let has_all = is_current && (have_evicted || !own.beside.evictions.has_evicted());
-        let (their_kind, is_newer) = (theirs.head(key).map(|(kind, _)| kind), own_change > their_change);
+        let now = data.now.unix_ms();
+        let has_passed = |expires: Option<u64>| expires.is_some_and(|at| at <= now.0);
+        let their_head = theirs.head(key);
+        let their_kind = their_head.map(|(kind, _)| kind);
+        // Of two keys that both sites have changed, one that has expired counts as missing, whichever was changed last.
+        // Otherwise it would end the other one, or come back with its time.
+        let has_own_passed = entry.is_some_and(|entry| entry.is_expired(now));
+        let has_their_passed = their_head.is_some_and(|(_, expires)| has_passed(expires));
+        let only_one_lives = own_change.is_some()
+            && their_change.is_some()
+            && entry.is_some()
+            && their_head.is_some()
+            && has_own_passed != has_their_passed;
+        let is_newer = if only_one_lives { has_their_passed } else { own_change > their_change };
         // Nothing tells which site has added or removed an element, so all stay. Lists have no names to unite by.
         let unites = their_change.is_some()
+            && !only_one_lives
             && entry.map(kind_of) == their_kind
             && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
         let exists = definition.is_some() || entry.is_some();
@@ -239,7 +255,11 @@ impl Reconciler {
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,
             Change::Delete { .. } | Change::Begin => false,
-            Change::Put { element, .. } => is_newer || theirs.get(key, element).is_none(),
+            Change::Put { element, expires, .. } => match theirs.get(key, element) {
+                None => true,
+                Some(other) if has_passed(expires) != has_passed(other.expires) => has_passed(other.expires),
+                Some(_) => is_newer,
+            },
             _ => is_newer,
         });
         // It keeps its time, for a third site that has changed it too.

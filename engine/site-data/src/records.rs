@@ -170,6 +170,9 @@ fn apply_to(
             let shared = range.shared.as_mut().ok_or(NO_DATASET)?;
             let result = shared.change(data, record, find);
             shared.put_edits_in_order(data);
+            if range.writer.is_none() {
+                shared.state.versions.forget_contests();
+            }
             let libraries = std::mem::take(&mut shared.beside.changed_libraries);
             site.changed_libraries.extend(libraries);
             return result;

@@ -4,11 +4,13 @@
 use rand_core::Rng;
 use squall_dataset::Dataset;
 use squall_site::{
-    Change, Key, Ledger, Loser, Merging, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange,
+    Change, Key, Ledger, Loser, Merging, Present, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange,
     VersionVector, Writer, run_bytes,
 };
 
+use crate::contests::Resolver;
 use crate::copy::Received;
+use crate::expiry::has_expired;
 use crate::losses::Reconciled;
 use crate::orphans::{adopt_as, find_orphans_beside};
 use crate::reconciliation::Reconciler;
@@ -34,6 +36,8 @@ pub struct RecoveryProgress {
 struct Stage {
     rebaser: Option<Rebaser>,
     reconciler: Option<Reconciler>,
+    /// The writer that resolves the contests between the two sites' writes. Each one stays in the version vectors for good.
+    resolver: Option<Writer>,
 }
 
 impl Stage {
@@ -49,7 +53,13 @@ impl Stage {
             let reconciler = self.reconciler.get_or_insert_with(|| Reconciler::new(token, own, changes));
             return reconciler.step(data, own, changes);
         }
-        let has_all = catch_up((data, own), rebase, &mut self.rebaser, changes)? && !changes.has_losses();
+        let present = Present {
+            now_ms: data.now.unix_ms().0,
+            has_expired: &|key, field| has_expired(data, key, field),
+        };
+        let has_all = catch_up((data, own), rebase, &mut self.rebaser, present, changes)?
+            && !changes.has_losses()
+            && resolve_contests(*self.resolver.get_or_insert(Writer(token.0 ^ 1)), data, own, changes)?;
         if has_all && own.state.ledger.protocol >= Protocol::Third {
             let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
             their_keys.now = data.now;
@@ -63,6 +73,25 @@ impl Stage {
             false => Ok(has_all),
         }
     }
+}
+
+/// Resolves a slice of the contests that this site's batches have opened, so that clients never see what has expired. True
+/// when none is left.
+fn resolve_contests(
+    writer: Writer,
+    data: &Dataset,
+    own: &Shared,
+    changes: &mut Changes<'_>,
+) -> Result<bool, String> {
+    let resolver =
+        Resolver { writer, site: &own.home, stable_elsewhere: &VersionVector::default(), home: Some(data) };
+    changes.received.put_in_order();
+    let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
+    their_keys.now = data.now;
+    if let Some(record) = resolver.take_resolutions(their_keys, theirs) {
+        changes.make(record)?;
+    }
+    Ok(!changes.received.shared.state.versions.has_contests())
 }
 
 /// The changes of one slice.
@@ -132,11 +161,14 @@ pub(crate) fn catch_up(
     (data, own): (&Dataset, &Shared),
     rebase: Option<&Rebase>,
     rebaser: &mut Option<Rebaser>,
+    present: Present<'_>,
     changes: &mut Changes<'_>,
 ) -> Result<bool, String> {
     if let Some(rebase) = rebase {
         let (state, keys) = changes.received.state_and_keys();
-        if !rebaser.get_or_insert_with(|| Rebaser::new(rebase, state)).prepare(state, &keys, SLICE_LOG_BYTES)
+        let rebaser = rebaser.get_or_insert_with(|| Rebaser::new(rebase, state));
+        if !rebaser.prepare(state, &keys, SLICE_LOG_BYTES)
+            || !rebaser.read_own_log(&own.state.ledger, SLICE_LOG_BYTES)
         {
             return Ok(false);
         }
@@ -153,7 +185,7 @@ pub(crate) fn catch_up(
                 changes.received.put_in_order();
             }
             let (state, keys) = changes.received.state_and_keys();
-            batch = rebaser.rebase(&batch, state, &keys);
+            batch = rebaser.rebase(&batch, state, &keys, present);
             for (db, name, loser) in rebaser.losses.drain(..) {
                 changes.lose(Key { db, name: &name }, loser, data);
             }
@@ -186,6 +218,7 @@ impl SiteData<'_> {
         let received = copy.received(self.data, find)?;
         if !std::mem::replace(&mut progress.has_begun, true) && *recovery == Recovery::Merge {
             self.delete_expired_namesakes_beside(slots, &received.shared);
+            received.shared.state.versions.reopen_late_writes(|key| has_expired(self.data, key, None));
         }
         let mut changes = Changes::to(received, &mut progress.reconciled, find);
         changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use squall_dataset::Dataset;
 use squall_dataset::error::READONLY;
-use squall_site::{Key, Ledger, SlotRange, State, Version, Writer, version_share_bytes};
+use squall_site::{Change, Effect, Key, Ledger, SlotRange, State, Version, Writer, version_share_bytes};
 use squall_store::{LazyFreeQueue, Slot};
 
 use crate::checkpoints;
 use crate::copy::IncomingCopy;
 use crate::definitions::Definitions;
-use crate::eviction::Evictions;
+use crate::eviction::{Evictions, begins_anew};
 use crate::list_ids::ListIds;
 use crate::losses::Losses;
+use crate::pacing::UnstableExpiries;
 
 /// About what is freed of a replaced dataset in one slice.
 const FREED_BYTES: usize = 256 << 10;
@@ -25,6 +26,8 @@ pub struct Site {
     pub ranges: Vec<SiteRange>,
     /// The index of the range that effects are written to. A command has keys of one range, or concerns each in turn.
     pub(crate) selected: usize,
+    /// The command whose effects are being written puts only what is missing, as SET NX does.
+    pub(crate) only_creates: bool,
     /// Channels and messages that the node has not sent to the other sites yet.
     pub published: Vec<(Vec<u8>, Vec<u8>)>,
     /// How much was sent of values that are replicated whole (last writer wins) when a part of them changes.
@@ -63,6 +66,7 @@ pub struct SiteRange {
     pub refusal: Option<String>,
     /// Set by the node: writes wait for the other sites.
     pub holds_writes: bool,
+    pub(crate) unstable_expiries: UnstableExpiries,
 }
 
 /// What is the same at all sites that have the same batches.
@@ -104,6 +108,17 @@ impl BesideKeys {
             evictions: Evictions::default(),
         }
     }
+
+    /// Follows an effect of this site.
+    #[inline]
+    pub fn note(&mut self, effect: &Effect<'_>) {
+        if begins_anew(effect.change) {
+            self.lists.forget(effect.key);
+        } else if effect.change == Change::Flush {
+            self.lists.flush(effect.key.db);
+        }
+        self.evictions.note(effect);
+    }
 }
 
 impl SiteRange {
@@ -115,6 +130,7 @@ impl SiteRange {
             writer: None,
             refusal: None,
             holds_writes: false,
+            unstable_expiries: UnstableExpiries::default(),
         }
     }
 
@@ -313,7 +329,14 @@ impl Site {
 impl SiteData<'_> {
     /// `None` when this server is no longer the primary of the range.
     pub fn set_writer(&mut self, slots: SlotRange, writer: Option<Writer>) {
-        self.site.range_mut(slots).into_iter().for_each(|range| range.writer = writer);
+        if let Some(range) = self.site.range_mut(slots) {
+            range.writer = writer;
+            range.unstable_expiries = UnstableExpiries::default();
+            // What an earlier primary has left open may have been reported, so other sites may have dropped its versions.
+            if let Some(shared) = &mut range.shared {
+                shared.state.versions.forget_contests();
+            }
+        }
         observe(self.data, Some(self.site));
     }
 

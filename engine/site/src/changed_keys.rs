@@ -105,6 +105,7 @@ impl ChangedKeys {
             }
             match effect.change {
                 Change::WithinSite(_) => {}
+                change if change.is_remark() => {}
                 Change::Flush => {
                     if effect.key.db < DB_MAX {
                         self.0.retain(|row| row.0 >> 56 != id >> 56 || !is_before(row.1, batch));

@@ -86,7 +86,9 @@ impl Stamp {
 
     #[inline]
     pub(crate) fn observe(&mut self, effect: &Effect<'_>) {
-        if let Change::Edit { stamp, .. } | Change::Expired(stamp) = effect.change {
+        if let Change::Edit { stamp, .. } | Change::Expired(stamp) | Change::GenerationExpired { stamp, .. } =
+            effect.change
+        {
             *self = stamp.max(*self);
         }
     }

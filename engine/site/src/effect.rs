@@ -113,6 +113,41 @@ pub enum Change<'a> {
         origins: &'a [u8],
     },
     FieldExpired(&'a [u8]),
+    /// A tentative expiry of some generations of a key, which leaves their namesakes. It takes the values and times among
+    /// the batches `context`, an encoded [`VersionVector`]. This and the next five are used from the sixth version on.
+    GenerationExpired {
+        stamp: Stamp,
+        deadline_ms: u64,
+        context: &'a [u8],
+    },
+    /// A tentative expiry of those values of a field that are among the batches `context`.
+    FieldValuesExpired {
+        element: &'a [u8],
+        context: &'a [u8],
+    },
+    /// A final removal of those values of a field that are among the batches `context`.
+    FieldValuesRemoved {
+        element: &'a [u8],
+        context: &'a [u8],
+    },
+    /// Says that namesakes were alive together, and so all live until `expires`. It cancels a concurrent expiry of only some
+    /// of them. `origins` is an encoded [`VersionVector`] with one batch of each.
+    Unite {
+        expires: Option<u64>,
+        origins: &'a [u8],
+    },
+    /// Says that the next effect puts this element only because it was missing, as SET NX does. If an expired value comes
+    /// back, that put yields to it.
+    IfMissing {
+        kind: Kind,
+        element: &'a [u8],
+    },
+    /// Makes the cancellation of an expiry of the key or of a field permanent. Its author has seen the value come back, and
+    /// is about to prolong it.
+    ExpiryCancelled {
+        field: Option<&'a [u8]>,
+        expiry: Version,
+    },
     /// Removes the key's expiry time without a word about a new one: the key begins or ends.
     DropExpiry,
     /// The same for a key that begins, from the third version on. Concurrent times that have passed by then do not count.
@@ -147,12 +182,40 @@ impl<'a> Change<'a> {
     pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
     pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
 
+    /// Whether it deletes the whole key as expired.
     pub fn is_expiry(self) -> bool {
         matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
     }
 
     pub(crate) fn is_about_field_expiry(self) -> bool {
-        matches!(self, Change::ProlongField { .. } | Change::FieldExpired(_))
+        matches!(
+            self,
+            Change::ProlongField { .. } | Change::FieldExpired(_) | Change::FieldValuesExpired { .. }
+        )
+    }
+
+    /// Whether it only tells how other effects merge, and changes no key by itself.
+    pub fn is_remark(self) -> bool {
+        matches!(self, Change::Unite { .. } | Change::IfMissing { .. } | Change::ExpiryCancelled { .. })
+    }
+
+    /// Whether it refers to particular earlier batches, and so means nothing without their versions.
+    pub(crate) fn names_versions(self) -> bool {
+        self.narrowed().is_some() || matches!(self, Change::Unite { .. } | Change::ExpiryCancelled { .. })
+    }
+
+    /// For a change that takes only some values: the plain change that does the same if its author has seen only the
+    /// returned batches.
+    pub(crate) fn narrowed(self) -> Option<(Change<'a>, VersionVector)> {
+        let (plain, context) = match self {
+            Change::GenerationExpired { stamp, context, .. } => (Change::Expired(stamp), context),
+            Change::FieldValuesExpired { element, context } => (Change::FieldExpired(element), context),
+            Change::FieldValuesRemoved { element, context } => {
+                (Change::Remove { kind: Kind::Hash, element }, context)
+            }
+            _ => return None,
+        };
+        Some((plain, VersionVector::read(&mut Reader(context))?))
     }
 
     pub fn is_append(self) -> bool {
@@ -261,6 +324,33 @@ impl<'a> Effect<'a> {
                 out.push(17);
                 out.string(element);
             }
+            Change::GenerationExpired { stamp, deadline_ms, context } => {
+                out.push(18);
+                out.number(stamp.0);
+                out.number(deadline_ms);
+                out.string(context);
+            }
+            Change::FieldValuesExpired { element, context } => {
+                out.push(19);
+                out.string(element);
+                out.string(context);
+            }
+            Change::FieldValuesRemoved { element, context } => {
+                out.push(20);
+                out.string(element);
+                out.string(context);
+            }
+            Change::Unite { expires, origins } => {
+                out.push(21);
+                out.time(expires);
+                out.string(origins);
+            }
+            Change::IfMissing { kind, element } => begin(22, kind, element),
+            Change::ExpiryCancelled { field, expiry } => {
+                out.push(23);
+                out.list(field, |out, field| out.string(field));
+                expiry.write(out);
+            }
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
@@ -276,7 +366,7 @@ impl<'a> Effect<'a> {
     #[inline]
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Effect<'a>> {
         let key = Key { db: from.index()?, name: from.string()? };
-        let origins =
+        let batches =
             |from: &mut Reader<'a>| from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some());
         let change = match from.number()? {
             0 => Change::Set { bytes: from.string()?, expires: from.time()? },
@@ -306,14 +396,26 @@ impl<'a> Effect<'a> {
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
             },
             13 => Change::Begin,
-            14 => Change::Prolong { expires: from.time()?, origins: origins(from)? },
+            14 => Change::Prolong { expires: from.time()?, origins: batches(from)? },
             15 => Change::Expired(Stamp(from.number()?)),
             16 => Change::ProlongField {
                 element: from.string()?,
                 expires: from.time()?,
-                origins: origins(from)?,
+                origins: batches(from)?,
             },
             17 => Change::FieldExpired(from.string()?),
+            18 => Change::GenerationExpired {
+                stamp: Stamp(from.number()?),
+                deadline_ms: from.number()?,
+                context: batches(from)?,
+            },
+            19 => Change::FieldValuesExpired { element: from.string()?, context: batches(from)? },
+            20 => Change::FieldValuesRemoved { element: from.string()?, context: batches(from)? },
+            21 => Change::Unite { expires: from.time()?, origins: batches(from)? },
+            22 => Change::IfMissing { kind: Kind::read(from)?, element: from.string()? },
+            23 => {
+                Change::ExpiryCancelled { field: from.option(Reader::string)?, expiry: Version::read(from)? }
+            }
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

@@ -49,7 +49,8 @@ struct LastValue {
     key: Vec<u8>,
     kind: Kind,
     element: Vec<u8>,
-    merging: Merging,
+    /// Whether it is added or yields to an expired value that comes back, and does not replace that.
+    respects_old_value: bool,
 }
 
 impl LastValues {
@@ -68,7 +69,11 @@ impl LastValues {
                 _ => continue,
             };
             let (db, key, element) = (effect.key.db, effect.key.name.to_vec(), element.to_vec());
-            self.0.push(LastValue { version: batch.version, db, key, kind, element, merging });
+            let is_conditional = batch
+                .effects()
+                .any(|it| it.key == effect.key && it.change == Change::IfMissing { kind, element: &element });
+            let respects_old_value = merging != Merging::Newest || is_conditional;
+            self.0.push(LastValue { version: batch.version, db, key, kind, element, respects_old_value });
         }
         let knew = |writer| &ledger.accounts[&writer].knew;
         self.0.retain(|LastValue { version, .. }| {
@@ -76,11 +81,8 @@ impl LastValues {
                 news.iter().any(|(writer, _)| writer != version.writer && knew(writer).has(*version));
             !is_seen && !ledger.stable.has(*version)
         });
-        self.0.iter().try_for_each(|LastValue { version, db, key, kind, element, merging }| {
-            // Such a value is added to the one that has not expired after all.
-            if *merging != Merging::Newest
-                && versions.has_cancelled_expiry(Key { db: *db, name: key }, element)
-            {
+        self.0.iter().try_for_each(|LastValue { version, db, key, kind, element, respects_old_value }| {
+            if *respects_old_value && versions.has_cancelled_expiry(Key { db: *db, name: key }, element) {
                 return Ok(());
             }
             let check = |Element { values, .. }: &Element| {

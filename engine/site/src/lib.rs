@@ -17,6 +17,9 @@
 //! | fork | a dataset that other sites can follow only by a full sync |
 //! | reconciliation | what takes the place of merging when versions or batches are gone. It can lose writes, and reports them |
 //! | tentative expiry | the delete of an expired key, until it is stable. A concurrent longer time cancels it |
+//! | generation | one life of a name, from a SET or the write that creates the key. It has a deadline of its own |
+//! | namesakes | generations of one name that different sites have begun concurrently |
+//! | contest | a key at which a merge has brought namesakes together. The primary expires those that have passed |
 //! | concurrent | said of values of one element whose authors did not know of each other |
 //!
 //! - [`State`] belongs to the dataset: the [`Ledger`] of batches, and the [`Versions`] of values. [`Record`]s in the
@@ -53,7 +56,7 @@ pub use exchange::{
 };
 pub use ledger::{Batch, Fit, Ledger};
 pub use message::{Comparison, FORMAT, Message, Protocol, Status};
-pub use rebase::{Loser, Rebase, Rebaser};
+pub use rebase::{Loser, Present, Rebase, Rebaser};
 pub use record::Record;
 pub use slot_range::SlotRange;
 pub use state::State;
@@ -61,4 +64,4 @@ pub use store::{Content, Key, Saved, SavedKey, Store};
 pub use stored::StateReader;
 pub use table::Table;
 pub use version_vector::{Version, VersionVector, Writer};
-pub use versions::{Element, Name, Value, Versions};
+pub use versions::{Circumstances, Contest, Element, Name, Resolution, Value, Versions};

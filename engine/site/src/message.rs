@@ -25,15 +25,17 @@ pub enum Protocol {
     Fourth,
     /// Tentative expiries.
     Fifth,
+    /// Generations with deadlines of their own, NX that yields, and permanent cancellations of expiries.
+    Sixth,
 }
 
 impl Protocol {
-    pub const NEWEST: Protocol = Protocol::Fifth;
+    pub const NEWEST: Protocol = Protocol::Sixth;
 
     /// A later one counts as the newest that is known here.
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
         Some(
-            [Protocol::First, Protocol::Second, Protocol::Third, Protocol::Fourth]
+            [Protocol::First, Protocol::Second, Protocol::Third, Protocol::Fourth, Protocol::Fifth]
                 .get(from.index()?)
                 .copied()
                 .unwrap_or(Protocol::NEWEST),

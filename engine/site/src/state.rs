@@ -10,6 +10,7 @@ use crate::codec::Reader;
 use crate::edit::Stamp;
 use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
+use crate::message::Protocol;
 use crate::record::Record;
 use crate::store::{Key, Saved, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
@@ -79,11 +80,19 @@ impl State {
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version, &self.ledger.seen);
     }
 
-    /// Before a [`Change::Expired`] of this site, which deletes this value.
-    pub fn checkpoint(&mut self, key: Key<'_>, value: Saved) {
-        let (mut seen, open) = (self.ledger.seen.clone(), self.open_version().expect("a batch is open"));
-        seen.raise(open.writer, open.number);
-        self.versions.begin_history(key, value, &seen);
+    /// Adds to the open batch the tentative expiry of a key, which has had this value.
+    #[inline]
+    pub fn note_expiry(&mut self, key: Key<'_>, value: Saved, now_ms: u64) {
+        let version = self.open_version().expect("a batch is open");
+        self.clock = self.clock.next(now_ms);
+        Effect { key, change: Change::Expired(self.clock) }.write(&mut self.written);
+        self.versions.note_expiry(key, value, self.clock, version, &self.ledger.seen);
+    }
+
+    /// Begins to use a protocol that every site knows.
+    pub(crate) fn upgrade(&mut self, protocol: Protocol) {
+        self.ledger.protocol = self.ledger.protocol.max(protocol);
+        self.versions.has_generations = self.ledger.protocol >= Protocol::Sixth;
     }
 
     /// Adds a HyperLogLog to the open batch. If the effect before it has put one under the same key, no site will show that
@@ -168,7 +177,7 @@ impl State {
     pub fn settle(&mut self, record: &Record, store: &impl Store) -> bool {
         let none = VersionVector::default();
         match record {
-            Record::Upgrade(protocol) => self.ledger.protocol = self.ledger.protocol.max(*protocol),
+            Record::Upgrade(protocol) => self.upgrade(*protocol),
             Record::ForcedByAll => {
                 self.versions.agree();
                 self.versions.sweep();

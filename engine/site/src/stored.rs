@@ -105,10 +105,12 @@ impl StateReader {
                     (Protocol::read(from)?, from.number()?, VersionVector::read(from)?);
                 let (last_agreed, last_stable, keys) = (from.number()?, from.number()?, from.number()?);
                 ledger.stable.covers(&agreed).then_some(())?;
-                (ledger.protocol, clock.0, ledger.agreed) = (protocol, stamp, agreed);
+                clock.0 = stamp;
+                ledger.agreed = agreed;
                 versions.sweep_until(last_agreed);
                 versions.agree();
                 versions.sweep_until(last_stable);
+                self.state.upgrade(protocol);
                 Item::ChangedKeys(keys)
             }
             Item::ChangedKeys(left) => {

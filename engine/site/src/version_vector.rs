@@ -1,5 +1,7 @@
 //! Writers, the versions that they give, and version vectors.
 
+use squall_base::allocation::allocation_bytes;
+
 use crate::codec::{Put, Reader};
 
 /// One primary of a site, from its promotion or start to its end. A primary may lack writes of the one before it, so
@@ -58,6 +60,19 @@ impl VersionVector {
         other.iter().all(|(writer, number)| self.of(writer) >= number)
     }
 
+    /// Whether this has at least one of the batches that `other` names as the last of its writer.
+    pub(crate) fn has_any(&self, other: &VersionVector) -> bool {
+        other.iter().any(|(writer, number)| self.of(writer) >= number)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn heap_bytes(&self) -> usize {
+        allocation_bytes(self.0.len() * size_of::<(Writer, u64)>())
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (Writer, u64)> + Clone {
         self.0.iter().copied()
     }
@@ -97,6 +112,12 @@ impl VersionVector {
             out.number(writer.0);
             out.number(*number);
         });
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.write(&mut bytes);
+        bytes
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<VersionVector> {

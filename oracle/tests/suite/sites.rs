@@ -348,6 +348,7 @@ impl Sites {
                 self.story +=
                     &format!("\n{at} gets unit {} of {}", unit.version.number, unit.version.writer.0 as u8);
                 site.primary.write_site_record(SlotRange::all(), &Record::Batch(unit)).expect("it fits");
+                site.primary.resolve_contests(SlotRange::all(), &VersionVector::default()).expect("they fit");
             }
         }
         self.end_turn(at, &knew);
@@ -428,6 +429,35 @@ fn keys_that_keep_expiring_converge() {
 }
 
 #[test]
+fn namesakes_that_keep_expiring_converge() {
+    const NAMESAKES: &[&[&str]] = &[
+        &["SET k @ PX 1", "SET k @ PX 2", "SET k @ PX 9", "SET k @", "INCR k", "DEL k"],
+        &["SET k @ PX 1", "SET k @ PX 1", "SET k @ PX 3"],
+        &["SET k 0 NX PX 1#", "SET k 0 NX PX 2", "SETNX k 5", "INCR k", "INCR k; PEXPIRE k 1 NX"],
+        &["SADD k @; PEXPIRE k 1", "SADD k @; PEXPIRE k 6", "SADD k @", "SPOP k 2", "DEL k", "RPUSH k @"],
+        &[
+            "HSETNX k f #",
+            "HINCRBY k f 1",
+            "HSET k g @",
+            "HSETEX k PX 2 FIELDS 1 f #",
+            "HSETEX k PX 5 FIELDS 1 f x@",
+        ],
+        &[
+            "HINCRBY k f 1; HPEXPIRE k 1 NX FIELDS 1 f",
+            "HINCRBY k f 1; HPEXPIRE k 5 FIELDS 1 f",
+            "HSETEX k FNX PX 1 FIELDS 1 f 7",
+        ],
+        &[
+            r#"JSON.SET k $ {"a":[]} NX; PEXPIRE k 2 NX"#,
+            "JSON.ARRAPPEND k $.a @",
+            "JSON.SET k $.m# @",
+            "DEL k",
+        ],
+    ];
+    [0, 6].into_iter().for_each(|share| converge_while_expiring(NAMESAKES, seeds(3), share));
+}
+
+#[test]
 fn fields_that_keep_expiring_converge() {
     const FIELDS: &[&str] = &[
         "HINCRBY k f #",
@@ -469,10 +499,9 @@ fn no_write_that_commutes_is_lost() {
     compare_with_one_server(COMMUTING, seeds(3), |_| {});
 }
 
-/// The first pattern is left out: its NX would set the members of a document that seems to have expired.
 #[test]
 fn no_write_that_commutes_is_lost_to_a_cancelled_expiry() {
-    compare_with_one_server(&COMMUTING[1..], seeds(2), Sites::expire_apart);
+    compare_with_one_server(COMMUTING, seeds(2), Sites::expire_apart);
 }
 
 #[test]

@@ -3,9 +3,12 @@
 use squall_clock::UnixMs;
 use squall_dataset::table::{DataHandler, Footprint};
 use squall_resp::{Args, Output};
-use squall_site::{Record, Recovery, SlotRange};
-use squall_site_data::{RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record};
+use squall_site::{Record, Recovery, SlotRange, VersionVector};
+use squall_site_data::{
+    ExpirySlice, RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record,
+};
 
+use super::conditions::only_creates;
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
 
@@ -38,8 +41,15 @@ impl Engine {
             None if row.footprint.has_libraries() && !own.site.is_upgraded() => Footprint::Nothing,
             None => row.footprint,
         };
-        let request =
-            &SiteCommand { command: row.command, full_name: &row.full_name, footprint, db: session.db, args };
+        let only_creates = footprint != Footprint::Nothing && only_creates(&row.full_name, args);
+        let request = &SiteCommand {
+            command: row.command,
+            full_name: &row.full_name,
+            footprint,
+            db: session.db,
+            args,
+            only_creates,
+        };
         if !own.admit(request)? {
             return self.run_handler(row, session, output, args, node);
         }
@@ -62,10 +72,27 @@ impl Engine {
     }
 
     /// Deletes what had expired at `horizon`, examining about `budget` entries in each database.
-    pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) {
+    pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) -> ExpirySlice {
         self.own_site().prepare_eviction();
-        self.own_site().expire_shared(horizon, budget);
+        let slice = self.own_site().expire_shared(horizon, budget);
         self.deliver_notifications();
+        slice
+    }
+
+    /// Expires the generations that merges have brought together with living namesakes, and unites living ones. The primary
+    /// has to call this in the turn of the merge. Other sites may have dropped the versions of `stable_elsewhere`.
+    pub fn resolve_contests(
+        &mut self,
+        slots: SlotRange,
+        stable_elsewhere: &VersionVector,
+    ) -> Result<(), String> {
+        while self.own_site().has_contests(slots) {
+            self.seal_batch();
+            if let Some(record) = self.own_site().take_resolutions(slots, stable_elsewhere) {
+                self.write_site_record(slots, &record)?;
+            }
+        }
+        Ok(())
     }
 
     /// Applies a record at the site's primary, and propagates it. A batch with an error changes no key.

@@ -1,14 +1,15 @@
 //! The server's part in active-active replication: `commands` has SITES, and `execution` runs commands and records at a
-//! site. `ranges` fits it to the slots of a shard, and `libraries` shares functions.
+//! site. `conditions` tells which requests have NX, `ranges` fits it to the slots of a shard, and `libraries` shares functions.
 //! `squall_site_data` finds and merges their effects.
 
 mod commands;
+mod conditions;
 mod execution;
 mod libraries;
 mod ranges;
 
 pub use commands::COMMANDS;
 pub use squall_site_data::{
-    Histories, LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, ObservedKeys, RecoveryProgress, SiteData, SiteRange,
-    SlotScan, different_keys, record_name,
+    ExpirySlice, Histories, LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, ObservedKeys, RecoveryProgress,
+    SiteData, SiteRange, SlotScan, different_keys, record_name,
 };

@@ -214,6 +214,13 @@ impl Node {
         self.engine.data.dirty
     }
 
+    /// For observers that charge time for work: a count that grows with each change of a key or an element, also by expiry.
+    /// It falls when the dataset is saved.
+    pub fn changes_made(&self) -> u64 {
+        let data = &self.engine.data;
+        data.dirty + data.stats.expired_keys_active + data.stats.expired_fields_active
+    }
+
     pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage::of(&self.engine, self.subsystems.effects.links.waiting_on_bus().max().unwrap_or(0))
     }

@@ -54,6 +54,9 @@ deadlines! { Job(engine, node)
     Purge: at_once_if(node.cluster_state.is_configured() && node.may_purge(engine)) => node.purge_slice(engine),
     Migration: at_once_if(node.cluster_state.is_configured() && node.may_migrate(engine)) => node.migrate_slice(engine),
     Merge: node.site_job(|it| it.has_records) => node.site_slice(|it| it.has_records, |it| it.may_merge = true),
+    /// Deletes expired keys at a site.
+    SiteExpiry: at_once_if(node.site.as_ref().is_some_and(|site| site.has_expiry_work()) && node.may_change_dataset(engine))
+        => node.site.iter_mut().for_each(|site| site.expire_slice(engine)),
     SiteFullSync: node.site_job(RangeWriter::wants_sync_slice) => {
         if let Some(site) = &mut node.site {
             site.writers.iter_mut().for_each(|writer| writer.send_sync_slice(engine, &mut node.effects));

@@ -46,6 +46,8 @@ pub(crate) struct SitePrimary {
     pub next_tick: Mono,
     /// This turn has a tick.
     pub is_tick: bool,
+    /// How many more entries the deletion of expired keys may look at in vain before the next tick. Zero while it rests.
+    expiry_allowance: usize,
     /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
     pub fitted: Option<u64>,
 }
@@ -70,6 +72,7 @@ impl SitePrimary {
             requests: Requests::default(),
             next_tick: now,
             is_tick: false,
+            expiry_allowance: 0,
             fitted: None,
         }
     }
@@ -120,14 +123,29 @@ impl SitePrimary {
             writer.exchange.set_backlog(engine.config.site_backlog_bytes.min(limit / BACKLOG_PARTS) / count);
             writer.tick(engine, effects);
         }
-        let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
-        if let Some(horizon) = horizon.filter(|_| may_change) {
-            engine.expire_shared(UnixMs(horizon), slice::ENTRIES);
+        if may_change && !self.writers.is_empty() {
+            self.expiry_allowance = slice::ENTRIES;
+            self.expire_slice(engine);
             if let Some(site) = &mut engine.site {
                 engine.scripts.libraries.share(SiteData { site, data: &mut engine.data });
             }
             engine.seal_batch();
         }
+    }
+
+    /// Whether the scheduler has to go on with [`SitePrimary::expire_slice`].
+    pub fn has_expiry_work(&self) -> bool {
+        self.expiry_allowance > 0
+    }
+
+    /// Deletes a slice of the keys that no other site can have prolonged. Each tick does the first one. The keys that have to
+    /// stay use up an allowance, or they would be looked at over and over while a site is away.
+    pub fn expire_slice(&mut self, engine: &mut Engine) {
+        let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
+        let done = engine.expire_shared(UnixMs(horizon.unwrap_or(0)), slice::KEYS);
+        engine.seal_batch();
+        let in_vain = slice::KEYS.saturating_sub(done.deleted);
+        self.expiry_allowance = if done.has_more { self.expiry_allowance.saturating_sub(in_vain) } else { 0 };
     }
 
     /// Sends all that is ready, and answers the clients that waited for other sites.

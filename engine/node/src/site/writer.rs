@@ -251,8 +251,21 @@ impl RangeWriter {
             let steps = ordering_steps(engine, self.slots) - steps_before;
             self.has_records |= steps + engine.data.propagation.len() - before > bytes_max;
         }
+        self.resolve_contests(engine, effects);
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)
+    }
+
+    /// Keeps expired keys from coming back with the namesakes that this turn has merged. An outdated site waits with that until
+    /// it has caught up, because the others could not merge what it writes. It reports nothing meanwhile.
+    fn resolve_contests(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if !engine.own_site().has_contests(self.slots) || !self.exchange.may_write(ledger(engine, self.slots))
+        {
+            return;
+        }
+        if let Err(reason) = engine.resolve_contests(self.slots, &self.exchange.stable_elsewhere()) {
+            effects.warning(format!("An expired key cannot be told from its namesake: {reason}"));
+        }
     }
 
     /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.

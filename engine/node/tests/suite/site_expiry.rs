@@ -612,7 +612,7 @@ fn a_field_that_has_expired_does_not_take_a_later_one_of_its_name() {
         if first_is_slow {
             say(mesh, A, "CLIENT PAUSE 4000 WRITE");
             heal(mesh);
-            assert_eq!(say(mesh, B, "HSET h other 1; HMGET h a b c"), "11 11 11");
+            assert_eq!(say(mesh, B, "HSET h other 1; HMGET h a b c"), "10 10 10");
         }
         reconcile(mesh);
         assert_eq!(say(mesh, A, "HMGET h a b c"), "10 10 10", "{full:?}");

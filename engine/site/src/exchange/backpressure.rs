@@ -1,5 +1,5 @@
 //! Backpressure. At its limit a site drops nothing that a connected site still needs for merging, and makes its clients wait
-//! instead. A site that brings no relief in time is treated like one that is away.
+//! instead, for as long as that site makes progress. One that takes nothing in time is treated like one that is away.
 
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
@@ -11,7 +11,8 @@ impl Peer {
     fn will_have(&self) -> Option<VersionVector> {
         let is_syncing = self.snapshot.is_some() && !self.is_long_gone;
         let status = self.connected().filter(|it| it.origin.is_some());
-        let mut seen = status.or(self.status.as_deref().filter(|_| is_syncing))?.seen.clone();
+        let mut seen =
+            status.or(self.status.as_deref().filter(|_| is_syncing || self.is_expected()))?.seen.clone();
         self.snapshot.iter().for_each(|snapshot| seen.unite(snapshot));
         Some(seen)
     }
@@ -28,15 +29,40 @@ impl Exchange {
     }
 
     /// The wait begins anew while a full sync advances: without the batches since its snapshot, another one would follow.
+    /// It also does while a slow site takes batches, since giving that site up would make it reconcile.
     pub(super) fn count_congestion(&mut self, ledger: Option<&Ledger>) {
         let own = self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes);
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
         let synced_bytes = statuses.map(|status| status.synced_bytes).fold(own, u64::saturating_add);
-        if synced_bytes > self.synced_bytes_max || !self.is_congested(ledger) {
-            (self.congested_ticks, self.synced_bytes_max) = (0, synced_bytes);
+        let is_congested = self.is_congested(ledger);
+        let have_taken_batches = self.note_progress(ledger.filter(|_| is_congested));
+        if synced_bytes > self.synced_bytes_max || have_taken_batches || !is_congested {
+            self.congested_ticks = 0;
+            self.synced_bytes_max = synced_bytes;
         } else {
             self.congested_ticks = self.congested_ticks.saturating_add(1);
         }
+    }
+
+    /// Whether other sites have taken more of the batches that were here when the congestion began. Later batches do not
+    /// count, or the traffic between two other sites could hold this site's clients for ever. `ledger` is `None` without a
+    /// congestion.
+    fn note_progress(&mut self, ledger: Option<&Ledger>) -> bool {
+        let Some(ledger) = ledger else {
+            self.congesting = None;
+            return false;
+        };
+        let (batches, fewest_lacked) = self.congesting.get_or_insert_with(|| (ledger.seen.clone(), u64::MAX));
+        let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
+        let lacked = statuses.map(|status| batches.count_beyond(&status.seen)).fold(0, u64::saturating_add);
+        let has_advanced = lacked < *fewest_lacked;
+        *fewest_lacked = lacked.min(*fewest_lacked);
+        has_advanced
+    }
+
+    /// Whether a site is about to connect again, and is waited for.
+    pub(super) fn expects_a_site(&self) -> bool {
+        self.peers.values().any(Peer::is_expected)
     }
 
     pub(super) fn is_congested(&self, ledger: Option<&Ledger>) -> bool {
@@ -52,7 +78,7 @@ impl Exchange {
     pub(super) fn awaits_stability(&self, ledger: &Ledger) -> bool {
         self.memory.has_excess()
             && ledger.protocol >= Protocol::Third
-            && self.keeping_up(ledger).next().is_some()
+            && (self.keeping_up(ledger).next().is_some() || self.expects_a_site())
     }
 
     /// All batches but those of this site that are yet to reach a site which takes them from the log, and those

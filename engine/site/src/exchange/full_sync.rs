@@ -16,6 +16,9 @@ use crate::version_vector::VersionVector;
 /// How long a site may take to connect, before its log is given up on.
 pub(super) const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
+/// A site that has been silent for this long is away. Its links time out then, too.
+const SILENCE_MAX: Nanos = Nanos::from_secs(3);
+
 /// How long sites wait for a way without a fork, and then for each site whose turn to fork comes before their own.
 const TURN_SECONDS: u64 = 2;
 
@@ -74,7 +77,7 @@ impl Exchange {
     }
 
     /// The batches whose versions other sites have dropped. A write without them cannot be merged there.
-    pub(super) fn stable_elsewhere(&self) -> VersionVector {
+    pub fn stable_elsewhere(&self) -> VersionVector {
         let mut stable = self.agreed_elsewhere.clone();
         self.peers.values().for_each(|peer| stable.unite(&peer.stable));
         stable
@@ -166,6 +169,7 @@ impl Exchange {
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
         for peer in self.peers.values_mut() {
             peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME);
+            peer.is_recent = peer.heard_at.is_some_and(|at| now < at + SILENCE_MAX);
             if peer.is_long_gone {
                 (peer.stable, peer.will_fork) = (VersionVector::default(), false);
             }

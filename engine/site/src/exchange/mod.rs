@@ -91,6 +91,10 @@ pub struct Exchange {
     congested_ticks: u32,
     /// The furthest that full syncs have come during those ticks.
     synced_bytes_max: u64,
+    /// What this site had when the congestion began, and the fewest of those batches that connected sites have lacked since.
+    congesting: Option<(VersionVector, u64)>,
+    /// When clients last had to wait, or the log was last more than half full.
+    strained_at: Option<Mono>,
     /// No new batch leaves, since this site lacks values whose versions another one has dropped.
     is_fenced: bool,
     sync: Option<IncomingSync>,
@@ -129,6 +133,8 @@ struct Peer {
     snapshot: Option<VersionVector>,
     /// It has been silent for longer than it takes to connect.
     is_long_gone: bool,
+    /// It has been heard so recently that a link would not have timed out.
+    is_recent: bool,
     /// The last batch of this writer that went over any earlier connection.
     sent_before: u64,
     /// Batches that came over `accepted` and wait for their causes.
@@ -160,6 +166,14 @@ struct Peer {
 impl Peer {
     fn connections(&self) -> impl Iterator<Item = Connection> + use<> {
         self.dialed.into_iter().chain(self.accepted)
+    }
+
+    /// Whether its connections have ended so recently that it is probably dialling again. A connection that is reset is no
+    /// more of an absence than one that is silent, so the site gets the same time.
+    fn is_expected(&self) -> bool {
+        self.connected().is_none()
+            && self.is_recent
+            && self.status.as_ref().is_some_and(|it| it.origin.is_some())
     }
 
     /// Its status, while messages go both ways.
@@ -304,7 +318,13 @@ impl Exchange {
         }
         let ledger = self.shared(ledger)?;
         let known = |peer: &Peer| peer.status.as_ref().map_or(Protocol::First, |status| status.protocol);
-        let protocol = self.peers.values().map(known).fold(Protocol::NEWEST, Protocol::min);
+        let mut protocol = self.peers.values().map(known).fold(Protocol::NEWEST, Protocol::min);
+        // A site may have merged namesakes before its upgrade, and has not kept their versions for an expiry of one of them.
+        // So this site takes those batches first, by the old rules.
+        let has_old_batches = |peer: &Peer| peer.answer.as_ref().is_some_and(|had| ledger.seen.covers(had));
+        if protocol > ledger.protocol && !self.peers.values().all(has_old_batches) {
+            protocol = protocol.min(Protocol::Fifth);
+        }
         if protocol > ledger.protocol {
             return Some(Record::Upgrade(protocol));
         }

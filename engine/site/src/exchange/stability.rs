@@ -248,6 +248,7 @@ impl Exchange {
         // One round at a time: if this site forced more before the others had followed, they might never catch up.
         if self.memory.version_bytes > version_share_bytes(self.memory.bytes_max)
             && !self.keeps_all(ledger)
+            && !(self.is_patient() && self.expects_a_site())
             && (have_followed || !is_pending)
         {
             stable.clone_from(&ledger.seen);

@@ -10,6 +10,9 @@ use crate::ledger::Ledger;
 
 /// The log warns of clocks that differ by more.
 const CLOCK_OFFSET_MS_MAX: i64 = 1_000;
+/// The warnings about the limit are repeated only after this long without a reason for them. Under load, the log fills and
+/// empties several times a second.
+const CALM_TIME: Nanos = Nanos::from_secs(60);
 
 /// How this site is.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -195,6 +198,7 @@ impl Exchange {
             }
         }
         if self.holds_writes(ledger) {
+            self.strained_at = Some(now.mono);
             let line = "Writes wait for other sites: site-log-max-size is too small for those on their way";
             self.tell("backpressure", LogLevel::Warning, line.to_owned());
         }
@@ -204,8 +208,13 @@ impl Exchange {
         } else if self.memory.is_half_full(ledger.log_bytes()) {
             "The log for other sites takes more than half of site-log-max-size"
         } else {
-            return ["the log", "backpressure"].into_iter().for_each(|it| drop(self.told.remove(it)));
+            if self.strained_at.take_if(|at| now.mono >= *at + CALM_TIME).is_some() {
+                self.told.remove("the log");
+                self.told.remove("backpressure");
+            }
+            return;
         };
+        self.strained_at = Some(now.mono);
         self.tell("the log", LogLevel::Warning, line.to_owned());
     }
 }

@@ -7,12 +7,14 @@
 //! | a HyperLogLog or a short bitmap | the union of both |
 //! | a bitmap beside a long one | patches that set its bits |
 //! | a value with edits | edits that add its members |
+//! | anything, by a command with NX | nothing. Its time, its increments and its edits count for the old value |
 //!
 //! The result must not depend on which stable versions a site has dropped.
 
 use std::collections::BTreeSet;
 
 use super::by_writer::ByWriter;
+use super::generations::Event;
 use super::history::Logged;
 use super::key::Merge;
 use super::name::Name;
@@ -32,26 +34,55 @@ pub(super) struct Additions {
     /// The stamps of the expiries, and of the edits since the last one. A new edit gets the last that its author had seen.
     expiries: ByWriter<Stamp>,
     edits: ByWriter<Stamp>,
-    /// The cancelled expiries of the current generation, each with that.
-    cancelled: Vec<(u64, Version)>,
-    /// The current generation, if the field is prolonged by an edit that comes later in the replay.
+    /// The cancelled expiries of the current round.
+    cancelled: Vec<Cancelled>,
+    /// The batch and the element of a [`Change::IfMissing`], if that was the last effect.
+    if_missing: Option<(Version, Kind, Name)>,
+    /// The current round, if the field is prolonged by an edit that comes later in the replay.
     pub time_to_come: Option<u64>,
     pub steps: usize,
 }
 
+struct Cancelled {
+    round: u64,
+    expiry: Version,
+    /// The old value lives at least until then.
+    until_ms: u64,
+}
+
 impl Additions {
-    pub fn pass_expiry(&mut self, expiry: &Logged, stamp: Stamp, is_cancelled: bool) {
+    /// Notes an expiry. If it is cancelled, `prolonged_until_ms` says for how long.
+    pub fn pass_expiry(&mut self, expiry: &Logged, stamp: Stamp, prolonged_until_ms: Option<u64>) {
         self.expiries.push(expiry.version, stamp);
         self.edits = ByWriter::default();
-        self.time_to_come.take_if(|generation| *generation != expiry.generation);
-        self.cancelled.retain(|(generation, _)| *generation == expiry.generation);
-        self.cancelled.extend(is_cancelled.then_some((expiry.generation, expiry.version)));
+        self.time_to_come.take_if(|round| *round != expiry.round);
+        self.cancelled.retain(|cancelled| cancelled.round == expiry.round);
+        if let Some(until_ms) = prolonged_until_ms {
+            self.cancelled.push(Cancelled { round: expiry.round, expiry: expiry.version, until_ms });
+        }
     }
 
     /// Merges an effect whose author may have taken a cancelled expiry for valid.
     pub fn apply<S: Store>(&mut self, merge: &mut Merge<'_, S>, change: Change<'_>) {
         let version = merge.author.version;
+        let knew_cancelled_expiry =
+            self.cancelled.iter().any(|cancelled| merge.author.knew.has(cancelled.expiry));
+        let if_missing = self.if_missing.take().filter(|(batch, ..)| *batch == version);
         match change {
+            Change::IfMissing { kind, element } => {
+                self.if_missing = Some((version, kind, element.into()));
+                // The history of a field needs it too.
+                merge.apply(change);
+            }
+            Change::Set { expires, .. } if self.yields(merge, if_missing.as_ref(), (Kind::String, b"")) => {
+                self.apply(merge, Change::Expire(expires))
+            }
+            Change::Put { kind, element, .. } if self.yields(merge, if_missing.as_ref(), (kind, element)) => {
+            }
+            // The key has never expired, so its generation goes on.
+            Change::Begin if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
+                merge.apply_as(change, Some(Event::Writes))
+            }
             Change::Put { kind, element, bytes, merging, .. } => {
                 self.added.remove(&(version, kind, element.into()));
                 if merging == Merging::Newest || self.add(merge, (kind, element), bytes, merging).is_none() {
@@ -62,9 +93,7 @@ impl Additions {
                 self.step(merge, (kind, element), step)
             }
             // The old value holds the new one, so an expiry of that has to heed this time.
-            Change::Expire(expires) | Change::Prolong { expires, .. }
-                if self.cancelled.iter().any(|(_, expiry)| merge.author.knew.has(*expiry)) =>
-            {
+            Change::Expire(expires) | Change::Prolong { expires, .. } if knew_cancelled_expiry => {
                 merge.apply(Change::Prolong { expires, origins: NO_ORIGINS })
             }
             Change::Edit { stamp, .. } => {
@@ -75,6 +104,54 @@ impl Additions {
         }
     }
 
+    /// Whether a put was made with NX, and would have found the old value if its author had known of the cancellation:
+    ///
+    /// 1. During a partition, fra prolongs `used = 50`.
+    /// 2. At nyc the key seems to have expired, so `SET used 0 NX` succeeds, and INCR follows.
+    /// 3. Unless the put yields, both sites end with 1 instead of 51.
+    fn yields<S: Store>(
+        &mut self,
+        merge: &mut Merge<'_, S>,
+        if_missing: Option<&(Version, Kind, Name)>,
+        (kind, element): (Kind, &[u8]),
+    ) -> bool {
+        let Some(condition) = if_missing.filter(|(_, of, name)| *of == kind && **name == *element) else {
+            return false;
+        };
+        let author = merge.author;
+        let still_lived = |it: &Cancelled| author.knew.has(it.expiry) && it.until_ms > author.version.unix_ms;
+        if !self.cancelled.iter().any(still_lived) || !self.shows_seen_value(merge, (kind, element)) {
+            return false;
+        }
+        let has_old_value = match kind {
+            Kind::Hash => {
+                merge.store.get(merge.key, element).is_some_and(|old| self.is_alive(&old, author.version))
+            }
+            _ => merge.store.has(merge.key, element),
+        };
+        if has_old_value {
+            self.added.insert(condition.clone());
+        }
+        has_old_value
+    }
+
+    /// Whether the key shows this kind, and the author had seen a value of the element if there is one.
+    fn shows_seen_value<S: Store>(
+        &mut self,
+        merge: &mut Merge<'_, S>,
+        (kind, element): (Kind, &[u8]),
+    ) -> bool {
+        self.steps += merge.put_in_order();
+        let versions = merge.versions.elements.get(&(kind, element.into()));
+        let is_seen = versions.is_none_or(|it| it.is_partly_known(merge.author.knew));
+        is_seen && merge.store.head(merge.key).is_some_and(|(shown, _)| shown == kind)
+    }
+
+    /// Whether a field had not expired by itself when this batch was written.
+    fn is_alive(&self, old: &Content, batch: Version) -> bool {
+        self.time_to_come.is_some() || old.expires.is_none_or(|at| at >= batch.unix_ms)
+    }
+
     /// `None`, and nothing is done, if the author has seen no value that can take this one.
     fn add<S: Store>(
         &mut self,
@@ -83,20 +160,17 @@ impl Additions {
         bytes: &[u8],
         merging: Merging,
     ) -> Option<()> {
-        self.steps += merge.put_in_order();
-        let (key, author) = (merge.key, merge.author);
-        let versions = merge.versions.elements.get(&(kind, element.into()));
-        let is_seen = versions.is_none_or(|it| it.is_partly_known(author.knew));
-        merge.store.head(key).filter(|(shown, _)| *shown == kind && is_seen)?;
+        if !self.shows_seen_value(merge, place) {
+            return None;
+        }
+        let key = merge.key;
+        let author = merge.author;
         if merging == Merging::First {
             let edits = merge.store.edits_to_unite(key, bytes)?;
             edits.iter().for_each(|edit| self.edit(merge, place, edit));
             return Some(());
         }
-        let is_alive = |old: &Content| {
-            self.time_to_come.is_some() || old.expires.is_none_or(|at| at >= author.version.unix_ms)
-        };
-        let mut old = merge.store.get(key, element).filter(is_alive)?;
+        let mut old = merge.store.get(key, element).filter(|old| self.is_alive(old, author.version))?;
         self.steps += old.bytes.len() / BYTES_PER_STEP;
         match merging {
             Merging::Counter if kind == Kind::SortedSet || old.decimal().is_some() => {

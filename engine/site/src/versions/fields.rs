@@ -1,22 +1,23 @@
 //! Tentative expiries of the fields of a hash. Prolonging a text writes it anew, which outlasts a concurrent expiry. A number
 //! keeps its value, so that concurrent increments count. Such a field has times and a history as if it were a key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Author;
 use super::edits::Stored;
 use super::history::{Checkpoint, History};
-use super::key::{KeyVersions, Merge};
+use super::key::{KeyVersions, Merge, STEPS_PER_REBUILT_ELEMENT};
 use super::name::Name;
 use super::one_field::OneField;
-use super::replay::Scope;
+use super::removals::Removals;
+use super::replay::{Replay, Scope};
 use super::times::Time;
 use crate::codec::{Put, Reader};
 use crate::edit::Stamp;
 use crate::effect::{Change, Kind};
 use crate::store::{Key, Store};
-use crate::version_vector::VersionVector;
+use crate::version_vector::{Version, VersionVector};
 
 /// About what a field takes besides its history.
 const FIELD_BYTES: usize = 200;
@@ -25,6 +26,8 @@ const FIELD_BYTES: usize = 200;
 pub(super) struct Fields {
     by_name: BTreeMap<Name, Field>,
     pub bytes: usize,
+    /// Only after the whole key has been removed while a field had a history.
+    removals: Option<Box<Removals>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -43,8 +46,10 @@ impl Field {
     /// Returns by how many bytes it has grown.
     fn log(&mut self, change: Change<'_>, author: Author<'_>, period: u64) -> usize {
         let before = self.bytes();
-        if matches!(change, Change::Prolong { .. } | Change::Expired(_)) {
-            self.times.retain(|time| !author.knew.has(time.by));
+        if matches!(change, Change::Prolong { .. } | Change::Expired(_) | Change::GenerationExpired { .. }) {
+            let narrowed = change.narrowed();
+            let context = narrowed.as_ref().map_or(author.knew, |(_, context)| context);
+            self.times.retain(|time| !context.has(time.by));
             self.times.extend(Time::of(change, author.version));
             self.times.shrink_to_fit();
             self.period = period;
@@ -65,6 +70,11 @@ impl Fields {
         self.by_name.get(&name.into())?.history.as_deref()
     }
 
+    /// The concurrent times that prolongations have given a field with a number.
+    pub fn times(&self, name: &[u8]) -> &[Time] {
+        self.by_name.get(&name.into()).map_or(&[], |field| &field.times)
+    }
+
     pub fn have_history(&self) -> bool {
         self.bytes > self.by_name.len() * FIELD_BYTES
     }
@@ -78,36 +88,101 @@ impl Fields {
 
     /// Tells the fields what an effect on the key does to them. `stale` gets those that need a replay.
     pub fn log(&mut self, change: Change<'_>, author: Author<'_>, period: u64, mut stale: impl FnMut(&[u8])) {
-        let (name, change) = match (change, change.element()) {
-            (Change::FieldExpired(name), _) => (name, Change::Expired(Stamp(0))),
-            (Change::ProlongField { element, expires, origins }, _) => {
+        // In its history a field stands for the whole key.
+        let (name, change) = match change {
+            Change::FieldExpired(name) => (name, Change::Expired(Stamp(0))),
+            Change::FieldValuesExpired { element, context } => {
+                (element, Change::GenerationExpired { stamp: Stamp(0), deadline_ms: 0, context })
+            }
+            Change::ProlongField { element, expires, origins } => {
                 (element, Change::Prolong { expires, origins })
             }
-            (_, Some((Kind::Hash, name))) if self.history(name).is_some() => (name, change),
-            (_, Some((Kind::Hash, _))) => return,
-            (Change::Set { .. } | Change::Delete { .. } | Change::Expired(_), _) | (_, Some(_))
-                if self.have_history() =>
-            {
-                for (element, field) in &mut self.by_name {
-                    self.bytes += field.log(Change::Remove { kind: Kind::Hash, element }, author, period);
-                    field.needs_replay.then(|| stale(element));
-                }
-                return;
+            Change::ExpiryCancelled { field: Some(name), expiry } => {
+                (name, Change::ExpiryCancelled { field: None, expiry })
             }
-            _ => return,
+            Change::FieldValuesRemoved { element, .. } | Change::IfMissing { kind: Kind::Hash, element } => {
+                (element, change)
+            }
+            Change::GenerationExpired { context, .. } => {
+                return self.log_removal_of_values(context, author, period, stale);
+            }
+            Change::Set { .. } | Change::Delete { .. } | Change::Expired(_) => {
+                return self.log_removal(author, period, stale);
+            }
+            _ => match change.element() {
+                Some((Kind::Hash, name)) => (name, change),
+                Some(_) => return self.log_removal(author, period, stale),
+                None => return,
+            },
         };
+        let has_history = self.history(name).is_some();
+        if !has_history && !matches!(change, Change::Prolong { .. } | Change::Expired(_)) {
+            return;
+        }
+        if has_history && let Some(removals) = &mut self.removals {
+            removals.note_change(name, author.version);
+        }
         let field = self.entry(name);
         let grown = field.log(change, author, period);
-        field.needs_replay.then(|| stale(name));
+        if field.needs_replay {
+            stale(name);
+        }
         self.bytes += grown;
+    }
+
+    /// Logs that an author has removed all fields that it had seen.
+    fn log_removal(&mut self, author: Author<'_>, period: u64, mut stale: impl FnMut(&[u8])) {
+        if !self.have_history() {
+            return;
+        }
+        let remover = author.version.writer;
+        let removals = self.removals.get_or_insert_default();
+        let names = removals.take_fields(remover, author.knew).unwrap_or_else(|| {
+            let mut unseen = BTreeSet::new();
+            for (name, field) in &self.by_name {
+                let changes = field.history.iter().flat_map(|history| history.changes());
+                let unseen_changes = changes.filter(|version| !author.knew.has(*version));
+                unseen.extend(unseen_changes.map(|version| (version.writer, version.number, name.clone())));
+            }
+            removals.add_remover(remover, unseen);
+            self.by_name.keys().cloned().collect()
+        });
+        for element in &names {
+            let Some(field) = self.by_name.get_mut(element) else { continue };
+            self.bytes += field.log(Change::Remove { kind: Kind::Hash, element }, author, period);
+            if field.needs_replay {
+                stale(element);
+            }
+        }
+    }
+
+    /// Logs that an expiry of some generations of the key has removed the values among the batches `context`.
+    fn log_removal_of_values(
+        &mut self,
+        context: &[u8],
+        author: Author<'_>,
+        period: u64,
+        mut stale: impl FnMut(&[u8]),
+    ) {
+        for (element, field) in &mut self.by_name {
+            self.bytes += field.log(Change::FieldValuesRemoved { element, context }, author, period);
+            if field.needs_replay {
+                stale(element);
+            }
+        }
     }
 
     pub fn drop_until(&mut self, period: u64) {
         self.by_name.retain(|_, field| {
-            History::drop_until(&mut field.history, period);
+            History::drop_until(&mut field.history, period, Scope::Field);
             field.history.is_some() || field.period > period
         });
-        self.bytes = self.by_name.values().map(Field::bytes).sum();
+        let bytes = self.by_name.values().map(Field::bytes).sum();
+        if bytes < self.bytes {
+            // They may name changes that are gone, and would otherwise only grow.
+            self.removals = None;
+        }
+        self.bytes = bytes;
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
@@ -116,7 +191,7 @@ impl Fields {
             out.list(&field.times, |out, time| {
                 time.by.write(out);
                 out.time(time.at);
-                out.list(&time.origins, |out, origins| origins.write(out));
+                time.write_origins(out);
             });
             out.number(field.period);
             out.list(&field.history, |out, history| history.write(out));
@@ -125,15 +200,16 @@ impl Fields {
 
     pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<Fields> {
         let time = |from: &mut Reader<'_>| {
-            let time = Time::read(from)?;
-            Some(Time { origins: from.option(VersionVector::read)?, ..time })
+            let mut time = Time::read(from)?;
+            time.read_origins(from)?;
+            Some(time)
         };
         let by_name: BTreeMap<Name, Field> = from.list(|from| {
             let (name, times, period) = (from.string()?, from.list(time)?, from.number()?);
             let history = from.option(|from| History::read(from, depth))?.map(Arc::new);
             Some((name.into(), Field { times, period, history, needs_replay: false }))
         })?;
-        Some(Fields { bytes: by_name.values().map(Field::bytes).sum(), by_name })
+        Some(Fields { bytes: by_name.values().map(Field::bytes).sum(), by_name, removals: None })
     }
 }
 
@@ -155,8 +231,13 @@ impl KeyVersions {
             versions.elements.insert((Kind::Hash, name.into()), element);
         }
         let history = History::after(Checkpoint { value: Some(shown.save(key)), versions, seen });
-        let bytes = field.history.insert(Arc::new(history)).bytes;
-        self.fields.bytes += bytes;
+        let history = Arc::clone(field.history.insert(Arc::new(history)));
+        self.fields.bytes += history.bytes;
+        let Some(removals) = &mut self.fields.removals else { return };
+        // Every writer has seen a value without a version, and the checkpoint may have one.
+        for version in history.changes().chain([Version::STABLE]) {
+            removals.note_change(name, version);
+        }
     }
 }
 
@@ -164,7 +245,7 @@ impl<S: Store> Merge<'_, S> {
     /// Before the change merges.
     pub fn log_in_fields(&mut self, change: Change<'_>) {
         let key = self.key;
-        if let Change::FieldExpired(name) = change {
+        if let Change::FieldExpired(name) | Change::FieldValuesExpired { element: name, .. } = change {
             let is_shown = self.store.head(key).is_some_and(|(shown, _)| shown == Kind::Hash);
             let content = is_shown.then(|| self.store.get(key, name)).flatten();
             self.versions.begin_field_history(
@@ -178,41 +259,69 @@ impl<S: Store> Merge<'_, S> {
         });
     }
 
-    /// Replays the field if it needs that, and shows the result. Returns how many steps it took.
-    pub fn replay_field(&mut self, name: &[u8]) -> Option<usize> {
-        let field = self.versions.fields.by_name.get_mut(&name.into()).filter(|it| it.needs_replay)?;
-        let (key, place, mut result) = (self.key, (Kind::Hash, Name::from(name)), OneField::default());
-        let history = Arc::make_mut(field.history.as_mut()?);
-        let (mut versions, steps) = history.replay((key, Scope::Field), &mut result, self.period);
-        (field.times, field.needs_replay) = (versions.times, false);
-        let (element, is_incomplete) =
-            (versions.elements.remove(&place), result.is_incomplete || self.store.may_lack(key));
-        let head = self.hold_time();
-        if !self.versions.has_other_kind(Kind::Hash) && head.is_none_or(|(shown, _)| shown == Kind::Hash) {
-            self.versions.survivors = None;
-            self.versions.elements.remove(&place);
-            self.versions.elements.extend(element.map(|element| (place, element)));
-            match &result.content {
-                Some(content) => self.store.put(key, Kind::Hash, name, content),
-                None => self.store.remove(key, name),
+    /// Replays those of these fields that need it, and shows the results. Returns how many steps it took.
+    pub fn replay_fields<'n>(&mut self, names: impl Iterator<Item = &'n Name>) -> usize {
+        let key = self.key;
+        let replay = Replay {
+            key,
+            scope: Scope::Field,
+            period: self.period,
+            has_generations: self.contests.is_some(),
+        };
+        let mut steps = 0;
+        let mut is_incomplete = false;
+        // Beside another kind, the key is rebuilt. That happens once for all fields, or it would take quadratic time.
+        let mut is_taken_out = false;
+        for name in names {
+            let Some(field) = self.versions.fields.by_name.get_mut(name).filter(|it| it.needs_replay) else {
+                continue;
+            };
+            let Some(history) = &mut field.history else { continue };
+            let mut result = OneField::default();
+            let (mut versions, field_steps) = Arc::make_mut(history).replay(replay, &mut result);
+            steps += field_steps;
+            field.times = versions.times;
+            field.needs_replay = false;
+            let place = (Kind::Hash, name.clone());
+            let element = versions.elements.remove(&place);
+            is_incomplete |= result.is_incomplete || !is_taken_out && self.store.may_lack(key);
+            let head = self.hold_time();
+            if !self.versions.has_other_kind(Kind::Hash) && head.is_none_or(|(shown, _)| shown == Kind::Hash)
+            {
+                self.versions.survivors = None;
+                self.versions.elements.remove(&place);
+                self.versions.elements.extend(element.map(|element| (place, element)));
+                match &result.content {
+                    Some(content) => self.store.put(key, Kind::Hash, name, content),
+                    None => self.store.remove(key, name),
+                }
+            } else if self.versions.has_other_kind(Kind::Hash)
+                && (element.is_some() || self.versions.elements.contains_key(&place))
+            {
+                if !is_taken_out {
+                    steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
+                    self.take_out_sparing(|_| true);
+                    is_taken_out = true;
+                }
+                self.versions.elements.remove(&place);
+                if let Some(mut element) = element.filter(|it| !it.values.is_empty()) {
+                    element.hold(|| result.content);
+                    element.hide();
+                    element.period = self.period;
+                    self.versions.elements.insert(place, element);
+                }
             }
-        } else if self.versions.has_other_kind(Kind::Hash)
-            && (element.is_some() || self.versions.elements.contains_key(&place))
-        {
-            self.take_out_sparing(|_| true);
-            self.versions.elements.remove(&place);
-            if let Some(mut element) = element.filter(|it| !it.values.is_empty()) {
-                element.hold(|| result.content);
-                element.hide();
-                element.period = self.period;
-                self.versions.elements.insert(place, element);
+            if !is_taken_out {
+                self.show_time();
             }
-            self.put_back();
         }
-        self.show_time();
+        if is_taken_out {
+            self.put_back();
+            self.show_time();
+        }
         if is_incomplete {
             self.store.evict(key);
         }
-        Some(steps)
+        steps
     }
 }

@@ -10,10 +10,13 @@ use squall_base::allocation::{allocation_bytes, arc_bytes};
 
 use super::Author;
 use super::by_writer::{ByWriter, entry_of};
+use super::generations::Event;
 use super::key::KeyVersions;
+use super::replay::Scope;
 use super::times::Time;
 use crate::codec::{Put, Reader};
-use crate::effect::{Change, Effect};
+use crate::edit::Stamp;
+use crate::effect::{Change, Effect, Merging};
 use crate::store::{Key, Saved};
 use crate::version_vector::{Version, VersionVector, Writer};
 
@@ -21,6 +24,8 @@ use crate::version_vector::{Version, VersionVector, Writer};
 const INDEX_BYTES: usize = 256;
 /// The checkpoint of a key may have the histories of fields.
 const DEPTH_MAX: usize = 2;
+/// Added to the stored number of cancelled expiries if the revocable ones follow.
+const HAS_REVOCABLE: u64 = 1 << 48;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
@@ -35,6 +40,8 @@ pub(super) struct History {
     /// An effect whose author had not seen all of these needs a replay. Empty without a cancelled expiry.
     pub ordered: VersionVector,
     pub cancelled: usize,
+    /// The cancelled expiries that no [`Change::ExpiryCancelled`] names yet.
+    pub revocable: Vec<Version>,
     /// Of the last expiry or replay. The history goes with it.
     pub period: u64,
     pub bytes: usize,
@@ -53,9 +60,9 @@ pub(super) struct Logged {
     pub version: Version,
     /// Entries in a row share it, so it may lack the last batches of the author itself.
     knew: Arc<VersionVector>,
-    /// The length of the longest causal chain of expiries up to this effect.
-    pub generation: u64,
-    period: u64,
+    /// Its round in a replay: the length of the longest causal chain of expiries up to this effect.
+    pub round: u64,
+    pub period: u64,
     effect: Box<[u8]>,
 }
 
@@ -65,7 +72,16 @@ impl Logged {
     }
 
     pub fn is_expiry(&self) -> bool {
-        matches!(self.change(), Change::Expired(_))
+        expiry_stamp(self.change()).is_some()
+    }
+
+    /// The batches whose values it replaces or removes.
+    fn context(&self) -> VersionVector {
+        self.change().narrowed().map_or_else(|| self.knew(), |(_, context)| context)
+    }
+
+    fn follows(&self, other: &Logged) -> bool {
+        self.has_seen((other.version.writer, other.version.number))
     }
 
     /// What its author had seen, with its own batch.
@@ -77,6 +93,14 @@ impl Logged {
 
     pub fn has_seen(&self, (writer, number): (Writer, u64)) -> bool {
         number <= if writer == self.version.writer { self.version.number } else { self.knew.of(writer) }
+    }
+}
+
+/// The stamp of a tentative expiry, whether of all generations or of some. `None` for any other change.
+pub(super) fn expiry_stamp(change: Change<'_>) -> Option<Stamp> {
+    match change {
+        Change::Expired(stamp) | Change::GenerationExpired { stamp, .. } => Some(stamp),
+        _ => None,
     }
 }
 
@@ -97,19 +121,64 @@ impl History {
 
     /// Logs an effect. True if the key needs a replay.
     pub fn add(&mut self, change: Change<'_>, author: Author<'_>, period: u64) -> bool {
-        let (Author { version, knew }, is_expiry) = (author, matches!(change, Change::Expired(_)));
+        let Author { version, knew } = author;
+        let is_expiry = expiry_stamp(change).is_some();
+        let mut revives = false;
+        if let Change::ExpiryCancelled { field: None, expiry } = change {
+            // Unless the expiry is cancelled here too, a late write has put it back in force.
+            revives = !self.revocable.contains(&expiry);
+            self.revocable.retain(|other| *other != expiry);
+        }
         let needs_replay = !knew.covers(&self.ordered)
+            || revives
             || is_expiry && self.may_be_cancelled(author)
             || Time::of(change, version).is_some_and(|time| self.may_cancel(&time, knew));
         if is_expiry || needs_replay {
             self.period = period;
         }
-        let before = self.expiries.last_known(knew).map(|at| self.log[*at].generation).max();
-        let (generation, mut effect) = (before.unwrap_or(0) + u64::from(is_expiry), Vec::new());
+        let before = self.expiries.last_known(knew).map(|at| self.log[*at].round).max();
+        let (round, mut effect) = (before.unwrap_or(0) + u64::from(is_expiry), Vec::new());
         Effect { key: Key { db: 0, name: b"" }, change }.write(&mut effect);
         let knew = self.share(author);
-        self.push(Logged { version, knew, generation, period, effect: effect.into() });
+        self.push(Logged { version, knew, round, period, effect: effect.into() });
         needs_replay
+    }
+
+    /// Whether there is an expiry that an author who `knew` these batches had not seen.
+    pub fn has_expiry_beyond(&self, knew: &VersionVector) -> bool {
+        self.expiries.unknown(knew).any(|rows| !rows.is_empty())
+    }
+
+    /// Whether this batch has written into a generation that a concurrent expiry has ended. False if a delete has ended it,
+    /// because what outlasts a delete stays.
+    pub fn was_too_late(&self, (writer, number): (Writer, u64)) -> bool {
+        let is_write = |it: &&Logged| it.version.writer == writer && it.version.number == number;
+        let Some(write) = self.log.iter().find(is_write).filter(|_| self.cancelled == 0) else {
+            return false;
+        };
+        let event_of = |it: &Logged| Event::of(it.change());
+        let beginning = self.log.iter().rfind(|it| write.follows(it) && event_of(it) == Some(Event::Begins));
+        // Without a beginning in the log, the write concerns the generation of the checkpoint, or an even older one.
+        let times = &self.checkpoint.versions.times;
+        let knew = write.knew();
+        if beginning.is_none()
+            && !times.is_empty()
+            && !times.iter().any(|time| time.is_of_key_known_to(&knew))
+        {
+            return false;
+        }
+        let ends_generation = |it: &&Logged| {
+            matches!(event_of(it), Some(Event::Begins | Event::Deletes | Event::Expires))
+                && !write.follows(it)
+                && beginning.is_none_or(|beginning| it.context().has(beginning.version))
+        };
+        self.log.iter().find(ends_generation).is_some_and(Logged::is_expiry)
+    }
+
+    /// The batches whose effects a removal may have to take: the values of the checkpoint, and all that is no removal.
+    pub fn changes(&self) -> impl Iterator<Item = Version> {
+        let logged = self.log.iter().filter(|it| !matches!(it.change(), Change::Remove { .. }));
+        self.checkpoint.versions.value_versions().chain(logged.map(|it| it.version))
     }
 
     /// The last effect, if it is this author's, who has seen no other writer's batch since.
@@ -132,7 +201,9 @@ impl History {
 
     fn push(&mut self, logged: Logged) {
         match logged.change() {
-            Change::Expired(_) => self.expiries.push(logged.version, self.log.len()),
+            Change::Expired(_) | Change::GenerationExpired { .. } => {
+                self.expiries.push(logged.version, self.log.len())
+            }
             change => Time::of(change, logged.version).iter().for_each(|time| self.index(time)),
         }
         // The vector has spare room.
@@ -174,35 +245,63 @@ impl History {
     }
 
     /// Drops what it needs no more after the periods up to `period`. Returns the value that has expired for good.
-    pub fn drop_until(history: &mut Option<Arc<History>>, period: u64) -> Option<Saved> {
+    pub fn drop_until(history: &mut Option<Arc<History>>, period: u64, scope: Scope) -> Option<Saved> {
         let old = history.as_ref()?;
-        let rest = if old.period <= period { None } else { Some(Arc::new(old.pruned(period)?)) };
+        let rest = if old.period <= period { None } else { Some(Arc::new(old.pruned(period, scope)?)) };
         std::mem::replace(history, rest)?.checkpoint.value.clone()
     }
 
-    /// The expiry of a field may be cancelled, and then its effects do not commute with a concurrent one of the key.
-    fn has_fields_beside(&self, expiry: &Logged) -> bool {
-        let follows =
-            |one: &Logged, other: &Logged| one.has_seen((other.version.writer, other.version.number));
-        self.log.iter().any(|it| !follows(it, expiry) && !follows(expiry, it))
-            && (self.checkpoint.versions.fields.have_history()
-                || self.log.iter().any(|it| matches!(it.change(), Change::FieldExpired(_))))
+    /// The expiry of a field may be cancelled, and then its effects do not commute with a concurrent end of the key.
+    fn has_fields_beside(&self, end: &Logged) -> bool {
+        let expires_field =
+            |it: &Logged| matches!(it.change(), Change::FieldExpired(_) | Change::FieldValuesExpired { .. });
+        self.log.iter().any(|it| !it.follows(end) && !end.follows(it))
+            && (self.checkpoint.versions.fields.have_history() || self.log.iter().any(expires_field))
     }
 
-    /// A key that keeps expiring always has a tentative expiry. This is its history without what a stable one has deleted.
-    fn pruned(&self, period: u64) -> Option<History> {
-        let expiries =
-            Vec::from_iter(self.expiries.unknown(&VersionVector::default()).flatten().map(|it| it.1));
-        let tentative = expiries.iter().map(|at| &self.log[*at]).filter(|it| it.period > period);
-        let first_open = tentative.map(|it| it.generation).min().unwrap_or(u64::MAX);
-        let at = expiries.into_iter().filter(|at| self.log[*at].generation < first_open).max()?;
-        let knew = self.log[at].knew();
-        let is_gone = |(place, logged): &(usize, &Logged)| *place < at && knew.has(logged.version);
-        let is_final = !self.ordered.has(self.log[at].version)
+    /// The place in the log of the last stable effect that has removed all that its author had seen, and that comes before
+    /// every tentative expiry in a replay.
+    fn last_stable_end(&self, period: u64, scope: Scope) -> Option<usize> {
+        let none = VersionVector::default();
+        let expiries = Vec::from_iter(self.expiries.unknown(&none).flatten().map(|(_, at)| *at));
+        let tentative = || expiries.iter().map(|at| &self.log[*at]).filter(|it| it.period > period);
+        let first_open = tentative().map(|it| it.round).min().unwrap_or(u64::MAX);
+        let is_of_whole_key = |at: &usize| matches!(self.log[*at].change(), Change::Expired(_));
+        let whole_expiries = expiries.iter().copied().filter(is_of_whole_key);
+        let last_expiry = whole_expiries.filter(|at| self.log[*at].round < first_open).max();
+        if expiries.iter().all(is_of_whole_key) {
+            return last_expiry;
+        }
+        // Two sites that keep setting a key with a time below their latency expire only each other's generations. Their
+        // history would grow for ever if it waited for an expiry of the whole key.
+        let replaces_all = |it: &Logged| match it.change() {
+            Change::Set { .. } | Change::Delete { .. } => true,
+            Change::Put { merging: Merging::Newest, .. } | Change::Remove { .. } => scope == Scope::Field,
+            _ => false,
+        };
+        let is_settled = |it: &Logged| {
+            it.period <= period
+                && tentative().all(|expiry| expiry.follows(it) && expiry.version != it.version)
+        };
+        last_expiry.max(self.log.iter().rposition(|it| replaces_all(it) && is_settled(it)))
+    }
+
+    /// A key that keeps expiring always has a tentative expiry. This is its history without what has ended for good.
+    fn pruned(&self, period: u64, scope: Scope) -> Option<History> {
+        let at = self.last_stable_end(period, scope)?;
+        let end = &self.log[at];
+        let knew = end.knew();
+        // Later effects take their round from the last expiry that they had seen, which may be one before the end.
+        let last_expiries =
+            Vec::from_iter(self.expiries.last_known(&knew).copied().filter(|_| !end.is_expiry()));
+        let is_gone = |(place, logged): &(usize, &Logged)| {
+            *place < at && knew.has(logged.version) && !last_expiries.contains(place)
+        };
+        let is_final = !self.ordered.has(end.version)
             && knew.covers(&self.ordered)
             && knew.covers(&self.checkpoint.seen)
-            && !self.has_fields_beside(&self.log[at]);
-        let frees = self.checkpoint.value.is_some() || self.log[..at].iter().any(|it| knew.has(it.version));
+            && !self.has_fields_beside(end);
+        let frees = self.checkpoint.value.is_some() || self.log.iter().enumerate().any(|it| is_gone(&it));
         (is_final && frees).then(|| {
             let mut rest = History { period: self.period, ..History::after(Checkpoint::default()) };
             self.log.iter().enumerate().filter(|it| !is_gone(it)).for_each(|(_, it)| rest.push(it.clone()));
@@ -215,12 +314,17 @@ impl History {
         self.checkpoint.versions.write(out);
         self.checkpoint.seen.write(out);
         self.ordered.write(out);
-        out.number(self.cancelled as u64);
+        if self.revocable.is_empty() {
+            out.number(self.cancelled as u64);
+        } else {
+            out.number(self.cancelled as u64 + HAS_REVOCABLE);
+            out.list(&self.revocable, |out, expiry| expiry.write(out));
+        }
         out.number(self.period);
         out.list(&self.log, |out, logged| {
             logged.version.write(out);
             logged.knew.write(out);
-            out.number(logged.generation);
+            out.number(logged.round);
             out.number(logged.period);
             out.string(&logged.effect);
         });
@@ -232,14 +336,19 @@ impl History {
         let mut versions = KeyVersions::read(from, depth + 1)?;
         versions.count_bytes();
         let mut history = History::after(Checkpoint { value, versions, seen: VersionVector::read(from)? });
-        (history.ordered, history.cancelled, history.period) =
-            (VersionVector::read(from)?, from.index()?, from.number()?);
+        history.ordered = VersionVector::read(from)?;
+        let cancelled = from.number()?;
+        history.cancelled = (cancelled & !HAS_REVOCABLE).try_into().ok()?;
+        if cancelled & HAS_REVOCABLE != 0 {
+            history.revocable = from.list(Version::read)?;
+        }
+        history.period = from.number()?;
         for _ in 0..from.number()? {
             let version = Version::read(from)?;
             history.push(Logged {
                 version,
                 knew: history.share(Author { version, knew: &VersionVector::read(from)? }),
-                generation: from.number().filter(|it| *it < 1 << 62)?,
+                round: from.number().filter(|it| *it < 1 << 62)?,
                 period: from.number()?,
                 effect: from.string().filter(|it| Effect::read(&mut Reader(it)).is_some())?.into(),
             });

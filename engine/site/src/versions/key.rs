@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use squall_base::allocation::{box_bytes, btree_bytes};
 
+use super::contests::Contests;
 use super::edits::{EDIT_BYTES, Edits, Stored};
 use super::element::{Element, Value};
 use super::fields::Fields;
+use super::generations::{Event, Generations};
 use super::history::History;
 use super::kinds::KindSummary;
 use super::name::Name;
@@ -29,8 +31,10 @@ const PLAIN_ELEMENTS_MAX: usize = 8;
 const HAS_EDITS: u8 = 64;
 /// Added to the stored number of times if their origins and the histories follow.
 const HAS_ORIGINS: u64 = 1 << 13;
+/// Added to that number if the generations follow.
+const HAS_GENERATIONS: u64 = 1 << 14;
 /// Taking an element out of the store and putting it back, in [`super::Versions::ordering_steps`].
-const STEPS_PER_REBUILT_ELEMENT: usize = 4;
+pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
@@ -47,11 +51,21 @@ pub(super) struct KeyVersions {
     /// While it has a tentative expiry.
     pub history: Option<Arc<History>>,
     pub fields: Fields,
+    /// While its values may belong to different generations.
+    pub generations: Option<Box<Generations>>,
 }
 
 impl KeyVersions {
+    /// The versions of a key of which only a history is left.
+    pub fn of_history(history: History) -> KeyVersions {
+        KeyVersions { history: Some(Arc::new(history)), ..KeyVersions::default() }
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.elements.is_empty() && self.times.is_empty() && !self.follows_expiries()
+        self.elements.is_empty()
+            && self.times.is_empty()
+            && !self.follows_expiries()
+            && self.generations.is_none()
     }
 
     /// Whether its effects have to be logged.
@@ -66,6 +80,7 @@ impl KeyVersions {
         btree_bytes::<(Kind, Name), Element>(elements)
             + elements * box_bytes::<Value>()
             + self.held_bytes
+            + self.generations.as_ref().map_or(0, |generations| generations.memory_bytes())
             + self.unbounded_bytes()
     }
 
@@ -92,14 +107,22 @@ impl KeyVersions {
             && self.has_single_values()
     }
 
-    /// Whether it has neither concurrent values, nor edits, nor a history.
+    /// Whether it has neither concurrent values, nor edits, nor a history, nor generations.
     pub fn has_single_values(&self) -> bool {
         let is_single = |element: &Element| element.values.len() == 1 && element.edits.is_none();
-        !self.follows_expiries() && !self.has_several_kinds() && self.elements.values().all(is_single)
+        !self.follows_expiries()
+            && self.generations.is_none()
+            && !self.has_several_kinds()
+            && self.elements.values().all(is_single)
     }
 
     pub fn beginnings(&self) -> impl Iterator<Item = Version> {
         self.times.iter().filter(|time| time.at == BEGUN).map(|time| time.by)
+    }
+
+    /// The times of which the key shows the latest.
+    pub fn shown_times(&self) -> impl Iterator<Item = &Time> {
+        self.times.iter().filter(|time| !time.is_union)
     }
 
     pub fn deferred(&self) -> Option<&Survivors> {
@@ -137,6 +160,16 @@ impl KeyVersions {
     pub fn oldest_period(&self) -> u64 {
         let of_times = (!self.times.is_empty()).then_some(self.times_period);
         self.elements.values().map(|element| element.period).chain(of_times).min().unwrap_or(0)
+    }
+
+    /// Tells the generations of a change of this site, which has `seen` all of them.
+    pub fn note_in_generations(&mut self, change: Change<'_>, version: Version, seen: &VersionVector) {
+        let Some(generations) = &mut self.generations else { return };
+        match Event::of(change) {
+            Some(Event::Writes) => generations.add_own_write(version, seen),
+            Some(Event::Begins | Event::Deletes | Event::Expires) => self.generations = None,
+            Some(Event::Unites) | None => {}
+        }
     }
 
     /// A change of this site, which has seen everything here. The store shows it already.
@@ -181,7 +214,16 @@ impl KeyVersions {
             Change::FieldExpired(element) => {
                 self.note(Change::Remove { kind: Kind::Hash, element }, version, period)
             }
-            Change::ProlongField { .. } | Change::WithinSite(_) => {}
+            Change::ProlongField { .. }
+            | Change::IfMissing { .. }
+            | Change::ExpiryCancelled { .. }
+            | Change::WithinSite(_) => {}
+            Change::GenerationExpired { .. }
+            | Change::FieldValuesExpired { .. }
+            | Change::FieldValuesRemoved { .. }
+            | Change::Unite { .. } => {
+                unreachable!("a primary merges its resolutions like the effects of others")
+            }
             Change::Delete { .. } | Change::Expired(_) | Change::Flush => {
                 *self = KeyVersions {
                     history: self.history.take(),
@@ -192,9 +234,10 @@ impl KeyVersions {
         }
     }
 
-    /// Drops the versions of the periods up to `period`, unless it has a history. What is not shown goes with them.
+    /// Drops the versions of the periods up to `period`, unless it has a history or generations. What is not
+    /// shown goes with them.
     pub fn drop_until(&mut self, period: u64) {
-        if self.history.is_some() {
+        if self.history.is_some() || self.generations.is_some() {
             return;
         }
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
@@ -215,16 +258,21 @@ impl KeyVersions {
             element.edits.iter().for_each(|edits| edits.write(out));
         });
         let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
-        out.number(self.times.len() as u64 + if has_origins { HAS_ORIGINS } else { 0 });
+        let origins_flag = if has_origins { HAS_ORIGINS } else { 0 };
+        let generations_flag = if self.generations.is_some() { HAS_GENERATIONS } else { 0 };
+        out.number(self.times.len() as u64 + origins_flag + generations_flag);
         for time in &self.times {
             time.by.write(out);
             out.time(time.at);
         }
         out.number(self.times_period);
         if has_origins {
-            self.times.iter().for_each(|time| out.list(&time.origins, |out, origins| origins.write(out)));
+            self.times.iter().for_each(|time| time.write_origins(out));
             out.list(&self.history, |out, history| history.write(out));
             self.fields.write(out);
+        }
+        if let Some(generations) = &self.generations {
+            generations.write(out);
         }
     }
 
@@ -239,15 +287,19 @@ impl KeyVersions {
             Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
         };
         let (elements, count) = (from.list(element)?, from.number()?);
-        let times = (0..count & !HAS_ORIGINS).map(|_| Time::read(from)).collect::<Option<_>>()?;
+        let times =
+            (0..count & !(HAS_ORIGINS | HAS_GENERATIONS)).map(|_| Time::read(from)).collect::<Option<_>>()?;
         let mut versions =
             KeyVersions { elements, times, times_period: from.number()?, ..KeyVersions::default() };
         if count & HAS_ORIGINS != 0 {
             for time in &mut versions.times {
-                time.origins = from.option(VersionVector::read)?;
+                time.read_origins(from)?;
             }
             versions.history = from.option(|from| History::read(from, depth))?.map(Arc::new);
             versions.fields = Fields::read(from, depth)?;
+        }
+        if count & HAS_GENERATIONS != 0 {
+            versions.generations = Some(Box::new(Generations::read(from)?));
         }
         Some(versions)
     }
@@ -262,14 +314,65 @@ pub(super) struct Merge<'a, S> {
     pub period: u64,
     pub conflicts: &'a mut u64,
     pub unordered: &'a mut Unordered,
+    /// `None` unless generations are noted.
+    pub contests: Option<&'a mut Contests>,
 }
 
 impl<S: Store> Merge<'_, S> {
     pub fn apply(&mut self, change: Change<'_>) {
+        self.apply_as(change, Event::of(change));
+    }
+
+    /// Merges a change that does `event` to the generations of the key.
+    pub fn apply_as(&mut self, change: Change<'_>, event: Option<Event>) {
         if change.is_about_field_expiry() || !self.versions.fields.is_empty() {
             self.log_in_fields(change);
         }
+        let Some((plain, context)) = change.narrowed() else { return self.apply_plain(change, event) };
+        let mut narrowed = Merge {
+            key: self.key,
+            versions: self.versions,
+            store: self.store,
+            author: Author { version: self.author.version, knew: &context },
+            period: self.period,
+            conflicts: self.conflicts,
+            unordered: self.unordered,
+            contests: self.contests.as_deref_mut(),
+        };
+        narrowed.apply_plain(plain, event);
+    }
+
+    fn apply_plain(&mut self, change: Change<'_>, event: Option<Event>) {
+        if let Some(event) = event {
+            self.track(event);
+        }
         self.apply_to_key(change);
+        if let Change::Put { kind: Kind::Hash, element, .. } | Change::ProlongField { element, .. } = change {
+            self.track_field(element);
+        }
+    }
+
+    /// Tells the generations of the key about a change that is about to merge.
+    pub fn track(&mut self, event: Event) {
+        let Some(contests) = &mut self.contests else { return };
+        let shown_time = || self.store.head(self.key).map(|(_, time)| time);
+        if self.versions.track_generations(event, self.author, self.period, shown_time) {
+            contests.insert((self.key.db, self.key.name.into(), None), self.author.version);
+        }
+    }
+
+    /// Opens a contest for a field that has got a value or a time, if its author had not seen another value of it.
+    fn track_field(&mut self, field: &[u8]) {
+        let Some(contests) = &mut self.contests else { return };
+        let Some(element) = self.versions.elements.get_mut(&(Kind::Hash, field.into())) else { return };
+        if element.is_known_to(self.author) {
+            return;
+        }
+        // Any site may answer with an expiry of one value, which needs the versions of all.
+        element.period = self.period;
+        if self.versions.is_field_contested(field) {
+            contests.insert((self.key.db, self.key.name.into(), Some(field.into())), self.author.version);
+        }
     }
 
     fn apply_to_key(&mut self, change: Change<'_>) {
@@ -303,7 +406,17 @@ impl<S: Store> Merge<'_, S> {
                 return self.apply_to_key(Change::Remove { kind: Kind::Hash, element });
             }
             Change::DropExpiry => self.remove_seen_times(),
-            Change::ProlongField { .. } | Change::WithinSite(_) => {}
+            Change::Unite { .. } => {
+                self.versions.times.extend(Time::of(change, self.author.version));
+                self.versions.times_period = self.period;
+            }
+            Change::ProlongField { .. }
+            | Change::IfMissing { .. }
+            | Change::ExpiryCancelled { .. }
+            | Change::WithinSite(_) => {}
+            Change::GenerationExpired { .. }
+            | Change::FieldValuesExpired { .. }
+            | Change::FieldValuesRemoved { .. } => unreachable!("the caller has narrowed the author"),
             Change::Delete { .. } | Change::Flush => {
                 self.remove_seen_times();
                 self.delete(head.map(|(kind, _)| kind));
@@ -318,14 +431,18 @@ impl<S: Store> Merge<'_, S> {
         let (key, mut steps) = (self.key, 0);
         let first = (key.db, Name::from(key.name), (Kind::String, Name::from(&b""[..])));
         let is_of_key = |(db, name, _): &&(usize, Name, _)| Key { db: *db, name } == key;
+        let mut places = Vec::new();
         while let Some(next) = self.unordered.range(&first..).next().map(|it| it.0).filter(is_of_key).cloned()
         {
-            let (is_ununited, place) = (self.unordered.remove(&next) == Some(true), next.2);
-            if self.versions.deferred().is_some() {
-                steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
-                self.pause_deferring();
-            }
-            steps += self.replay_field(&place.1).unwrap_or(0);
+            let is_ununited = self.unordered.remove(&next) == Some(true);
+            places.push((next.2, is_ununited));
+        }
+        if !places.is_empty() && self.versions.deferred().is_some() {
+            steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
+            self.pause_deferring();
+        }
+        steps += self.replay_fields(places.iter().map(|((_, name), _)| name));
+        for (place, is_ununited) in places {
             let Some(element) = self.versions.elements.get_mut(&place) else { continue };
             let is_shown = self.store.head(key).is_some_and(|(shown, _)| shown == place.0);
             let stored = &mut Stored { store: self.store, key, kind: place.0, name: &place.1 };
@@ -431,9 +548,9 @@ impl<S: Store> Merge<'_, S> {
     pub fn hold_time(&mut self) -> Option<(Kind, Option<u64>)> {
         let head = self.store.head(self.key);
         if let Some((_, time @ Some(_))) = head
-            && self.versions.times.is_empty()
+            && self.versions.shown_times().next().is_none()
         {
-            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None });
+            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None, is_union: false });
         }
         head
     }
@@ -449,7 +566,7 @@ impl<S: Store> Merge<'_, S> {
             self.versions.times_period = self.period;
             return;
         };
-        let times = self.versions.times.iter().map(|time| time.at);
+        let times = self.versions.shown_times().map(|time| time.at);
         let latest = times.max_by_key(|time| time.unwrap_or(u64::MAX)).flatten();
         let latest = latest.filter(|time| self.versions.beginnings().all(|by| by.unix_ms < *time));
         if latest != shown {

@@ -9,10 +9,13 @@
 
 mod additions;
 mod by_writer;
+mod contests;
 mod deferred;
 mod edits;
 mod element;
+mod expired_key;
 mod fields;
+mod generations;
 mod history;
 mod items;
 mod key;
@@ -24,6 +27,7 @@ mod orphans;
 mod patches;
 mod places;
 mod ranks;
+mod removals;
 mod replay;
 mod sum;
 mod survivors;
@@ -37,10 +41,15 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use squall_base::allocation::{allocation_bytes, arc_bytes};
 
+use self::contests::Contests;
+pub use self::contests::{Circumstances, Contest, Resolution};
 pub use self::element::{Element, Value};
+use self::expired_key::{ExpiredKey, ExpiringBatch};
+use self::generations::Event;
 use self::history::History;
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
+use self::replay::Scope;
 use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Saved, Store};
@@ -73,6 +82,10 @@ pub struct Versions {
     unordered: Unordered,
     /// The keys that need a replay.
     stale: BTreeSet<(usize, Name)>,
+    /// Whether every site knows generations. Until then none are noted, since an older release could not read them.
+    pub(crate) has_generations: bool,
+    contests: Contests,
+    last_expiring_batch: Option<Arc<ExpiringBatch>>,
     /// Large values that have expired for good. The owner frees them in slices.
     pub discarded: Vec<Saved>,
     /// How many steps it has taken so far to put late edits in order.
@@ -123,6 +136,8 @@ enum Form {
         bytes: Box<[u8]>,
         oldest_period: u64,
     },
+    /// A tentative expiry, with no other effect on its key since.
+    Expired(Box<ExpiredKey>),
     General(Arc<KeyVersions>),
 }
 
@@ -144,6 +159,7 @@ impl Row {
         out.flag(!matches!(self.form, Form::Set { .. }));
         match &self.form {
             Form::General(versions) => versions.write(out),
+            Form::Expired(expired) => expired.to_versions().write(out),
             Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
             Form::Set { version, expires, period } => {
                 version.write(out);
@@ -160,22 +176,28 @@ impl Form {
         match self {
             Form::Set { .. } => 0,
             Form::Packed { bytes, .. } => allocation_bytes(bytes.len()),
+            Form::Expired(expired) => expired.bytes,
             Form::General(versions) => arc_bytes(size_of::<KeyVersions>()) + versions.heap_bytes(),
         }
     }
 
     #[inline]
     fn edit_bytes(&self) -> usize {
-        if let Form::General(versions) = self { versions.unbounded_bytes() } else { 0 }
+        match self {
+            Form::Set { .. } | Form::Packed { .. } => 0,
+            // The key is gone, so the dataset does not bound even its row.
+            Form::Expired(expired) => Table::<Row>::ROW_BYTES + expired.bytes,
+            Form::General(versions) => versions.unbounded_bytes(),
+        }
     }
 
-    /// `None` unless the key or one of its fields may have an expiry that is cancelled.
+    /// Whether the key or one of its fields may have an expiry that is cancelled.
     #[inline]
-    fn with_expiries(&self) -> Option<&KeyVersions> {
-        if let Form::General(versions) = self {
-            versions.follows_expiries().then_some(versions)
-        } else {
-            None
+    fn follows_expiries(&self) -> bool {
+        match self {
+            Form::Set { .. } | Form::Packed { .. } => false,
+            Form::Expired(_) => true,
+            Form::General(versions) => versions.follows_expiries(),
         }
     }
 
@@ -183,6 +205,7 @@ impl Form {
         match self {
             Form::General(versions) => versions,
             Form::Packed { bytes, .. } => Arc::new(unpack(&bytes)),
+            Form::Expired(expired) => Arc::new(expired.to_versions()),
             Form::Set { version, expires, period } => {
                 let mut versions = KeyVersions::default();
                 versions.note(Change::Set { bytes: b"", expires }, version, period);
@@ -216,11 +239,19 @@ impl Form {
                 }
                 is_left
             }
+            Form::Expired(expired) => {
+                let is_left = expired.period() > over.agreed;
+                if !is_left && expired.value.memory_bytes() > FREED_VALUE_BYTES_MAX {
+                    discarded.push(Arc::clone(&expired.value));
+                }
+                is_left
+            }
             Form::General(versions) => {
                 let is_early = over.agreed < last && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
                 versions.fields.drop_until(over.agreed);
-                let expired = History::drop_until(&mut versions.history, over.agreed);
+                let expired = History::drop_until(&mut versions.history, over.agreed, Scope::Key);
+                versions.generations.take_if(|generations| generations.period <= over.agreed);
                 discarded.extend(expired.filter(|value| value.memory_bytes() > FREED_VALUE_BYTES_MAX));
                 versions.drop_until(if is_early { over.agreed } else { last });
                 if !is_early {
@@ -239,6 +270,7 @@ impl Form {
                 (kind == Kind::String).then(|| look(&Element::of(*version, Merging::Newest, *period)))
             }
             Form::Packed { bytes, .. } => unpack(bytes).elements.get(&place).map(look),
+            Form::Expired(_) => None,
             Form::General(versions) => versions.elements.get(&place).map(look),
         }
     }
@@ -256,6 +288,9 @@ impl Versions {
             edit_bytes: 0,
             unordered: Unordered::new(),
             stale: BTreeSet::new(),
+            has_generations: false,
+            contests: Contests::new(),
+            last_expiring_batch: None,
             discarded: Vec::new(),
             ordering_steps: 0,
             sweep: Sweep::default(),
@@ -328,7 +363,7 @@ impl Versions {
 
     /// Looks at all elements of a key that have versions.
     pub fn for_each_element(&self, key: Key<'_>, mut look: impl FnMut(Kind, &[u8], &Element)) {
-        let versions = self.find(key).cloned().map(Form::into_general).unwrap_or_default();
+        let versions = self.current(key).unwrap_or_default();
         versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
     }
 
@@ -351,21 +386,19 @@ impl Versions {
         (version, knew): (Version, &VersionVector),
         counts: impl Fn(Version) -> bool,
     ) -> bool {
-        let versions = self.find(key).cloned().map(Form::into_general);
-        versions.is_some_and(|versions| {
-            versions.times.iter().any(|it| it.outlasts(Author { version, knew }) && counts(it.by))
+        self.current(key).is_some_and(|versions| {
+            versions.shown_times().any(|it| it.outlasts(Author { version, knew }) && counts(it.by))
         })
     }
 
     /// Whether a batch beyond `seen` has begun the key, and it has got no expiry time since.
     pub fn is_begun_beyond(&self, key: Key<'_>, seen: &VersionVector) -> bool {
-        let versions = self.find(key).cloned().map(Form::into_general);
-        versions.is_some_and(|versions| versions.beginnings().any(|by| !seen.has(by)))
+        self.current(key).is_some_and(|versions| versions.beginnings().any(|by| !seen.has(by)))
     }
 
     /// The values of a key that have versions, each with its kind and the name of its element.
     pub fn values(&self, key: Key<'_>) -> Vec<(Kind, Vec<u8>, Value)> {
-        let versions = self.find(key).cloned().map(Form::into_general).unwrap_or_default();
+        let versions = self.current(key).unwrap_or_default();
         let values = |((kind, name), element): ((Kind, Name), Element)| {
             element.values.into_iter().map(move |value| (kind, name.to_vec(), value))
         };
@@ -379,13 +412,16 @@ impl Versions {
         match effect.change {
             Change::WithinSite(_) => {}
             Change::Flush => self.note_flush(key.db, version, seen),
-            change if change.is_about_field_expiry() || self.with_expiries(key).is_some() => {
+            change if change.is_about_field_expiry() || self.follows_expiries(key) => {
                 self.note_in_history(key, change, version, seen)
             }
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
             Change::Delete { .. } => drop(self.take(key)),
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
-            change => self.edit(key, |versions| versions.note(change, version, period)),
+            change => self.edit(key, |versions| {
+                versions.note_in_generations(change, version, seen);
+                versions.note(change, version, period);
+            }),
         }
     }
 
@@ -417,7 +453,10 @@ impl Versions {
                 self.insert(key, Form::Set { version: author.version, expires, period: self.period });
             }
             Change::WithinSite(_) => {}
-            change @ Change::Expired(_) => {
+            Change::Expired(stamp) if self.add_small_expiry(key, stamp, author, seen, || store.save(key)) => {
+                store.delete(key)
+            }
+            change @ (Change::Expired(_) | Change::GenerationExpired { .. }) => {
                 if !self.has_tentative_expiry(key) {
                     self.put_key_in_order(key, store);
                     self.begin_history(key, store.save(key), seen);
@@ -442,9 +481,16 @@ impl Versions {
         act: impl FnOnce(&mut Merge<'_, S>),
     ) {
         let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
-        let (period, conflicts, unordered) = (self.period, &mut self.conflicts, &mut self.unordered);
-        let changed = Arc::make_mut(&mut versions);
-        act(&mut Merge { key, versions: changed, store, author, period, conflicts, unordered });
+        act(&mut Merge {
+            key,
+            versions: Arc::make_mut(&mut versions),
+            store,
+            author,
+            period: self.period,
+            conflicts: &mut self.conflicts,
+            unordered: &mut self.unordered,
+            contests: self.has_generations.then_some(&mut self.contests),
+        });
         self.keep(key, versions);
     }
 
@@ -476,6 +522,7 @@ impl Versions {
             self.log(Key { db, name }, Change::DELETE, author);
             self.merge_key(Key { db, name }, author, store, |merge| {
                 merge.log_in_fields(Change::DELETE);
+                merge.track(Event::Deletes);
                 merge.remove_seen_times();
                 merge.take_out(None);
             });
@@ -548,6 +595,14 @@ impl Versions {
         self.keys.get(hash(&self.hasher, key), |row| row.key() == key).map(|row| &row.form)
     }
 
+    /// The versions of the values and times that the key has now.
+    fn current(&self, key: Key<'_>) -> Option<Arc<KeyVersions>> {
+        match self.find(key)? {
+            Form::Expired(_) => None,
+            form => Some(form.clone().into_general()),
+        }
+    }
+
     fn take(&mut self, key: Key<'_>) -> Option<Form> {
         let row = self.keys.remove(hash(&self.hasher, key), |row| row.key() == key)?;
         self.bytes -= row.memory_bytes();
@@ -595,7 +650,10 @@ impl Versions {
             true => {
                 let mut versions = KeyVersions::read(from, 0)?;
                 versions.count_bytes();
-                Form::of(Arc::new(versions), self.keys.len() >= self.packs_from)
+                match ExpiredKey::of_versions(&versions) {
+                    Some(expired) => Form::Expired(expired),
+                    None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),
+                }
             }
             false => {
                 Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }

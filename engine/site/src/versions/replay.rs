@@ -1,4 +1,4 @@
-//! Computes a key anew from its history, in an order that is the same at every site: generation by generation, each with its
+//! Computes a key anew from its history, in an order that is the same at every site: round by round, each with its
 //! expiries first, and otherwise causally. Checkpoints differ between sites, but only by effects from before the first expiry,
 //! and those commute.
 //!
@@ -6,12 +6,14 @@
 //! `additions` makes such effects add to the old value.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use super::additions::Additions;
 use super::by_writer::ByWriter;
-use super::history::{History, Logged};
+use super::contests::Contests;
+use super::history::{History, Logged, expiry_stamp};
 use super::key::{KeyVersions, Merge};
-use super::times::Time;
+use super::times::{Expiry, Time};
 use super::{Author, Unordered};
 use crate::effect::{Change, Merging};
 use crate::store::{Key, Store};
@@ -29,36 +31,63 @@ pub(super) enum Scope {
     Field,
 }
 
+/// What a replay needs besides the history and the store.
+#[derive(Clone, Copy)]
+pub(super) struct Replay<'a> {
+    pub key: Key<'a>,
+    pub scope: Scope,
+    pub period: u64,
+    /// See [`super::Versions::has_generations`].
+    pub has_generations: bool,
+}
+
+/// Why an expiry is left out.
+#[derive(Clone, Copy)]
+struct Cancellation {
+    by: Version,
+    /// The old value lives at least until then.
+    until_ms: u64,
+    /// The time that cancels it is in force at its place in the replay, and does not come later.
+    is_in_force: bool,
+}
+
 /// The log in its order.
 struct Sequence<'a> {
     effects: Vec<&'a Logged>,
     /// The places of the effects that prolong the key.
     prolongations: ByWriter<usize>,
+    /// For each expiry that a [`Change::ExpiryCancelled`] names, the first batch that does so.
+    cancelled_for_good: BTreeMap<Version, Version>,
 }
 
 impl<'a> Sequence<'a> {
     fn of(log: &'a [Logged]) -> Sequence<'a> {
         let mut effects = Vec::from_iter(log);
-        // The latest expiry of a generation goes first, and takes the times that it has seen run out.
+        // The latest expiry of a round goes first, and takes the times that it has seen run out.
         effects.sort_by_cached_key(|it| {
             let depth = it.knew().count_beyond(&VersionVector::default());
-            (it.generation, Reverse(it.is_expiry().then_some(it.version)), depth, it.version)
+            (it.round, Reverse(it.is_expiry().then_some(it.version)), depth, it.version)
         });
         let mut prolongations = ByWriter::default();
+        let mut cancelled_for_good = BTreeMap::new();
         for (at, logged) in effects.iter().enumerate() {
-            if matches!(logged.change(), Change::Prolong { .. }) {
-                prolongations.push(logged.version, at);
+            match logged.change() {
+                Change::Prolong { .. } | Change::Unite { .. } => prolongations.push(logged.version, at),
+                Change::ExpiryCancelled { field: None, expiry } => {
+                    cancelled_for_good.entry(expiry).or_insert(logged.version);
+                }
+                _ => {}
             }
         }
-        Sequence { effects, prolongations }
+        Sequence { effects, prolongations, cancelled_for_good }
     }
 
     /// A concurrent time comes behind the expiry if its author had seen another one, which was cancelled.
-    fn canceller_behind(&self, at: usize, expiry: Author<'_>) -> Option<Version> {
-        self.prolongations.unknown(expiry.knew).find_map(|rows| {
+    fn canceller_behind(&self, at: usize, expiry: Expiry<'_>) -> Option<Version> {
+        let Author { version, knew } = expiry.author;
+        self.prolongations.unknown(knew).find_map(|rows| {
             let behind = rows[rows.partition_point(|row| row.1 < at)..].iter().map(|row| self.effects[row.1]);
-            let concurrent =
-                behind.take_while(|it| !it.has_seen((expiry.version.writer, expiry.version.number)));
+            let concurrent = behind.take_while(|it| !it.has_seen((version.writer, version.number)));
             concurrent
                 .filter_map(|it| Time::of(it.change(), it.version))
                 .find(|it| it.cancels(expiry))
@@ -89,37 +118,44 @@ impl<'a> Sequence<'a> {
 
 impl History {
     /// Returns the versions of the key, and how many steps it took.
-    pub fn replay(
-        &mut self,
-        (key, scope): (Key<'_>, Scope),
-        store: &mut impl Store,
-        period: u64,
-    ) -> (KeyVersions, usize) {
-        let (sequence, shown) = (Sequence::of(&self.log), store.save(key));
-        let (mut versions, mut unordered) = (self.checkpoint.versions.clone(), Unordered::new());
+    pub fn replay(&mut self, replay: Replay<'_>, store: &mut impl Store) -> (KeyVersions, usize) {
+        let Replay { key, scope, period, has_generations } = replay;
+        let sequence = Sequence::of(&self.log);
+        let shown = store.save(key);
+        let mut versions = self.checkpoint.versions.clone();
+        let mut unordered = Unordered::new();
+        // The effects have opened their contests when they arrived.
+        let mut old_contests = Contests::new();
         store.restore(key, self.checkpoint.value.as_ref());
-        let (mut additions, mut cancellers, mut cancelled) =
-            (Additions::default(), VersionVector::default(), 0);
+        let mut additions = Additions::default();
+        let mut cancellers = VersionVector::default();
+        let mut cancelled = Vec::new();
         for (at, logged) in sequence.effects.iter().enumerate() {
-            let (change, author) =
-                (logged.change(), Author { version: logged.version, knew: &logged.knew() });
-            let (versions, unordered) = (&mut versions, &mut unordered);
-            let merge = &mut Merge { key, versions, store, author, period, conflicts: &mut 0, unordered };
-            if let Change::Expired(stamp) = change {
-                let in_force =
-                    merge.versions.times.iter().filter(|it| it.cancels(author)).map(|it| it.by).min();
-                let behind =
-                    || self.may_be_cancelled(author).then(|| sequence.canceller_behind(at, author))?;
-                let canceller = in_force.or_else(behind);
-                match canceller {
-                    Some(by) => cancellers.raise(by.writer, by.number),
+            let change = logged.change();
+            let author = Author { version: logged.version, knew: &logged.knew() };
+            let merge = &mut Merge {
+                key,
+                versions: &mut versions,
+                store,
+                author,
+                period,
+                conflicts: &mut 0,
+                unordered: &mut unordered,
+                contests: (has_generations && scope == Scope::Key).then_some(&mut old_contests),
+            };
+            if let Some(stamp) = expiry_stamp(change) {
+                let cancellation = self.cancellation_of(&sequence, at, author, &merge.versions.times);
+                match cancellation {
+                    Some(Cancellation { by, is_in_force, .. }) => {
+                        cancellers.raise(by.writer, by.number);
+                        cancelled.push(logged.version);
+                        if scope == Scope::Field && !is_in_force {
+                            additions.time_to_come = Some(logged.round);
+                        }
+                    }
                     None => merge.apply(change),
                 }
-                if scope == Scope::Field && in_force != canceller {
-                    additions.time_to_come = Some(logged.generation);
-                }
-                cancelled += usize::from(canceller.is_some());
-                additions.pass_expiry(logged, stamp, canceller.is_some());
+                additions.pass_expiry(logged, stamp, cancellation.map(|it| it.until_ms));
             } else if author.knew.covers(&cancellers) {
                 merge.apply(change);
             } else if !sequence.is_superseded(at) {
@@ -130,13 +166,54 @@ impl History {
             }
         }
         store.finish_replay(key, self.checkpoint.value.as_ref(), &shown);
-        if cancelled > 0 {
+        if !cancelled.is_empty() {
             // First all that has decided about the additions, and then the effects whose authors had seen only a part of it.
             cancellers = sequence.up_to_concurrent(cancellers);
             cancellers.unite(&self.checkpoint.seen);
             cancellers = sequence.up_to_concurrent(cancellers);
         }
-        (self.ordered, self.cancelled) = (cancellers, cancelled);
+        self.ordered = cancellers;
+        self.cancelled = cancelled.len();
+        cancelled.retain(|expiry| has_generations && !sequence.cancelled_for_good.contains_key(expiry));
+        self.revocable = cancelled;
         (versions, self.log.len() * STEPS_PER_EFFECT + self.bytes / BYTES_PER_STEP + additions.steps)
+    }
+
+    /// Whether the expiry at this place of the sequence is cancelled, where the key has these times.
+    fn cancellation_of(
+        &self,
+        sequence: &Sequence<'_>,
+        at: usize,
+        author: Author<'_>,
+        times: &[Time],
+    ) -> Option<Cancellation> {
+        let change = sequence.effects[at].change();
+        let narrowed = change.narrowed();
+        let expiry = Expiry {
+            author,
+            context: narrowed.as_ref().map_or(author.knew, |(_, context)| context),
+            deadline_ms: match change {
+                Change::GenerationExpired { deadline_ms, .. } => deadline_ms,
+                _ => author.version.unix_ms,
+            },
+        };
+        let in_force = || times.iter().filter(|time| time.cancels(expiry));
+        if let Some(by) = in_force().map(|time| time.by).min() {
+            return Some(Cancellation {
+                by,
+                until_ms: in_force().map(Time::end_ms).max()?,
+                is_in_force: true,
+            });
+        }
+        let behind = if self.may_be_cancelled(author) { sequence.canceller_behind(at, expiry) } else { None };
+        // The time that has cancelled an expiry may be replaced afterwards, by a site that knows of no expiry:
+        //
+        // 1. fra prolongs a key, and sgp learns of that. Then sgp shortens the time again, and is cut off.
+        // 2. nyc, which has heard of neither, expires the key.
+        // 3. fra and nyc meet. The key is back, and a client makes it persistent.
+        // 4. sgp's shorter time arrives and takes the place of fra's. The expiry would be in force again, and the key lost.
+        let for_good = sequence.cancelled_for_good.get(&author.version).copied();
+        let by = behind.or(for_good)?;
+        Some(Cancellation { by, until_ms: u64::MAX, is_in_force: false })
     }
 }

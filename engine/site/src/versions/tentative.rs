@@ -4,50 +4,76 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::history::{Checkpoint, History};
-use super::key::KeyVersions;
 use super::one_field::OneField;
-use super::replay::Scope;
+use super::replay::{Replay, Scope};
 use super::times::{origins_after, origins_of};
 use super::{Author, Form, Versions};
+use crate::edit::Stamp;
 use crate::effect::{Change, Kind};
 use crate::store::{Content, Key, Saved, Store};
 use crate::version_vector::{Version, VersionVector};
 
 impl Versions {
+    /// The row of a key, if it or one of its fields may have an expiry that is cancelled.
     #[inline]
-    pub(super) fn with_expiries(&self, key: Key<'_>) -> Option<&KeyVersions> {
+    fn with_expiries(&self, key: Key<'_>) -> Option<&Form> {
         // They count as edits, so most datasets need no lookup.
-        (self.edit_bytes > 0).then(|| self.find(key)?.with_expiries())?
+        if self.edit_bytes == 0 {
+            return None;
+        }
+        self.find(key).filter(|form| form.follows_expiries())
     }
 
+    /// Whether an expired value of the key or of one of its fields may yet come back.
     #[inline]
-    fn history(&self, key: Key<'_>) -> Option<&History> {
-        self.with_expiries(key)?.history.as_deref()
+    pub fn follows_expiries(&self, key: Key<'_>) -> bool {
+        self.with_expiries(key).is_some()
+    }
+
+    /// The history of the key, or of one of its fields. A key whose expiry has the small form has none.
+    fn history(&self, key: Key<'_>, field: Option<&[u8]>) -> Option<&History> {
+        let Form::General(versions) = self.with_expiries(key)? else { return None };
+        match field {
+            None => versions.history.as_deref(),
+            Some(field) => versions.fields.history(field),
+        }
     }
 
     #[inline]
     pub fn has_tentative_expiry(&self, key: Key<'_>) -> bool {
-        self.history(key).is_some()
+        match self.with_expiries(key) {
+            Some(Form::General(versions)) => versions.history.is_some(),
+            form => form.is_some(),
+        }
     }
 
-    /// Of the key, or of this field.
-    pub(crate) fn has_cancelled_expiry(&self, key: Key<'_>, field: &[u8]) -> bool {
-        let of_field = self.with_expiries(key).and_then(|it| it.fields.history(field));
-        self.history(key).into_iter().chain(of_field).any(|history| history.cancelled > 0)
+    /// Whether an expiry of the key, or of this field, is cancelled.
+    pub fn has_cancelled_expiry(&self, key: Key<'_>, field: &[u8]) -> bool {
+        [None, Some(field)]
+            .into_iter()
+            .filter_map(|field| self.history(key, field))
+            .any(|it| it.cancelled > 0)
+    }
+
+    /// The cancelled expiries of the key or of a field that a late write could still put back in force.
+    pub fn revocable_cancellations(&self, key: Key<'_>, field: Option<&[u8]>) -> Vec<Version> {
+        self.history(key, field).map(|history| history.revocable.clone()).unwrap_or_default()
     }
 
     /// Whether an expired value of the key may yet come back. Then each element that the key shows has a version.
     pub fn hides_a_value(&self, key: Key<'_>) -> bool {
-        self.history(key).is_some_and(History::hides_a_value)
+        match self.with_expiries(key) {
+            Some(Form::General(versions)) => versions.history.as_deref().is_some_and(History::hides_a_value),
+            form => form.is_some(),
+        }
     }
 
-    /// Those of a [`Change::Prolong`] of this site.
+    /// The origins of a [`Change::Prolong`] of this site.
     pub fn origins(&self, key: Key<'_>, now_ms: u64, stable: &VersionVector) -> VersionVector {
-        let versions = self.find(key).cloned().map(Form::into_general);
-        versions.map(|it| origins_after(&it.times, now_ms, stable)).unwrap_or_default()
+        self.current(key).map(|it| origins_after(&it.times, now_ms, stable)).unwrap_or_default()
     }
 
-    /// Those of a [`Change::ProlongField`].
+    /// The origins of a [`Change::ProlongField`].
     pub fn field_origins(&self, key: Key<'_>, field: &[u8], stable: &VersionVector) -> VersionVector {
         let values = self.with_element(key, Kind::Hash, field, |element| {
             element.values.iter().map(|it| (it.version.writer, it.version.number)).collect()
@@ -55,8 +81,25 @@ impl Versions {
         origins_of(values.unwrap_or_default(), stable)
     }
 
+    /// An expiry of this site, which has `seen` these batches before. The key has had this value.
+    pub(crate) fn note_expiry(
+        &mut self,
+        key: Key<'_>,
+        value: Saved,
+        stamp: Stamp,
+        version: Version,
+        seen: &VersionVector,
+    ) {
+        let mut knew = seen.clone();
+        knew.raise(version.writer, version.number);
+        if !self.add_small_expiry(key, stamp, Author { version, knew: &knew }, &knew, || Arc::clone(&value)) {
+            self.begin_history(key, value, &knew);
+            self.note_in_history(key, Change::Expired(stamp), version, seen);
+        }
+    }
+
     /// Before an expiry. The key has this value, after the batches `seen`.
-    pub(crate) fn begin_history(&mut self, key: Key<'_>, value: Saved, seen: &VersionVector) {
+    pub(super) fn begin_history(&mut self, key: Key<'_>, value: Saved, seen: &VersionVector) {
         self.edit(key, |versions| {
             if versions.history.is_none() {
                 let checkpoint =
@@ -89,13 +132,14 @@ impl Versions {
                 .iter_mut()
                 .for_each(|history| _ = Arc::make_mut(history).add(change, author, period));
             versions.fields.log(change, author, period, |_| {});
+            versions.note_in_generations(change, version, seen);
             versions.note(change, version, period);
         });
     }
 
     /// Histories outlast a flush of this site.
     pub(super) fn note_flush(&mut self, db: usize, version: Version, seen: &VersionVector) {
-        let kept = self.keys.iter().filter(|row| row.db == db && row.form.with_expiries().is_some());
+        let kept = self.keys.iter().filter(|row| row.db == db && row.form.follows_expiries());
         let names = BTreeSet::from_iter(kept.map(|row| row.name.clone()));
         self.retain(|key| key.db != db || !names.is_empty() && names.contains(&key.name.into()));
         names.iter().for_each(|name| self.note_in_history(Key { db, name }, Change::DELETE, version, seen));
@@ -115,7 +159,13 @@ impl Versions {
     pub(super) fn replay(&mut self, key: Key<'_>, store: &mut impl Store) {
         let row = self.take(key).map(Form::into_general).unwrap_or_default();
         let mut history = Arc::unwrap_or_clone(row).history.expect("only such keys are stale");
-        let (mut versions, steps) = Arc::make_mut(&mut history).replay((key, Scope::Key), store, self.period);
+        let replay =
+            Replay { key, scope: Scope::Key, period: self.period, has_generations: self.has_generations };
+        let (mut versions, steps) = Arc::make_mut(&mut history).replay(replay, store);
+        // A generation that has come back may have passed since, or may live beside another one.
+        if let Some(cause) = history.log.last().filter(|_| versions.generations.is_some()) {
+            self.contests.insert((key.db, key.name.into(), None), cause.version);
+        }
         versions.history = Some(history);
         self.ordering_steps += steps;
         self.keep(key, Arc::new(versions));

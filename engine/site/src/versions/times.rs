@@ -1,7 +1,7 @@
-//! The concurrent expiry times of a key.
+//! The concurrent expiry times of a key, and which of them cancel an expiry.
 
 use super::Author;
-use crate::codec::Reader;
+use crate::codec::{Put, Reader};
 use crate::effect::Change;
 use crate::version_vector::{Version, VersionVector, Writer};
 
@@ -15,6 +15,18 @@ pub(super) struct Time {
     pub at: Option<u64>,
     /// See [`Change::Prolong`]. `None` for the first time of a value.
     pub origins: Option<VersionVector>,
+    /// It stands for a [`Change::Unite`]. Such a time is never shown, and only cancels expiries.
+    pub is_union: bool,
+}
+
+/// A tentative expiry, as the times that may cancel it see it.
+#[derive(Clone, Copy)]
+pub(super) struct Expiry<'a> {
+    pub author: Author<'a>,
+    /// The batches whose values it takes. For an expiry of the whole key, these are all that its author had seen.
+    pub context: &'a VersionVector,
+    /// The generations that it takes had passed by then.
+    pub deadline_ms: u64,
 }
 
 impl Time {
@@ -23,15 +35,33 @@ impl Time {
         let (at, origins) = match change {
             Change::Begin => (BEGUN, None),
             Change::Expire(at) => (at, None),
-            Change::Prolong { expires, origins } => (expires, VersionVector::read(&mut Reader(origins))),
+            Change::Prolong { expires, origins } | Change::Unite { expires, origins } => {
+                (expires, VersionVector::read(&mut Reader(origins)))
+            }
             _ => return None,
         };
-        Some(Time { by, at, origins })
+        Some(Time { by, at, origins, is_union: matches!(change, Change::Unite { .. }) })
     }
 
-    /// Without its origins.
+    /// Reads a time without its origins.
     pub fn read(from: &mut Reader<'_>) -> Option<Time> {
-        Some(Time { by: Version::read(from)?, at: from.time()?, origins: None })
+        Some(Time { by: Version::read(from)?, at: from.time()?, origins: None, is_union: false })
+    }
+
+    /// Writes 0 for a time without origins. Otherwise the origins follow a 1, or a 2 for a union.
+    pub fn write_origins(&self, out: &mut Vec<u8>) {
+        let Some(origins) = &self.origins else { return out.number(0) };
+        out.number(if self.is_union { 2 } else { 1 });
+        origins.write(out);
+    }
+
+    pub fn read_origins(&mut self, from: &mut Reader<'_>) -> Option<()> {
+        let sort = from.number()?;
+        if sort > 0 {
+            self.origins = Some(VersionVector::read(from)?);
+        }
+        self.is_union = sort == 2;
+        Some(())
     }
 
     pub fn end_ms(&self) -> u64 {
@@ -42,8 +72,30 @@ impl Time {
     pub fn origins(&self) -> impl Iterator<Item = (Writer, u64)> {
         self.origins.iter().flat_map(|origins| {
             let stable = (Version::STABLE.writer, Version::STABLE.number);
-            origins.iter().chain(origins.iter().next().is_none().then_some(stable))
+            origins.iter().chain(origins.is_empty().then_some(stable))
         })
+    }
+
+    /// The batches that have begun the generation of this time. The first time of a key comes with its beginning.
+    fn beginnings(&self) -> impl Iterator<Item = (Writer, u64)> {
+        self.origins().chain(self.origins.is_none().then_some((self.by.writer, self.by.number)))
+    }
+
+    /// Whether an author who `knew` these batches had seen the generation of this time.
+    pub fn is_of_key_known_to(&self, knew: &VersionVector) -> bool {
+        self.beginnings().any(|(writer, number)| knew.of(writer) >= number)
+    }
+
+    /// Whether this is a union of generations among the batches `part` with others beyond them.
+    pub fn unites_with_others(&self, part: &VersionVector) -> bool {
+        let is_within = |(writer, number)| part.of(writer) >= number;
+        self.is_union && self.origins().any(is_within) && !self.origins().all(is_within)
+    }
+
+    /// Whether this time of a field was given to the value with this version.
+    pub fn prolongs(&self, value: Version) -> bool {
+        let is_value = |(writer, number)| number == 0 || writer == value.writer && number == value.number;
+        self.origins().any(is_value)
     }
 
     /// Whether the author of an expiry had not seen this time, which still ran.
@@ -51,19 +103,30 @@ impl Time {
         !expiry.knew.has(self.by) && self.end_ms() > expiry.version.unix_ms
     }
 
-    /// The same for a time of the key that has expired, and not of another one with its name.
-    pub fn cancels(&self, expiry: Author<'_>) -> bool {
-        self.outlasts(expiry) && self.origins().any(|(writer, number)| expiry.knew.of(writer) >= number)
+    /// Whether this time outlasts an expiry, and belongs to a generation which that takes. The time of a namesake must not
+    /// cancel it, or the windows of a rate limiter at two sites would prolong each other.
+    pub fn cancels(&self, expiry: Expiry<'_>) -> bool {
+        let is_taken = |(writer, number)| expiry.context.of(writer) >= number;
+        if self.is_union {
+            // An expiry that takes all of the union has heeded it. And a union is void if a part of it had passed before:
+            // its author had merged the creation of that part, but not yet the shorter time that followed.
+            if !self.unites_with_others(expiry.context) || self.by.unix_ms > expiry.deadline_ms {
+                return false;
+            }
+        }
+        self.outlasts(expiry.author) && self.origins().any(is_taken)
     }
 }
 
 /// The origins of a time that replaces these.
 pub(super) fn origins_after(times: &[Time], now_ms: u64, stable: &VersionVector) -> VersionVector {
-    let mut all = Vec::new();
-    for time in times.iter().filter(|time| time.at == BEGUN || time.end_ms() >= now_ms) {
-        all.extend(time.origins().chain(time.origins.is_none().then_some((time.by.writer, time.by.number))));
-    }
-    origins_of(all, stable)
+    let running = times.iter().filter(|time| !time.is_union && (time.at == BEGUN || time.end_ms() >= now_ms));
+    origins_of(running.flat_map(Time::beginnings).collect(), stable)
+}
+
+/// The origins of all these times, also of those that have passed.
+pub(super) fn all_origins(times: &[Time]) -> VersionVector {
+    origins_after(times, 0, &VersionVector::default())
 }
 
 /// Keeps the first of each writer's batches, and none if one is stable.

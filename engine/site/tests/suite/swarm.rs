@@ -212,7 +212,12 @@ impl World {
                 let mut rebaser = Rebaser::new(rebase, &data.state);
                 while let Some(batch) = own.next_batch_for(&data.state.ledger, Some(rebase))? {
                     self.has_rebased = true;
-                    data.merge(&rebaser.rebase(&batch, &data.state, &data.store));
+                    data.merge(&rebaser.rebase(
+                        &batch,
+                        &data.state,
+                        &data.store,
+                        squall_site::Present::TIMELESS,
+                    ));
                 }
             }
             // The other site's value stays.

@@ -1,0 +1,233 @@
+//! Each generation of a key has its own deadline, on every path by which sites come together. NX yields to a value that
+//! comes back, and a cancelled expiry stays cancelled.
+
+use squall_clock::Nanos;
+use squall_testkit::in_parallel;
+
+use crate::mesh::{A, B, C, Mesh, seconds};
+use crate::site_limits::{figure, limited, reconcile, repeat};
+use crate::sites::{assert_at_rest, heal, say, sites, start};
+
+/// How two sites come together after a partition. The number is the site at which that happens.
+#[derive(Clone, Copy, Debug)]
+enum Path {
+    Links,
+    /// The other site takes its dataset, and merges.
+    FullLog(usize),
+    /// It restarts, and takes no writes before it has heard from the other site.
+    RefusingRestart(usize),
+    /// The other site takes its dataset, and rebases.
+    FullOfEdits(usize),
+    /// The sites compare keys.
+    BothLogsFull,
+}
+
+const PATHS: [Path; 8] = [
+    Path::Links,
+    Path::FullLog(A),
+    Path::FullLog(B),
+    Path::RefusingRestart(A),
+    Path::RefusingRestart(B),
+    Path::FullOfEdits(A),
+    Path::FullOfEdits(B),
+    Path::BothLogsFull,
+];
+
+fn overflow_log(mesh: &mut Mesh, at: usize) {
+    repeat(mesh, at, 2_000, &format!("'SET', 'filler{at}', string.rep('x', 1000)"));
+}
+
+impl Path {
+    /// Both sites have `before`. Then they are apart: `A` writes `early`, and four seconds later `B` writes `late`.
+    fn play(self, before: &str, early: &str, late: &str) -> Mesh {
+        let mut whole = limited(2);
+        let mesh = &mut whole;
+        say(mesh, A, before);
+        mesh.run(seconds(1));
+        mesh.isolate(A);
+        say(mesh, A, early);
+        mesh.run(seconds(4));
+        say(mesh, B, late);
+        match self {
+            Path::Links => {}
+            Path::FullLog(at) => overflow_log(mesh, at),
+            Path::RefusingRestart(at) => {
+                start(mesh, at, 2);
+                say(mesh, at, "CONFIG SET site-refuse-writes-at-risk yes");
+                mesh.isolate(A);
+            }
+            Path::FullOfEdits(at) => repeat(mesh, at, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'"),
+            Path::BothLogsFull => [A, B].into_iter().for_each(|at| overflow_log(mesh, at)),
+        }
+        reconcile(mesh);
+        assert_at_rest(mesh, &[A, B]);
+        whole
+    }
+}
+
+#[test]
+fn an_expired_key_neither_returns_with_its_namesake_nor_takes_it_along() {
+    let early =
+        r#"SADD set old; INCRBY counter 100; RPUSH list old; HSET hash old 1; JSON.SET json $ {"old":1}"#;
+    let early =
+        format!("{early}; SET text old; SADD kind old; HINCRBY fields n 100; HEXPIRE fields 1 FIELDS 1 n");
+    let late = r#"SADD set new; INCR counter; RPUSH list new; HSET hash new 1; JSON.SET json $ {"new":1}"#;
+    let late = format!("{late}; SET text new; RPUSH kind new; HINCRBY fields n 1");
+    let keys = ["set", "counter", "list", "hash", "json", "text", "kind"];
+    let expire_all = |seconds: u32| keys.map(|key| format!("; EXPIRE {key} {seconds}")).concat();
+    let cases = PATHS.into_iter().flat_map(|path| [(path, true), (path, false)]);
+    in_parallel(Vec::from_iter(cases), |(path, has_time)| {
+        let times = if has_time { expire_all(900) } else { String::new() };
+        let mesh = &mut path.play("", &(early.clone() + &expire_all(1)), &(late.clone() + &times));
+        let reads = [
+            "SMEMBERS set",
+            "GET counter",
+            "LRANGE list 0 -1",
+            "HKEYS hash",
+            "JSON.OBJKEYS json",
+            "GET text",
+            "LRANGE kind 0 -1",
+            "HGET fields n",
+        ];
+        let expected = ["new", "1", "new", "new", "new", "new", "new", "1"];
+        assert_eq!(reads.map(|read| say(mesh, A, read)), expected, "{path:?}");
+        for key in keys {
+            assert_eq!(say(mesh, A, &format!("TTL {key}")) != "-1", has_time, "{path:?}: {key}");
+        }
+    });
+}
+
+#[test]
+fn a_late_write_of_an_expired_session_does_not_outlast_its_delete() {
+    in_parallel(PATHS.to_vec(), |path| {
+        let mesh =
+            &mut path.play("HSET session user 1; EXPIRE session 3", "HSET session cart 2", "DEL session");
+        assert_eq!(say(mesh, A, "EXISTS session"), "0", "{path:?}");
+    });
+}
+
+#[test]
+fn an_expired_key_stays_gone_although_the_site_that_wrote_it_is_lost() {
+    let mesh = &mut sites(3);
+    mesh.isolate(B);
+    say(mesh, A, "SADD roles admin; EXPIRE roles 1; HINCRBY h n 100; HEXPIRE h 1 FIELDS 1 n");
+    mesh.run(Nanos::from_millis(500));
+    mesh.isolate(A);
+    mesh.run(seconds(2));
+    say(mesh, B, "SADD roles guest; EXPIRE roles 900; HINCRBY h n 1");
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(4));
+    for at in [B, C] {
+        assert_eq!([say(mesh, at, "SMEMBERS roles"), say(mesh, at, "HGET h n")], ["guest", "1"]);
+    }
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn a_value_that_a_reader_has_seen_replaced_does_not_return() {
+    let mesh = &mut sites(3);
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, A, "SET k old EX 900; HSETEX h EX 900 FIELDS 1 f old");
+    mesh.run(Nanos::from_millis(10));
+    say(mesh, B, "SET k new EX 8; HSETEX h EX 8 FIELDS 1 f new");
+    // `B` sends its writes, and merges those of `A` only when its own have expired.
+    say(mesh, B, "CLIENT PAUSE 10000 WRITE");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(4));
+    assert_eq!([say(mesh, A, "GET k"), say(mesh, A, "HGET h f")], ["new", "new"]);
+    mesh.isolate(A);
+    mesh.run(seconds(8));
+    reconcile(mesh);
+    assert_eq!([say(mesh, C, "GET k"), say(mesh, C, "HGET h f")], ["new", "nil"]);
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn a_write_with_nx_yields_to_a_prolonged_value() {
+    for (before, anew, read, expected) in [
+        ("SET k 50", "SET k 0 NX; INCR k", "GET k", "51"),
+        ("SET k 50", "SETNX k 0; INCRBY k 2", "GET k", "52"),
+        ("SET k 50", "MSETNX k 0 other 0; INCR k", "MGET k other", "51 0"),
+        ("SET k mine", "SET k theirs nx PX 900000", "GET k", "mine"),
+        ("SET k 50", "SET k 0 NX; SET k 7", "GET k", "7"),
+        ("SET k 50", "SET k nx", "GET k", "nx"),
+        ("HSET k n 50", "HSETNX k n 0; HSETNX k m 5; HINCRBY k n 1", "HMGET k n m", "51 5"),
+        ("ZADD k 50 m", "ZADD k NX 0 m; ZINCRBY k 1 m", "ZSCORE k m", "51"),
+        (
+            r#"JSON.SET k $ {"n":50}"#,
+            r#"JSON.SET k $ {"n":0} NX; JSON.NUMINCRBY k $.n 1"#,
+            "JSON.GET k",
+            r#"{"n":51}"#,
+        ),
+    ] {
+        let mesh = &mut Path::Links.play(&format!("{before}; EXPIRE k 3"), "EXPIRE k 900", anew);
+        assert_eq!(say(mesh, B, read), expected, "{anew}");
+    }
+    let before = "HSETEX k EX 3 FIELDS 1 n 50";
+    let mesh = &mut Path::Links.play(before, "HPERSIST k FIELDS 1 n", "HSETNX k n 0; HINCRBY k n 1");
+    assert_eq!(say(mesh, B, "HGET k n"), "51");
+}
+
+#[test]
+fn a_write_with_nx_does_not_revive_a_value_whose_longer_time_has_passed_too() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "SET lock first EX 2");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    say(mesh, A, "EXPIRE lock 4");
+    mesh.run(seconds(2));
+    say(mesh, B, "CONFIG SET maxmemory 1; SET other 1; CONFIG SET maxmemory 0");
+    mesh.run(seconds(4));
+    say(mesh, B, "SET lock second NX EX 900");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "GET lock"), "second");
+}
+
+#[test]
+fn a_late_shorter_time_does_not_undo_a_cancellation_that_a_client_has_relied_on() {
+    for (create, time, persist, read) in [
+        ("SET k 50 EX 6", "EXPIRE k #", "PERSIST k", "GET k"),
+        ("HSETEX k EX 6 FIELDS 1 n 50", "HEXPIRE k # FIELDS 1 n", "HPERSIST k FIELDS 1 n", "HGET k n"),
+    ] {
+        let mesh = &mut sites(3);
+        say(mesh, A, create);
+        mesh.run(seconds(1));
+        mesh.isolate(B);
+        say(mesh, A, &time.replace('#', "600"));
+        mesh.run(seconds(1));
+        mesh.isolate(C);
+        say(mesh, C, &time.replace('#', "1"));
+        mesh.run(seconds(5));
+        say(mesh, B, if read == "GET k" { "INCR k" } else { "HINCRBY k n 1" });
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(4));
+        assert_eq!([say(mesh, A, persist), say(mesh, A, read)], ["1", "51"]);
+        say(mesh, A, "BGREWRITEAOF");
+        mesh.run(seconds(1));
+        start(mesh, A, 3);
+        reconcile(mesh);
+        assert_eq!(say(mesh, C, read), "51", "{create}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+#[test]
+fn namesakes_that_keep_expiring_each_other_have_a_short_history() {
+    let mesh = &mut sites(2);
+    let mut largest = 0;
+    for round in 0..300 {
+        // Each site merges the other's value when that has expired, beside a living one of its own.
+        say(mesh, A, "CLIENT PAUSE 10 WRITE");
+        say(mesh, B, &format!("SET k {round} PX 5"));
+        mesh.send(A, &["SET", "k", "own", "PX", "30"]);
+        mesh.run(Nanos::from_millis(15));
+        while mesh.reply(A).is_none() {
+            mesh.run(Nanos::from_millis(5));
+        }
+        largest = largest.max(figure(mesh, A, "site_version_bytes"));
+    }
+    assert!((1..30_000).contains(&largest), "{largest}");
+    heal(mesh);
+    assert_at_rest(mesh, &[A, B]);
+}

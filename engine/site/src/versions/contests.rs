@@ -1,0 +1,343 @@
+//! Contests: keys and hash fields at which a merge has brought [generations](super::generations) together, and the effects
+//! with which a primary resolves them.
+//!
+//! | the generations | the primary writes |
+//! | --- | --- |
+//! | one has passed, and another lives | an expiry of the one that has passed |
+//! | all live, with different deadlines | their union, so that the longer time counts at every site |
+//! | all have passed, or all have one deadline | nothing |
+//!
+//! Each value of a hash field is a generation of its own. Every primary that merges the writes resolves their contest, so the
+//! result depends neither on the path by which they came nor on the site that made them.
+//!
+//! A primary resolves a contest in the turn of the merge, and never later. Its effects therefore reach the other sites before
+//! its report does, and find the versions that they name.
+
+use std::collections::BTreeMap;
+
+use super::element::Element;
+use super::generations::{Generation, Generations, Life, latest_time_within};
+use super::key::KeyVersions;
+use super::name::Name;
+use super::times::Time;
+use super::{Form, Versions};
+use crate::edit::Stamp;
+use crate::effect::{Change, Kind};
+use crate::store::Key;
+use crate::version_vector::{Version, VersionVector, Writer};
+
+/// The open contests by database, key and field, each with the last batch that has added to it.
+pub(super) type Contests = BTreeMap<(usize, Name, Option<Name>), Version>;
+
+/// A key or a field at which the primary has to look.
+#[derive(Debug)]
+pub struct Contest {
+    db: usize,
+    name: Name,
+    field: Option<Name>,
+    /// The last batch that has added to it.
+    pub cause: Version,
+}
+
+/// What a primary knows of a contested key besides its versions.
+#[derive(Clone, Copy, Debug)]
+pub struct Circumstances<'a> {
+    pub now_ms: u64,
+    /// The time that the key shows has passed.
+    pub is_hidden: bool,
+    /// The site is adding its writes to a dataset that it has received, and the key has expired in its own.
+    pub has_expired_at_home: bool,
+    /// The batches whose versions another site may have dropped.
+    pub stable_elsewhere: &'a VersionVector,
+}
+
+/// An effect that resolves a contest. Each has an encoded [`VersionVector`].
+#[derive(Debug)]
+pub enum Resolution {
+    Expire { deadline_ms: u64, context: Vec<u8> },
+    Unite { expires: Option<u64>, origins: Vec<u8> },
+    ExpireFieldValues { field: Name, context: Vec<u8> },
+    RemoveFieldValues { field: Name, context: Vec<u8> },
+}
+
+impl Contest {
+    pub fn key(&self) -> Key<'_> {
+        Key { db: self.db, name: &self.name }
+    }
+}
+
+impl Resolution {
+    /// `stamp` is for an expiry of the key.
+    pub fn change(&self, stamp: Stamp) -> Change<'_> {
+        match self {
+            Resolution::Expire { deadline_ms, context } => {
+                Change::GenerationExpired { stamp, deadline_ms: *deadline_ms, context }
+            }
+            Resolution::Unite { expires, origins } => Change::Unite { expires: *expires, origins },
+            Resolution::ExpireFieldValues { field, context } => {
+                Change::FieldValuesExpired { element: field, context }
+            }
+            Resolution::RemoveFieldValues { field, context } => {
+                Change::FieldValuesRemoved { element: field, context }
+            }
+        }
+    }
+}
+
+/// Generations that have values, and that share some of them. Clients have treated them as one key.
+struct Family {
+    reach: VersionVector,
+    /// The batch of one of its values.
+    member: (Writer, u64),
+    /// The latest deadline that its ended generations had. `None` unless all have ended, and all had one.
+    former_deadline_ms: Option<u64>,
+}
+
+impl Versions {
+    pub fn has_contests(&self) -> bool {
+        !self.contests.is_empty()
+    }
+
+    pub fn take_contest(&mut self) -> Option<Contest> {
+        let ((db, name, field), cause) = self.contests.pop_first()?;
+        Some(Contest { db, name, field, cause })
+    }
+
+    /// For a server that writes no effects, such as a replica. Its primary resolves the same contests.
+    pub fn forget_contests(&mut self) {
+        self.contests.clear();
+    }
+
+    /// In a dataset that has come from another site: opens a contest for each key that has outlasted a delete only by late
+    /// writes, if it `has_expired_at_home`. The other site could not know that, because the delete has taken the deadline.
+    pub fn reopen_late_writes(&mut self, has_expired_at_home: impl Fn(Key<'_>) -> bool) {
+        for row in self.keys.iter() {
+            let Form::General(versions) = &row.form else { continue };
+            let Some(generations) = &versions.generations else { continue };
+            let has_late_writes = generations.list.iter().any(|generation| generation.life == Life::Late);
+            if has_late_writes
+                && has_expired_at_home(row.key())
+                && let Some(cause) = versions.value_versions().next()
+            {
+                self.contests.insert((row.db, row.name.clone(), None), cause);
+            }
+        }
+    }
+
+    /// The effects that resolve a contest, in their order.
+    pub fn resolve(&self, contest: &Contest, circumstances: Circumstances<'_>) -> Vec<Resolution> {
+        let Some(Form::General(versions)) = self.find(contest.key()) else { return Vec::new() };
+        // 1. fra and nyc resolve a contest, and drop its versions once it is stable.
+        // 2. nyc returns to an old backup, and merges the same batches again from fra's backlog, at a later time.
+        // 3. If nyc now expired one generation, fra would expire the whole key.
+        let is_cause_stable = circumstances.stable_elsewhere.has(contest.cause);
+        match (&contest.field, &versions.generations) {
+            (Some(_), _) if is_cause_stable => Vec::new(),
+            (Some(field), _) => Vec::from_iter(versions.resolve_field(field, circumstances.now_ms)),
+            (None, Some(all)) if is_cause_stable && circumstances.stable_elsewhere.covers(&all.contested) => {
+                Vec::new()
+            }
+            (None, Some(all)) => versions.resolve_key(all, circumstances),
+            (None, None) => Vec::new(),
+        }
+    }
+}
+
+impl KeyVersions {
+    fn resolve_key(&self, generations: &Generations, circumstances: Circumstances<'_>) -> Vec<Resolution> {
+        let has_times = self.times.iter().any(|time| time.at.is_some_and(|at| at > 0));
+        if !has_times && generations.list.iter().all(|generation| generation.life == Life::Current) {
+            return Vec::new();
+        }
+        let Some(families) = self.families(generations, circumstances) else { return Vec::new() };
+        let mut passed = Vec::new();
+        let mut living = Vec::new();
+        for family in &families {
+            let own_time_ms = latest_time_within(&self.times, &family.reach)
+                .max(self.inherited_time_ms(family, circumstances.now_ms));
+            // The only values of a key take the longest of its concurrent times, which the store shows already.
+            if own_time_ms.is_some() && families.len() == 1 {
+                return Vec::new();
+            }
+            match own_time_ms.or(family.former_deadline_ms) {
+                Some(deadline_ms)
+                    if deadline_ms <= circumstances.now_ms && !self.was_united(family, deadline_ms) =>
+                {
+                    passed.push((family, deadline_ms));
+                }
+                deadline_ms => living.push((family, deadline_ms)),
+            }
+        }
+        if living.is_empty() && circumstances.is_hidden {
+            return Vec::new();
+        }
+        let mut resolutions = Vec::new();
+        if let Some(deadline_ms) = passed.iter().map(|(_, deadline_ms)| *deadline_ms).max() {
+            let mut context = VersionVector::default();
+            for (family, _) in &passed {
+                context.unite(&family.reach);
+            }
+            resolutions.push(Resolution::Expire { deadline_ms, context: context.to_bytes() });
+        }
+        resolutions.extend(self.union_of(&living));
+        resolutions
+    }
+
+    /// The longest running prolongation of a generation that the family has concurrently replaced. It counts for the family, as the
+    /// longer of two concurrent times does for any key: fra prolongs a session, while nyc sets it again with KEEPTTL.
+    fn inherited_time_ms(&self, family: &Family, now_ms: u64) -> Option<u64> {
+        let prolongations =
+            self.shown_times().filter(|time| time.origins.is_some() && time.end_ms() > now_ms);
+        prolongations.filter(|time| time.is_of_key_known_to(&family.reach)).map(Time::end_ms).max()
+    }
+
+    /// Groups the generations that have values. `None` if a value belongs to none, so that nothing can be told apart.
+    fn families(&self, generations: &Generations, circumstances: Circumstances<'_>) -> Option<Vec<Family>> {
+        // A generation has a writer's values up to some batch. So the oldest tells whether it has any, and the newest all.
+        let mut oldest_values: BTreeMap<Writer, u64> = BTreeMap::new();
+        let mut newest_values = VersionVector::default();
+        for Version { writer, number, .. } in self.value_versions() {
+            let oldest = oldest_values.entry(writer).or_insert(number);
+            *oldest = number.min(*oldest);
+            newest_values.raise(writer, number);
+        }
+        let values_within = |reach: &VersionVector| {
+            let is_within = |(writer, number): &(Writer, u64)| reach.of(*writer) >= *number;
+            Vec::from_iter(oldest_values.iter().map(|(writer, number)| (*writer, *number)).filter(is_within))
+        };
+        let mut families: Vec<Family> = Vec::new();
+        let mut reached = VersionVector::default();
+        for generation in &generations.list {
+            let values = values_within(&generation.reach);
+            let Some(&member) = values.first() else { continue };
+            let former_deadline_ms = self.former_deadline_ms(generation, circumstances);
+            let mut family = Family { reach: generation.reach.clone(), member, former_deadline_ms };
+            let shares_a_value =
+                |other: &mut Family| values.iter().any(|(writer, number)| other.reach.of(*writer) >= *number);
+            for other in families.extract_if(.., shares_a_value) {
+                family.reach.unite(&other.reach);
+                family.former_deadline_ms = family
+                    .former_deadline_ms
+                    .zip(other.former_deadline_ms)
+                    .map(|(one, other)| one.max(other));
+            }
+            reached.unite(&family.reach);
+            families.push(family);
+        }
+        reached.covers(&newest_values).then_some(families)
+    }
+
+    /// The deadline of a generation whose times have gone with its end. It still counts for the writes that outlast that:
+    ///
+    /// 1. fra and nyc have a session. During a partition, nyc adds a field to it.
+    /// 2. The session expires. fra deletes it, and with it the time.
+    /// 3. The sites merge. Without the former deadline, nyc's field would be back, and would never expire.
+    fn former_deadline_ms(&self, generation: &Generation, circumstances: Circumstances<'_>) -> Option<u64> {
+        match generation.life {
+            Life::Current => None,
+            Life::Ended { deadline_ms, .. } => deadline_ms,
+            Life::Late if circumstances.has_expired_at_home => Some(0),
+            Life::Late => {
+                let first_write = generation.origins.iter().next()?;
+                self.history.as_ref()?.was_too_late(first_write).then_some(0)
+            }
+        }
+    }
+
+    /// Whether some site has united the family with another one before its deadline. Then the longer time counts for it.
+    fn was_united(&self, family: &Family, deadline_ms: u64) -> bool {
+        self.times.iter().any(|time| time.unites_with_others(&family.reach) && time.by.unix_ms <= deadline_ms)
+    }
+
+    /// The union of living families, each with its deadline. It cancels a concurrent expiry of only some of them:
+    ///
+    /// 1. fra sets a key with a long time. nyc concurrently sets it with a short one, and its value is the newer.
+    /// 2. fra gets nyc's value in time, and shows it.
+    /// 3. nyc gets fra's value when its own has passed, and expires its own.
+    /// 4. Without the union, fra would show the value again that its readers have seen replaced.
+    fn union_of(&self, living: &[(&Family, Option<u64>)]) -> Option<Resolution> {
+        let (_, first_deadline_ms) = living.first()?;
+        if living.iter().all(|(_, deadline_ms)| deadline_ms == first_deadline_ms) {
+            return None;
+        }
+        let unites_all =
+            |time: &Time| living.iter().all(|(family, _)| time.unites_with_others(&family.reach));
+        if self.times.iter().any(unites_all) {
+            return None;
+        }
+        let mut origins = VersionVector::default();
+        for (Family { member: (writer, number), .. }, _) in living {
+            origins.raise(*writer, *number);
+        }
+        let longest_ms = living.iter().filter_map(|(_, deadline_ms)| *deadline_ms).max();
+        Some(Resolution::Unite {
+            expires: longest_ms.filter(|at| *at < u64::MAX),
+            origins: origins.to_bytes(),
+        })
+    }
+
+    /// Whether a field has concurrent values, of which one has a deadline.
+    pub(super) fn is_field_contested(&self, field: &[u8]) -> bool {
+        let Some(Element { values, .. }) = self.elements.get(&(Kind::Hash, field.into())) else {
+            return false;
+        };
+        let has_own_time =
+            || values.iter().any(|value| value.content.as_ref().is_some_and(|it| it.expires.is_some()));
+        values.len() > 1 && (has_own_time() || !self.fields.times(field).is_empty())
+    }
+
+    fn resolve_field(&self, field: &Name, now_ms: u64) -> Option<Resolution> {
+        let element = self.elements.get(&(Kind::Hash, field.clone())).filter(|it| it.values.len() > 1)?;
+        let mut values = Vec::new();
+        for value in &element.values {
+            let content = value.content.as_ref()?;
+            let of_value = self.fields.times(field).iter().filter(|time| time.prolongs(value.version));
+            let newest_time = of_value.max_by_key(|time| time.by);
+            values.push(FieldValue {
+                version: value.version,
+                deadline_ms: newest_time.map_or(content.expires.unwrap_or(u64::MAX), Time::end_ms),
+                time_by: newest_time.map(|time| time.by),
+                is_number: content.decimal().is_some(),
+                is_shown: element.shown_values().any(|shown| shown.version == value.version),
+            });
+        }
+        let has_passed = |value: &FieldValue| value.deadline_ms <= now_ms;
+        if values.iter().any(has_passed) {
+            let context = context_of(&values, has_passed)?;
+            // Prolonging a text writes it anew. Only a number needs an expiry that can be cancelled.
+            if values.iter().any(|value| has_passed(value) && value.is_number) {
+                return Some(Resolution::ExpireFieldValues { field: field.clone(), context });
+            }
+            return Some(Resolution::RemoveFieldValues { field: field.clone(), context });
+        }
+        // A field has the time of the value that it shows. A hidden value that lives longer goes now, or it would come back
+        // when a site that merges both later expires only the shown one.
+        let shown_until_ms =
+            values.iter().filter(|value| value.is_shown).map(|value| value.deadline_ms).min()?;
+        let context = context_of(&values, |value| !value.is_shown && value.deadline_ms > shown_until_ms)?;
+        Some(Resolution::RemoveFieldValues { field: field.clone(), context })
+    }
+}
+
+/// One of the concurrent values of a field.
+struct FieldValue {
+    version: Version,
+    deadline_ms: u64,
+    /// The batch that has given it that deadline, unless it came with the value.
+    time_by: Option<Version>,
+    is_number: bool,
+    is_shown: bool,
+}
+
+/// The encoded batches that name the values which go, and their times. `None` unless some go and the others stay.
+fn context_of(values: &[FieldValue], goes: impl Fn(&FieldValue) -> bool) -> Option<Vec<u8>> {
+    let mut context = VersionVector::default();
+    for value in values.iter().filter(|value| goes(value)) {
+        for version in [value.version].into_iter().chain(value.time_by) {
+            context.raise(version.writer, version.number);
+        }
+    }
+    let mut staying = values.iter().filter(|value| !goes(value)).peekable();
+    let spares_the_others = staying.peek().is_some() && staying.all(|value| !context.has(value.version));
+    (spares_the_others && !context.is_empty()).then(|| context.to_bytes())
+}

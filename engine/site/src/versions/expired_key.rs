@@ -1,0 +1,185 @@
+//! The small form of a tentative expiry: the old value, and who has expired it.
+//!
+//! Nearly every expiry becomes stable without another effect on its key. A [`History`] for each would take ten allocations
+//! and 1.5 kB, so a million keys that expire together would fill `site-log-max-size`. An [`ExpiredKey`] holds just enough to
+//! build that history, which happens when any other effect on the key arrives.
+
+use std::sync::Arc;
+
+use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes};
+
+use super::history::{Checkpoint, History};
+use super::key::KeyVersions;
+use super::{Author, Form, Versions};
+use crate::edit::Stamp;
+use crate::effect::Change;
+use crate::store::{Key, Saved};
+use crate::version_vector::{Version, VersionVector};
+
+/// A key that has been deleted by expiries whose authors had seen all of it, and on which nothing else has happened since.
+#[derive(Clone, Debug)]
+pub(super) struct ExpiredKey {
+    pub value: Saved,
+    /// The versions that the key had, if it had any.
+    before: Option<Form>,
+    first: Expiry,
+    /// Sites expire a key at about the same time, so several may have done so.
+    later: Vec<Expiry>,
+    /// What all of this takes on the heap.
+    pub bytes: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Expiry {
+    batch: Arc<ExpiringBatch>,
+    stamp: Stamp,
+    period: u64,
+}
+
+/// A batch with expiries. All its keys share this.
+#[derive(Debug)]
+pub(super) struct ExpiringBatch {
+    version: Version,
+    /// What its author had seen.
+    knew: VersionVector,
+    /// What was here when it was applied.
+    seen: VersionVector,
+}
+
+impl ExpiringBatch {
+    fn memory_bytes(&self) -> usize {
+        arc_bytes(size_of::<ExpiringBatch>()) + self.knew.heap_bytes() + self.seen.heap_bytes()
+    }
+}
+
+impl ExpiredKey {
+    fn new(value: Saved, before: Option<Form>, first: Expiry) -> Box<ExpiredKey> {
+        let bytes =
+            box_bytes::<ExpiredKey>() + value.memory_bytes() + before.as_ref().map_or(0, Form::heap_bytes);
+        Box::new(ExpiredKey { value, before, first, later: Vec::new(), bytes })
+    }
+
+    fn add(&mut self, expiry: Expiry) {
+        self.later.reserve_exact(1);
+        self.later.push(expiry);
+        self.bytes += allocation_bytes(size_of::<Expiry>());
+    }
+
+    /// The period of its last expiry. The row goes when that is stable.
+    pub fn period(&self) -> u64 {
+        self.later.last().unwrap_or(&self.first).period
+    }
+
+    /// The same state in its general form.
+    pub fn to_versions(&self) -> KeyVersions {
+        let before = self.before.clone().map(Form::into_general).unwrap_or_default();
+        let mut history = History::after(Checkpoint {
+            value: Some(Arc::clone(&self.value)),
+            versions: Arc::unwrap_or_clone(before),
+            seen: self.first.batch.seen.clone(),
+        });
+        for Expiry { batch, stamp, period } in [&self.first].into_iter().chain(&self.later) {
+            history.add(
+                Change::Expired(*stamp),
+                Author { version: batch.version, knew: &batch.knew },
+                *period,
+            );
+        }
+        KeyVersions::of_history(history)
+    }
+
+    /// The small form of versions from a snapshot, which has only the general one. `None` if they need the general one.
+    pub fn of_versions(versions: &KeyVersions) -> Option<Box<ExpiredKey>> {
+        let history = versions.history.as_deref()?;
+        let Checkpoint { value, versions: before, seen } = &history.checkpoint;
+        let has_only_history = versions.elements.is_empty()
+            && versions.times.is_empty()
+            && versions.fields.is_empty()
+            && versions.generations.is_none();
+        if !has_only_history || history.cancelled > 0 {
+            return None;
+        }
+        let mut expiries = Vec::new();
+        let mut batch_bytes = 0;
+        for logged in &history.log {
+            let Change::Expired(stamp) = logged.change() else { return None };
+            let batch = ExpiringBatch { version: logged.version, knew: logged.knew(), seen: seen.clone() };
+            if !before.goes_with_an_expiry_by(&batch.knew) {
+                return None;
+            }
+            batch_bytes += batch.memory_bytes();
+            expiries.push(Expiry { batch: Arc::new(batch), stamp, period: logged.period });
+        }
+        let before = (!before.is_empty()).then(|| Form::of(Arc::new(before.clone()), true));
+        let mut expiries = expiries.into_iter();
+        let mut expired = ExpiredKey::new(value.clone()?, before, expiries.next()?);
+        for expiry in expiries {
+            expired.add(expiry);
+        }
+        expired.bytes += batch_bytes;
+        Some(expired)
+    }
+}
+
+impl KeyVersions {
+    /// Whether the key is small, and an expiry by an author who `knew` these batches leaves nothing of it. No time that it
+    /// has can cancel such an expiry.
+    fn goes_with_an_expiry_by(&self, knew: &VersionVector) -> bool {
+        self.is_plain()
+            && self.survivors.is_none()
+            && self.value_versions().all(|version| knew.has(version))
+            && self.times.iter().all(|time| knew.has(time.by))
+    }
+}
+
+impl Form {
+    fn goes_with_an_expiry_by(&self, knew: &VersionVector) -> bool {
+        match self {
+            Form::Set { version, .. } => knew.has(*version),
+            Form::Packed { bytes, .. } => super::unpack(bytes).goes_with_an_expiry_by(knew),
+            Form::General(versions) => versions.goes_with_an_expiry_by(knew),
+            Form::Expired(expired) => {
+                expired.before.as_ref().is_none_or(|it| it.goes_with_an_expiry_by(knew))
+            }
+        }
+    }
+}
+
+impl Versions {
+    /// Stores an expiry in the small form, after the batches `seen`. The caller deletes the key, whose value `save` returns.
+    /// False, and nothing is done, if the expiry needs a history.
+    pub(super) fn add_small_expiry(
+        &mut self,
+        key: Key<'_>,
+        stamp: Stamp,
+        author: Author<'_>,
+        seen: &VersionVector,
+        save: impl FnOnce() -> Saved,
+    ) -> bool {
+        let before = match self.find(key) {
+            None => None,
+            Some(form) if form.goes_with_an_expiry_by(author.knew) => self.take(key),
+            Some(_) => return false,
+        };
+        // The first key of a batch is charged with what all its keys share.
+        let mut batch_bytes = 0;
+        self.last_expiring_batch.take_if(|batch| batch.version != author.version);
+        let batch = self.last_expiring_batch.get_or_insert_with(|| {
+            let batch =
+                ExpiringBatch { version: author.version, knew: author.knew.clone(), seen: seen.clone() };
+            batch_bytes = batch.memory_bytes();
+            Arc::new(batch)
+        });
+        let expiry = Expiry { batch: Arc::clone(batch), stamp, period: self.period };
+        let mut expired = match before {
+            Some(Form::Expired(mut expired)) => {
+                expired.add(expiry);
+                expired
+            }
+            before => ExpiredKey::new(save(), before, expiry),
+        };
+        expired.bytes += batch_bytes;
+        self.insert(key, Form::Expired(expired));
+        true
+    }
+}
