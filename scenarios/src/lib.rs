@@ -37,6 +37,7 @@ pub mod traffic;
 pub use format::file::Scenario;
 pub use format::scenario_error::ScenarioError;
 pub use measures::amount::{Amount, Unit};
+pub use measures::harm::Harm;
 pub use measures::{MEASURES, Measures};
 pub use report::seed_figures::SeedFigures;
 pub use report::{Detail, Failure, Report, WallTime};

@@ -42,6 +42,10 @@ pub struct Scenario {
     /// The threads of a program share one stream of entropy, as in earlier versions. Set it to repeat a seed that was
     /// found with one of those. Their pages and saved runs imply it.
     pub shared_entropy: Option<bool>,
+    /// Harm fails the run: doubled writes, two holders of a lock, lost or stranded jobs, and an outage that never ends.
+    /// An `[[expect]]` of such a measure sets another bound for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.

@@ -73,13 +73,14 @@ pub struct EndpointSpec {
     pub closes_connections: bool,
 }
 
-/// What `--exec`, `--exec-in`, `--server` and `--random-faults` add to a scenario.
+/// What `--exec`, `--exec-in`, `--server`, `--random-faults` and `--strict` add to a scenario.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Additions {
     /// Each command, with its zone.
     pub programs: Vec<(Option<String>, String)>,
     pub binaries: Vec<String>,
     pub invents_faults: bool,
+    pub strict: bool,
 }
 
 fn default_name() -> String {
@@ -125,6 +126,7 @@ impl Additions {
         servers
             .chain(self.programs.iter().map(|(zone, command)| exec_option(zone.as_deref(), command)))
             .chain(self.invents_faults.then(|| " --random-faults".to_owned()))
+            .chain(self.strict.then(|| " --strict".to_owned()))
             .collect()
     }
 }

@@ -107,7 +107,7 @@ impl Answers {
         [
             "# `squall help format` explains every field, `squall measures` what can be expected.\n"
                 .to_owned(),
-            format!("title = \"{subject} while the primary{event} for 20 s\"\n{kind}\n"),
+            format!("title = \"{subject} while the primary{event} for 20 s\"\nstrict = true\n{kind}\n"),
             self.server_tables(),
             self.clients_and_places(),
             format!("\n[[fault]]\nat = \"10s\"\nfor = \"20s\"\nfault = {fault}\n"),

@@ -152,6 +152,7 @@ impl Scenario {
     /// `--exec` replaces the command of the program that is called `program`, if there is one. Otherwise its program
     /// starts after the services that have `ready` or `after`.
     pub(crate) fn add(&mut self, additions: &Additions) {
+        self.strict |= additions.strict;
         for (zone, command) in &additions.programs {
             let same = self.programs.iter_mut().map(Spanned::get_mut).find(|spec| spec.name == PROGRAM);
             if let (None, Some(spec)) = (zone, same) {

@@ -22,6 +22,8 @@ pub struct Measure {
     pub(crate) covers_programs: bool,
     /// What the measure counts, if each of them is harm to an application: "writes lost". Reports lead with these.
     pub(crate) harm: Option<&'static str>,
+    /// That harm is a finding without any expectation; see [`super::harm`].
+    pub(crate) is_finding: bool,
     /// The measure that counts all operations which could have suffered that harm.
     pub(crate) total: Option<&'static str>,
     /// The value is unknown unless the nodes could be read at the end.
@@ -49,6 +51,7 @@ pub(super) const fn measure(
         subject: Subject::Anything,
         covers_programs: false,
         harm: None,
+        is_finding: false,
         total: None,
         needs_final_state: false,
         must_be_zero: None,
@@ -86,6 +89,10 @@ impl Measure {
 
     pub(super) const fn harm(self, what: &'static str) -> Measure {
         Measure { harm: Some(what), ..self }
+    }
+
+    pub(super) const fn finding(self) -> Measure {
+        Measure { is_finding: true, ..self }
     }
 
     pub(super) const fn out_of(self, total: &'static str) -> Measure {

@@ -7,6 +7,7 @@ pub(crate) mod checked_run;
 pub mod cluster_checks;
 mod definition;
 pub(crate) mod failover;
+pub mod harm;
 pub mod lag;
 pub(crate) mod latency;
 pub(crate) mod losses;
@@ -177,6 +178,7 @@ pub const MEASURES: &[Measure] = &[
     .and_of_programs()
     .at_the_end()
     .harm("jobs lost")
+    .finding()
     .out_of("acknowledged-jobs"),
     measure("repeated-deliveries", "elements that were popped more often than they were put", |run| {
         count(run.deliveries().repeated.len() as u64)
@@ -251,7 +253,8 @@ pub const MEASURES: &[Measure] = &[
     .formerly("shared-locks")
     .of(Subject::LOCKS)
     .and_of_programs()
-    .harm("locks held twice"),
+    .harm("locks held twice")
+    .finding(),
     measure("longest-lock-overlap", "the longest time that two clients held one lock", |run| {
         Amount::Time(run.lock_overlaps().iter().map(|shared| shared.length).max().unwrap_or_default())
     })
@@ -318,7 +321,8 @@ pub const MEASURES: &[Measure] = &[
     of_programs("possibly-lost-writes", "acknowledged writes of programs whose fate could not be followed")
         .harm("writes possibly lost"),
     of_programs("doubled-writes", "writes of programs that a retry applied a second time")
-        .harm("writes doubled"),
+        .harm("writes doubled")
+    .finding(),
     of_programs(
         "possibly-doubled-writes",
         "the same where the traffic leaves a doubt, as with a stream of equal INCRs",
@@ -332,7 +336,8 @@ pub const MEASURES: &[Measure] = &[
         "unended-outages",
         "programs whose last attempts still failed, seconds after all faults and failovers",
     )
-    .harm("programs not served at the end"),
+    .harm("programs not served at the end")
+    .finding(),
     of_programs("failed-connections", "attempts of programs to connect that were refused or given up"),
     of_programs(
         "unjudged-traffic",

@@ -47,7 +47,8 @@ impl Measures {
         let is_wanted = |measure: &&Measure| {
             let is_known = !measure.needs_final_state || record.final_data.is_some();
             let is_of_programs = measure.covers_programs && !record.programs.is_empty();
-            is_known && (measure.must_be_zero.is_some() || is_of_programs || is_wanted(measure.name))
+            let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
+            is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
         };
         let applicable = MEASURES.iter().filter(|measure| measure.subject.is_in(scenario));
         let wanted = || MEASURES.iter().filter(is_wanted);

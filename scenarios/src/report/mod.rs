@@ -25,6 +25,7 @@ use squall_sim::{Fault, OpId, Run, Span};
 use crate::format::file::{Bound, Compatible, Expectation, Scenario};
 use crate::format::programs::shell_word;
 use crate::measures::amount::{Amount, Seconds};
+use crate::measures::harm::{Harm, list_harm};
 use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
 use crate::nodes::binary::ServerProgram;
 use crate::run::program::ProgramRun;
@@ -57,6 +58,8 @@ pub struct Report {
     pub probes: Probes,
     /// Violated invariants and expectations.
     pub failures: Vec<Failure>,
+    /// The harm that no expectation bounds. In a strict scenario, each entry is among the failures, too.
+    pub harm: Vec<Harm>,
     pub operations: u64,
     pub events: u64,
     pub simulated: Nanos,
@@ -144,8 +147,13 @@ impl Report {
             &measures,
             if has_probes { &[] } else { &LAG_MEASURES[..] },
         ));
+        let mut harm = list_harm(scenario, &measures);
+        if scenario.strict {
+            failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        }
         let halt = record.guests.halt.clone();
         if let Some(halt) = &halt {
+            harm.clear();
             failures = vec![Failure::without_proof(halt.text.clone())];
         }
         for failure in &mut failures {
@@ -165,6 +173,7 @@ impl Report {
             measures,
             probes: record.probes,
             failures,
+            harm,
             operations: record.history.len() as u64,
             events: run.events,
             simulated: run.simulated,

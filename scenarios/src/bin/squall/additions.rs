@@ -25,6 +25,9 @@ pub struct GuestArguments {
     /// Add faults that the seed draws for the nodes, sentinels and services. A hunt does so if the file has no faults.
     #[arg(long)]
     pub random_faults: bool,
+    /// Fail on harm, such as doubled writes or two holders of a lock, as `strict = true` in the file does.
+    #[arg(long, help_heading = None)]
+    strict: bool,
 }
 
 pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
@@ -36,9 +39,13 @@ impl GuestArguments {
     pub fn add_to(&self, source: Source) -> Result<Source, String> {
         let in_zones = self.exec_in.iter().cloned().map(|(zone, command)| (Some(zone), command));
         let programs = self.exec.clone().map(|command| (None, command)).into_iter().chain(in_zones).collect();
-        source
-            .with(Additions { programs, binaries: self.server.clone(), invents_faults: self.random_faults })
-            .map_err(|error| error.to_string())
+        let additions = Additions {
+            programs,
+            binaries: self.server.clone(),
+            invents_faults: self.random_faults,
+            strict: self.strict,
+        };
+        source.with(additions).map_err(|error| error.to_string())
     }
 }
 
