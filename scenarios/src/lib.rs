@@ -40,7 +40,7 @@ pub use measures::amount::{Amount, Unit};
 pub use measures::harm::Harm;
 pub use measures::{MEASURES, Measures};
 pub use report::seed_figures::SeedFigures;
-pub use report::{Detail, Failure, Report, WallTime};
+pub use report::{Detail, Failure, NothingTested, Report, WallTime};
 pub use run::play::{RunOptions, play};
 pub use run::replay::{ReplayCheck, Replayed};
 pub use squall_guest::{Halt, HaltKind};

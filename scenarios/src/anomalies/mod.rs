@@ -21,7 +21,7 @@ pub(crate) use findings::{Anomaly, Findings};
 
 pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
     let mut findings = Findings::of(record);
-    if record.programs.is_empty() {
+    if record.programs.is_empty() || record.never_began() {
         return findings;
     }
     let calls = Calls::of(scenario, record);

@@ -45,6 +45,7 @@ enum Kind {
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let services = services(calls);
+    let has_run_to_its_end = calls.record.abort_reason.is_none();
     for (number, program) in calls.record.programs.iter().enumerate() {
         let failed = program
             .traffic
@@ -67,7 +68,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         {
             let outages: Vec<_> = lanes.values().filter_map(|lane| outage(lane, only_writes)).collect();
             let last = outages.iter().find_map(|(_, lane)| Some((unended(calls, lane)?, lane)));
-            if let Some((last, lane)) = last.filter(|_| !has_unended) {
+            if let Some((last, lane)) = last.filter(|_| !has_unended && has_run_to_its_end) {
                 (told, has_unended) = (told.max(last.length()), true);
                 findings.count(number, "unended-outages", 1);
                 findings.report(explain(calls, number, ["unended-outages", what], &last, lane));

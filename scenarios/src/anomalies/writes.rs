@@ -22,7 +22,10 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             None => "may be lost: the nodes did not agree on final data",
             Some(_) => "may be lost: the data could not be followed through a restart or failover",
         };
-        findings.count(program, "possibly-lost-writes", unknown);
+        // An aborted run has not read the final data. That says nothing about the writes.
+        if calls.record.abort_reason.is_none() {
+            findings.count(program, "possibly-lost-writes", unknown);
+        }
         findings.not_judged(program, unknown, "write", why);
         let lost: Vec<&Call<'_>> = writes.iter().copied().filter(|call| call.is_lost()).collect();
         if let Some(node) = evicting {

@@ -50,7 +50,8 @@ impl Measures {
             let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
             is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
         };
-        let applicable = MEASURES.iter().filter(|measure| measure.subject.is_in(scenario));
+        let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
+        let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
         let wanted = || MEASURES.iter().filter(is_wanted);
         let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();

@@ -27,6 +27,8 @@ pub struct FinishedRun {
     pub failures: Vec<String>,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
+    /// The run has tested nothing, and `failures` says why.
+    pub tested_nothing: bool,
     /// The command that repeats the run, if `squall run` and the seed are not enough.
     pub replay: Option<String>,
 }
@@ -120,7 +122,7 @@ pub fn junit(runs: &[FinishedRun]) -> String {
         seed: run.seed,
         seconds: run.seconds,
         failures: run.failures.clone(),
-        panicked: run.panicked || run.halt.is_some(),
+        panicked: run.panicked || run.halt.is_some() || run.tested_nothing,
         replay: run.replay_command(),
     };
     squall_sim::junit::render(&runs.iter().map(case).collect::<Vec<_>>())

@@ -37,6 +37,7 @@ impl Report {
             "passed": self.passed(),
             "failures": self.failures.iter().map(|failure| failure.text.as_str()).collect::<Vec<_>>(),
             "proofs": self.failures.iter().map(Failure::first_of_proof).collect::<Vec<_>>(),
+            "not_tested": self.untested,
             "measures": measures,
             "probes": probes,
             "marks": probes,
@@ -92,6 +93,9 @@ impl Report {
                 HaltKind::NotModelled => "not-modelled",
                 HaltKind::RealNetwork => "real-network",
             });
+        }
+        if let Some(reason) = self.nothing_tested {
+            report["inconclusive"] = json!(reason.name());
         }
         match &self.replayed {
             Some(Replayed::Same) => report["replayed"] = json!({ "same": true }),

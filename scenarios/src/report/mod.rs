@@ -11,6 +11,7 @@ pub mod seed_figures;
 mod story;
 mod summary;
 pub(crate) mod text_table;
+mod untested;
 pub mod variant_table;
 
 use std::collections::BTreeMap;
@@ -28,10 +29,11 @@ use crate::measures::amount::{Amount, Seconds};
 use crate::measures::harm::{Harm, list_harm};
 use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
 use crate::nodes::binary::ServerProgram;
-use crate::run::program::ProgramRun;
+use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::replay::Replayed;
 use crate::run::run_record::{FaultKind, RunRecord};
 use summary::LagTable;
+pub use untested::NothingTested;
 
 /// Programs that need all operations can read the data of the HTML report.
 const PROOF_SHOWN_MAX: usize = 20;
@@ -75,6 +77,12 @@ pub struct Report {
     pub programs: Vec<ProgramRun>,
     /// Why a guest has ended the run. It is then inconclusive, and this is its only failure.
     pub halt: Option<Halt>,
+    /// Why the run has tested nothing. It is then inconclusive too, and its only failure says so.
+    pub nothing_tested: Option<NothingTested>,
+    /// The parts of the set-up about which the run says nothing.
+    pub untested: Vec<String>,
+    /// The run was aborted before its faults, so it has a cause, but no results.
+    never_began: bool,
     /// The result of playing a run with guests again.
     pub replayed: Option<Replayed>,
     /// Hashes of what the guests have read; only with the data of the HTML report.
@@ -127,7 +135,8 @@ impl Report {
         let missed_faults = missed_faults(scenario, seed, record);
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
-        failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
+        failures.extend(program_failures(scenario, record));
+        let causes = failures.len();
         failures.extend(
             scenario.lack_of_program().filter(|_| record.programs.is_empty()).map(Failure::without_proof),
         );
@@ -147,15 +156,31 @@ impl Report {
             &measures,
             if has_probes { &[] } else { &LAG_MEASURES[..] },
         ));
-        let mut harm = list_harm(scenario, &measures);
-        if scenario.strict {
-            failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        if record.never_began() {
+            failures.truncate(causes);
         }
+        let mut harm = list_harm(scenario, &measures);
         let halt = record.guests.halt.clone();
         if let Some(halt) = &halt {
             harm.clear();
             failures = vec![Failure::without_proof(halt.text.clone())];
         }
+        // An outage that is there from the start is no finding: it is the reason why nothing was tested.
+        let has_findings = !failures.is_empty() || harm.iter().any(|it| it.measure != "unended-outages");
+        let mut nothing_tested = None;
+        if !has_findings && let Some((reason, text)) = untested::nothing_tested(scenario, record) {
+            nothing_tested = Some(reason);
+            harm.clear();
+            failures.push(Failure::without_proof(text));
+        }
+        if scenario.strict {
+            failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        }
+        let untested = if record.never_began() {
+            Vec::new()
+        } else {
+            untested::untested_parts(scenario, record, &measures)
+        };
         for failure in &mut failures {
             failure.faults = record.faults_around(&failure.proof);
         }
@@ -185,6 +210,9 @@ impl Report {
             server: None,
             unjudged_probes: if has_probes { Vec::new() } else { scenario.covers.clone() },
             halt,
+            nothing_tested,
+            untested,
+            never_began: record.never_began(),
             replayed: None,
             inputs: None,
             guest_servers: guest_servers(scenario, record),
@@ -200,10 +228,15 @@ impl Report {
         self.failures.is_empty()
     }
 
+    /// Whether the run has neither passed nor failed: a guest has ended it, or it has tested nothing.
+    pub fn is_inconclusive(&self) -> bool {
+        self.halt.is_some() || self.nothing_tested.is_some()
+    }
+
     /// Whether the run passed, and the harm that it did, also where the scenario allows it.
     pub fn verdict(&self) -> String {
-        if let Some(halt) = &self.halt {
-            return format!("INCONCLUSIVE: {}", halt.text);
+        if let Some(reason) = self.failures.first().filter(|_| self.is_inconclusive()) {
+            return format!("INCONCLUSIVE: {}", reason.text);
         }
         let verdict = match &self.missed_fault {
             Some(reason) => format!("FAILED: {reason}"),
@@ -286,11 +319,19 @@ impl WallTime {
 }
 
 fn with_hint(program: &ProgramRun, scenario: &Scenario, record: &RunRecord) -> ProgramRun {
-    let is_untested =
-        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault)
-            && !scenario.is_setup(&program.machine);
-    let doubt = "it had no connection of its own during or after the faults, so they may not have tested it";
-    ProgramRun { hint: program.hint.or(is_untested.then_some(doubt)), ..program.clone() }
+    let doubt = untested::was_offline(scenario, record, program).then_some(untested::OFFLINE);
+    ProgramRun { hint: program.hint.or(doubt), ..program.clone() }
+}
+
+/// An abort stops the programs that still run. That is no failure of theirs, unless others were waiting for their end.
+fn program_failures(scenario: &Scenario, record: &RunRecord) -> Vec<Failure> {
+    let was_cut_short = |program: &ProgramRun| {
+        record.abort_reason.is_some()
+            && program.end == ProgramEnd::stopped()
+            && !scenario.is_setup(&program.machine)
+    };
+    let programs = record.programs.iter().filter(|program| !was_cut_short(program));
+    programs.filter_map(ProgramRun::failure).map(Failure::without_proof).collect()
 }
 
 fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {

@@ -80,7 +80,9 @@ impl Report {
             let outages = findings.anomalies.iter().filter(|it| it.program == number && is_outage(it));
             rows.extend(outages.map(|outage| ("outage", outage.title.clone())));
             rows.extend(findings.programs[number].not_judged.iter().map(|text| ("not judged", text.clone())));
-            rows.extend(program.hint.map(|hint| ("note", hint.to_owned())));
+            // The summary begins with that doubt.
+            let note = program.hint.filter(|hint| *hint != super::untested::OFFLINE);
+            rows.extend(note.map(|hint| ("note", hint.to_owned())));
         }
         rows
     }

@@ -66,12 +66,13 @@ impl fmt::Display for Report {
         }
         self.write_anomalies(f)?;
         // Only the story names faults that the seed has drawn.
+        let failures = if self.is_inconclusive() { &[] } else { &self.failures[..] };
         let has_story =
-            !self.story.is_empty() && (!self.passed() || self.options.contains("--random-faults"));
-        if has_story || !self.failures.is_empty() {
+            !self.story.is_empty() && (!failures.is_empty() || self.options.contains("--random-faults"));
+        if has_story || !failures.is_empty() {
             writeln!(f)?;
         }
-        for failure in &self.failures {
+        for failure in failures {
             writeln!(f, "  failed     {}", failure.text)?;
         }
         if has_story {
@@ -172,11 +173,14 @@ impl Report {
 
     fn rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
-        let mut rows = Vec::new();
+        let mut rows: Vec<_> = self.untested.iter().map(|part| ("not tested", part.clone())).collect();
         let is_own = self.compatible == Some(Compatible::Squall) && self.guest_servers.is_none();
         let hint = if is_own { "; compatible = \"redis\" gives Redis's" } else { "" };
         rows.extend(self.servers().map(|servers| ("servers", format!("{servers}{hint}"))));
         rows.extend(self.program_rows());
+        if self.never_began {
+            return rows;
+        }
         if self.operations > 0 || self.programs.is_empty() {
             rows.extend(self.workload_rows());
         }

@@ -138,6 +138,16 @@ impl RunRecord {
         self.injected_faults.iter().map(|fault| fault.from).min()
     }
 
+    /// When the first fault began, or the first order was carried out.
+    pub(crate) fn first_trouble(&self) -> Option<Mono> {
+        self.completed_orders.iter().map(|order| order.at).chain(self.first_fault()).min()
+    }
+
+    /// Whether the run was aborted before its faults, because the nodes or the programs did not get ready.
+    pub(crate) fn never_began(&self) -> bool {
+        self.abort_reason.is_some() && self.phase_end == Mono(0)
+    }
+
     /// The kinds of the faults that were active at the first of these operations. If there were none, of those that are
     /// next to it in time; without operations, of all faults.
     pub(crate) fn faults_around(&self, operations: &[OpId]) -> Vec<FaultKind> {

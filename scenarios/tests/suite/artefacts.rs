@@ -6,6 +6,7 @@ use squall_scenarios::report::artefacts::{FinishedRun, junit};
 fn junit_contains_failures_and_the_command_to_repeat_them() {
     let run = |seed, failures: &[&str], panicked| FinishedRun {
         halt: None,
+        tested_nothing: false,
         scenario: "one & two".to_owned(),
         seed,
         seconds: 0.25,

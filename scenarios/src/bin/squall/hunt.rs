@@ -142,6 +142,7 @@ fn report_finding(
         failures: result.failures.clone(),
         panicked: result.panicked,
         halt: result.halt,
+        tested_nothing: false,
         replay: Some(source.replay_command(result.seed)),
     };
     eprintln!(

@@ -71,7 +71,7 @@ const EXAMPLES: &str = "Examples:
 
 Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked;
 a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network;
-7 a test suite is inconclusive.";
+7 a run has tested nothing, or a test suite is inconclusive.";
 
 #[derive(Subcommand)]
 enum Command {
@@ -139,6 +139,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 const EXIT_FAILED: u8 = 1;
 const EXIT_INVALID: u8 = 2;
 const EXIT_PANICKED: u8 = 3;
+const EXIT_INCONCLUSIVE: u8 = 7;
 
 fn main() -> ExitCode {
     // Without this, the memory of each world goes back to the system when its thread ends, and the next one faults it

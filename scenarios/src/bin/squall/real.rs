@@ -264,6 +264,7 @@ fn finished(report: &Report) -> FinishedRun {
         failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
         panicked: false,
         halt: None,
+        tested_nothing: false,
         replay: Some(report.replay_command()),
     }
 }

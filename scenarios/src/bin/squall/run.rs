@@ -21,8 +21,8 @@ use squall_sim::{RunFailure, TraceSink};
 use crate::additions::{GuestArguments, exit_status, refusal};
 use crate::progress::{Progress, StatusLine};
 use crate::{
-    EXAMPLES, EXIT_FAILED, EXIT_INVALID, EXIT_PANICKED, exit_with_error, print_summary, print_text,
-    print_warnings,
+    EXAMPLES, EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, EXIT_PANICKED, exit_with_error, print_summary,
+    print_text, print_warnings,
 };
 
 #[derive(Args)]
@@ -82,13 +82,19 @@ pub fn run(arguments: RunArguments) -> ExitCode {
     let status = |run: &FinishedRun| match run.halt {
         Some(kind) => exit_status(kind),
         None if run.panicked => EXIT_PANICKED,
-        None if run.passed() => 0,
+        None if run.passed() || run.tested_nothing => 0,
         None => EXIT_FAILED,
     };
-    match play_all(&arguments) {
-        Err(error) => exit_with_error(EXIT_INVALID, &error),
-        Ok(ended) => ExitCode::from(ended.iter().map(status).max().unwrap_or(0)),
+    let ended = match play_all(&arguments) {
+        Ok(ended) => ended,
+        Err(error) => return exit_with_error(EXIT_INVALID, &error),
+    };
+    // A failure of one run says more than another run that has tested nothing.
+    let worst = ended.iter().map(status).max().unwrap_or(0);
+    if worst == 0 && ended.iter().any(|run| run.tested_nothing) {
+        return ExitCode::from(EXIT_INCONCLUSIVE);
     }
+    ExitCode::from(worst)
 }
 
 impl RunArguments {
@@ -329,7 +335,7 @@ fn report_seed(shown: &str, run: &FinishedRun, played: &SeedRun, arguments: &Run
     match &played.outcome {
         Ok(report) if arguments.json => print_text(&format!("{}\n", report.to_json(Some(played.wall)))),
         _ if !run.passed() => {
-            let verdict = if run.halt.is_some() { "INCONCLUSIVE: " } else { "" };
+            let verdict = if run.halt.is_some() || run.tested_nothing { "INCONCLUSIVE: " } else { "" };
             print_text(&format!("{shown}seed {}: {verdict}{}\n", run.seed, run.failures.join("; ")));
         }
         _ => {}
@@ -413,6 +419,7 @@ impl SeedRun {
             failures,
             panicked,
             halt: self.outcome.as_ref().ok().and_then(|report| Some(report.halt.as_ref()?.kind)),
+            tested_nothing: self.outcome.as_ref().is_ok_and(|report| report.nothing_tested.is_some()),
             replay: Some(source.replay_command(self.seed)),
         }
     }

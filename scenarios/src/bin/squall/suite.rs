@@ -21,9 +21,8 @@ use squall_suite::report::{Report, shell_line};
 
 use crate::additions::exit_status;
 use crate::progress::StatusLine;
-use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};
+use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
 
-const EXIT_INCONCLUSIVE: u8 = 7;
 const DEFAULT_SEED: u64 = 1;
 const BAR_WIDTH: usize = 24;
 /// Without a terminal, as in CI, a line is printed this often in place of the bar.

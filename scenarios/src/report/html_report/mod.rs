@@ -87,8 +87,9 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["version"] = json!(VERSION);
     data["servers"] = json!(report.servers());
     data["inputs"] = json!(report.inputs);
-    data["inconclusive"] = json!(report.halt.is_some());
-    data["story"] = json!(report.story);
+    data["inconclusive"] = json!(report.is_inconclusive());
+    let untested: String = report.untested.iter().map(|part| format!("Not tested: {part}. ")).collect();
+    data["story"] = json!(untested + &report.story);
     data["harms"] = json!(report.measures.harms());
     data["programs"] = report.programs_of_page();
     data["anomalies"] = report.anomalies_json();

@@ -1,0 +1,205 @@
+//! What a run with programs has not tested, and whether it has tested anything at all.
+
+use std::collections::BTreeMap;
+
+use squall_clock::Mono;
+
+use crate::format::file::Scenario;
+use crate::measures::amount::Amount;
+use crate::measures::{Measures, measure_by_name};
+use crate::run::program::ProgramRun;
+use crate::run::run_record::RunRecord;
+use crate::traffic::{Access, Command, HTTP};
+
+/// Why a run without any failure is no pass.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum NothingTested {
+    /// The scenario has nodes, but none of them has served a program.
+    NoTraffic,
+    /// The load got nothing but server errors of HTTP, or no response.
+    EveryRequestFailed,
+}
+
+impl NothingTested {
+    /// The value of `inconclusive` in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            NothingTested::NoTraffic => "no-traffic",
+            NothingTested::EveryRequestFailed => "every-request-failed",
+        }
+    }
+}
+
+/// The HTTP requests of the load, which is every program that does not talk to a node itself.
+#[derive(Default)]
+struct Requests {
+    /// The number of responses with each status.
+    statuses: BTreeMap<u16, usize>,
+    /// The connections that failed, or ended without a response.
+    unanswered: usize,
+    /// When the first request was answered or had failed.
+    first_result: Option<Mono>,
+    /// Whether the load also speaks a protocol whose failures cannot be seen.
+    has_other_protocol: bool,
+}
+
+impl Requests {
+    fn of(scenario: &Scenario, record: &RunRecord) -> Requests {
+        let mut requests = Requests::default();
+        for program in &record.programs {
+            let traffic = &program.traffic;
+            let talks_to_a_node = traffic.connections.iter().any(|it| is_node(scenario, &it.peer));
+            if talks_to_a_node || traffic.accepted > 0 || scenario.is_setup(&program.machine) {
+                continue;
+            }
+            for connection in &traffic.connections {
+                if connection.unreadable != Some(HTTP) {
+                    requests.has_other_protocol = true;
+                    continue;
+                }
+                for &(at, status) in &connection.statuses {
+                    *requests.statuses.entry(status).or_default() += 1;
+                    requests.note_result(at);
+                }
+                let end = connection.broken.or(connection.closed).filter(|end| *end < program.ended);
+                if let Some(end) = end.filter(|_| connection.statuses.is_empty()) {
+                    requests.unanswered += 1;
+                    requests.note_result(end);
+                }
+            }
+            for dial in traffic.failed_dials.iter().filter(|dial| !dial.was_only_slow) {
+                let is_to_a_program = record.programs.iter().any(|other| other.machine == dial.peer);
+                if let Some(end) = dial.ended.filter(|_| is_to_a_program) {
+                    requests.unanswered += 1;
+                    requests.note_result(end);
+                }
+            }
+        }
+        requests
+    }
+
+    fn note_result(&mut self, at: Mono) {
+        self.first_result = Some(self.first_result.map_or(at, |first| first.min(at)));
+    }
+
+    /// Whether there were requests, and none of them got a status below `status`.
+    fn have_all_failed_from(&self, status: u16) -> bool {
+        self.first_result.is_some()
+            && !self.has_other_protocol
+            && self.statuses.keys().all(|it| *it >= status)
+    }
+
+    /// The results in words: `12 × HTTP 500, 1 × no response`.
+    fn describe(&self) -> String {
+        let mut parts: Vec<String> =
+            self.statuses.iter().map(|(status, count)| format!("{count} × HTTP {status}")).collect();
+        if self.unanswered > 0 {
+            parts.push(format!("{} × no response", self.unanswered));
+        }
+        parts.join(", ")
+    }
+}
+
+fn is_node(scenario: &Scenario, machine: &str) -> bool {
+    scenario.nodes.iter().any(|node| node.get_ref().name == machine)
+}
+
+/// Whether a node has done any work for the program. A handshake while the program starts is no work.
+fn has_reached_a_node(scenario: &Scenario, record: &RunRecord, program: &ProgramRun) -> bool {
+    let connections = &program.traffic.connections;
+    let is_work = |command: &Command| {
+        is_node(scenario, &connections[command.connection].peer)
+            && command.error().is_none()
+            && (command.access != Access::None || command.sent >= record.begin)
+    };
+    let is_unreadable = connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer));
+    is_unreadable || program.traffic.commands.iter().any(is_work)
+}
+
+/// Whether the scenario is about something other than what its programs do with the nodes.
+fn has_another_subject(scenario: &Scenario, record: &RunRecord) -> bool {
+    let bounds_the_nodes = scenario.expectations.iter().any(|expectation| {
+        measure_by_name(&expectation.get_ref().measure).is_some_and(|measure| !measure.covers_programs)
+    });
+    if bounds_the_nodes || !scenario.covers.is_empty() || !scenario.backups.is_empty() {
+        return true;
+    }
+    // A program that ends is a test with assertions of its own. Only a fault shows that it was meant to use the nodes.
+    let has_test = record.programs.iter().any(|it| !it.is_background && !scenario.is_setup(&it.machine));
+    if has_test && record.first_trouble().is_none() {
+        return true;
+    }
+    let mut hit_machines = record.injected_faults.iter().flat_map(|fault| &fault.machines);
+    let hits_a_program = hit_machines.any(|hit| record.programs.iter().any(|it| it.machine == *hit));
+    hits_a_program && !scenario.options.contains("--random-faults")
+}
+
+/// Why the run has tested nothing, if that is so, and the same in words.
+pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<(NothingTested, String)> {
+    // Simulated clients test the nodes, whatever the programs do. Beside real processes, not all traffic is seen.
+    let is_simulated = record.programs.iter().any(|program| !program.traffic.starts.is_empty());
+    if !is_simulated || !scenario.clients.is_empty() {
+        return None;
+    }
+    let requests = Requests::of(scenario, record);
+    // Requests that fail only from a fault on have tested that fault.
+    let failed_before_the_faults = record.first_trouble().is_none_or(|at| requests.first_result < Some(at));
+    if requests.have_all_failed_from(500) && failed_before_the_faults {
+        let text = format!("every request failed ({})", requests.describe());
+        return Some((NothingTested::EveryRequestFailed, text));
+    }
+    let has_traffic = record
+        .programs
+        .iter()
+        .any(|program| !scenario.is_setup(&program.machine) && has_reached_a_node(scenario, record, program));
+    if scenario.nodes.is_empty() || has_traffic || has_another_subject(scenario, record) {
+        return None;
+    }
+    let mut text = "no traffic reached Redis".to_owned();
+    if requests.first_result.is_some() {
+        text.push_str(&format!(" (the load got {})", requests.describe()));
+    }
+    text.push_str("; give the programs work that uses it, with `requests` or --exec");
+    Some((NothingTested::NoTraffic, text))
+}
+
+/// The parts of the set-up about which the run says nothing, each in a sentence.
+pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
+    let mut parts = Vec::new();
+    if record.programs.is_empty() {
+        if scenario.clients.is_empty() && scenario.backups.is_empty() {
+            parts.push("traffic: the scenario has no clients and no programs".to_owned());
+        }
+        return parts;
+    }
+    let has_traffic = record.programs.iter().any(|program| has_reached_a_node(scenario, record, program));
+    if !has_traffic && !scenario.nodes.is_empty() {
+        parts.push("the use of Redis: no node has done any work for a program".to_owned());
+    }
+    let requests = Requests::of(scenario, record);
+    if requests.have_all_failed_from(400) {
+        parts.push(format!("a request that succeeds: the load got {}", requests.describe()));
+    }
+    let has_replica = scenario.nodes.iter().any(|node| node.get_ref().replica_of.is_some())
+        || scenario.cluster.is_some_and(|cluster| cluster.replicas > 0);
+    if record.first_trouble().is_none() {
+        parts.push("faults: the run had none; `squall hunt` draws some".to_owned());
+    } else if has_replica && measures.get("promotions") == Amount::Count(0) {
+        parts.push("a failover: no replica was promoted".to_owned());
+    }
+    for program in record.programs.iter().filter(|program| was_offline(scenario, record, program)) {
+        parts.push(format!("{}: {OFFLINE}", program.machine));
+    }
+    parts
+}
+
+pub(super) const OFFLINE: &str =
+    "it had no connection of its own during or after the faults, so they may not have tested it";
+
+/// Whether the program had closed its last connection before the first fault.
+pub(super) fn was_offline(scenario: &Scenario, record: &RunRecord, program: &ProgramRun) -> bool {
+    let is_early =
+        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault);
+    is_early && !scenario.is_setup(&program.machine)
+}
