@@ -1,6 +1,7 @@
 //! The built-in scenarios, and loading a scenario by name or path.
 
 use std::path::Path;
+use std::sync::OnceLock;
 
 use crate::format::file::Scenario;
 use crate::format::programs::{Additions, shell_word};
@@ -11,6 +12,8 @@ use crate::generate::{
     proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm,
 };
 use crate::report::recording::Recording;
+use crate::run::rehearsal::Rehearsal;
+use crate::run::worker_pool::StopSignal;
 
 /// A built-in scenario.
 #[derive(Clone, Copy, Debug)]
@@ -352,8 +355,9 @@ pub const SITE_SWARM: &str = "site-swarm";
 pub enum Source {
     File(Box<LoadedScenario>),
     Generated(&'static GeneratedScenario),
-    /// Another source, with the programs and servers of the command line.
-    Extended(Box<Source>, Additions),
+    /// Another source, with the programs and servers of the command line. If faults are drawn for it, it is rehearsed
+    /// once, before its first seed.
+    Extended(Box<Source>, Additions, OnceLock<Rehearsal>),
 }
 
 /// A scenario with its name: that of a built-in one, or the path of a file.
@@ -381,11 +385,16 @@ impl LoadedScenario {
         self
     }
 
-    fn with(&self, additions: &Additions, seed: u64) -> Result<LoadedScenario, ScenarioError> {
+    fn with(
+        &self,
+        additions: &Additions,
+        rehearsal: &Rehearsal,
+        seed: u64,
+    ) -> Result<LoadedScenario, ScenarioError> {
         let mut changed = self.scenario.clone();
         changed.add(additions);
         if additions.invents_faults {
-            invent_faults(&mut changed, seed);
+            invent_faults(&mut changed, rehearsal, seed);
         }
         let text = changed.to_toml();
         let read = Scenario::read(&self.name, &text).map_err(|error| ScenarioError { line: 0, ..error })?;
@@ -423,14 +432,33 @@ impl Source {
             let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
             return Err(refuse(message));
         }
-        self.scenario_for(1).with(&additions, 1)?;
-        Ok(Source::Extended(Box::new(self), additions))
+        self.scenario_for(1).with(&additions, &Rehearsal::default(), 1)?;
+        Ok(Source::Extended(Box::new(self), additions, OnceLock::new()))
+    }
+
+    /// Whether each seed draws faults for a set-up, as `--random-faults` asks.
+    pub fn draws_faults(&self) -> bool {
+        matches!(self, Source::Extended(_, additions, _) if additions.invents_faults)
+    }
+
+    /// Plays the rehearsal that drawn faults need, unless that has been done. After a cancelled one, no seed may run.
+    pub(crate) fn rehearse(&self, cancel: Option<StopSignal>) -> Option<&Rehearsal> {
+        let Source::Extended(source, additions, rehearsal) = self else { return None };
+        // The set-up of a swarm differs from seed to seed.
+        let found = source.file().filter(|_| additions.invents_faults)?;
+        Some(rehearsal.get_or_init(|| {
+            let without_faults = Additions { invents_faults: false, ..additions.clone() };
+            match found.clone().with_date().with(&without_faults, &Rehearsal::default(), 1) {
+                Ok(calm) => Rehearsal::of(&calm.scenario, cancel),
+                Err(_) => Rehearsal::default(),
+            }
+        }))
     }
 
     /// The command that runs a seed.
     pub fn replay_command(&self, seed: u64) -> String {
         let options =
-            if let Source::Extended(_, additions) = self { additions.options() } else { String::new() };
+            if let Source::Extended(_, additions, _) = self { additions.options() } else { String::new() };
         format!("squall run {}{options} --seed {seed}", shell_word(self.name()))
     }
 
@@ -438,7 +466,7 @@ impl Source {
         match self {
             Source::File(found) => &found.name,
             Source::Generated(generated) => generated.name,
-            Source::Extended(source, _) => source.name(),
+            Source::Extended(source, ..) => source.name(),
         }
     }
 
@@ -446,7 +474,7 @@ impl Source {
         match self {
             Source::File(found) => Some(found),
             Source::Generated(_) => None,
-            Source::Extended(source, _) => source.file(),
+            Source::Extended(source, ..) => source.file(),
         }
     }
 
@@ -459,10 +487,14 @@ impl Source {
         asked.or_else(|| self.recording()?.seed).or_else(|| self.file()?.scenario.seed).unwrap_or(1)
     }
 
+    /// The scenario, if it is a file of the user's, and neither built in nor generated.
+    pub fn own_file(&self) -> Option<&LoadedScenario> {
+        self.file().filter(|found| BUILTIN_SCENARIOS.iter().all(|entry| entry.name != found.name))
+    }
+
     /// Whether it is a file of the user's in which nothing happens.
     pub fn lacks_faults(&self) -> bool {
-        let own = self.file().filter(|found| BUILTIN_SCENARIOS.iter().all(|entry| entry.name != found.name));
-        own.is_some_and(|LoadedScenario { scenario, .. }| {
+        self.own_file().is_some_and(|LoadedScenario { scenario, .. }| {
             scenario.faults.is_empty() && scenario.random_faults.is_none() && scenario.operator.is_empty()
         })
     }
@@ -472,7 +504,7 @@ impl Source {
         match self {
             Source::File(found) => found.scenario.cluster.is_some(),
             Source::Generated(generated) => generated.is_clustered,
-            Source::Extended(source, _) => source.is_clustered(),
+            Source::Extended(source, ..) => source.is_clustered(),
         }
     }
 
@@ -480,14 +512,16 @@ impl Source {
     pub fn scenario_for(&self, seed: u64) -> LoadedScenario {
         match self {
             Source::File(found) => (**found).clone().with_date(),
-            Source::Extended(source, additions) => {
+            Source::Extended(source, additions, _) => {
                 let mut found = source.scenario_for(seed);
                 if source.file().is_none() && !additions.binaries.is_empty() {
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
                 }
-                found.with(additions, seed).expect("the additions have been checked").with_date()
+                let unknown = Rehearsal::default();
+                let rehearsal = self.rehearse(None).unwrap_or(&unknown);
+                found.with(additions, rehearsal, seed).expect("the additions have been checked").with_date()
             }
             Source::Generated(generated) => {
                 let scenario = (generated.draw)(seed);

@@ -292,6 +292,9 @@ pub struct FaultPhase {
     /// With programs in the simulator, the seed delays all faults and orders together by up to this time after the first
     /// command. Default: one second.
     pub jitter: Option<Span>,
+    /// In the simulator, times count from the moment at which a node has executed this command of the programs, counted
+    /// from 1, and its reply is still on the way. A fault at `"0s"` falls between the two. It replaces `jitter`.
+    pub at_command: Option<u64>,
     /// Times count from the start of the programs instead of their first command. This tests how they connect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_start: bool,
@@ -299,7 +302,13 @@ pub struct FaultPhase {
 
 impl Default for FaultPhase {
     fn default() -> FaultPhase {
-        FaultPhase { duration: open_end(), permanent: false, jitter: None, from_start: false }
+        FaultPhase {
+            duration: open_end(),
+            permanent: false,
+            jitter: None,
+            at_command: None,
+            from_start: false,
+        }
     }
 }
 

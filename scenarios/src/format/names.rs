@@ -221,6 +221,7 @@ impl Order {
         match self {
             Order::Promote { node }
             | Order::Replicate { node, .. }
+            | Order::HandOver { node, .. }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
             | Order::SendToProxy { node, .. }

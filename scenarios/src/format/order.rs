@@ -23,6 +23,14 @@ pub enum Order {
         /// The node that it follows from then on.
         of: String,
     },
+    /// A planned failover outside a cluster, which loses no write: `FAILOVER TO`. It is repeated until the replica leads,
+    /// and the time of `[faults]` lasts until then.
+    HandOver {
+        /// The replica that takes over.
+        node: String,
+        /// Its primary, which follows it from then on.
+        of: String,
+    },
     /// Sends any command until the node accepts it.
     #[serde(alias = "command")]
     Send {
@@ -150,7 +158,7 @@ impl Order {
             | Order::Transaction { node, .. }
             | Order::Failover { node, .. }
             | Order::Await { node, .. } => vec![node],
-            Order::Replicate { node, of } => vec![node, of],
+            Order::Replicate { node, of } | Order::HandOver { node, of } => vec![node, of],
             Order::Reshard { from, to, .. } => vec![from, to],
             Order::RollingRestart { nodes } => nodes.iter().map(String::as_str).collect(),
             Order::Close { .. } | Order::Heal => Vec::new(),

@@ -16,6 +16,7 @@ impl fmt::Display for Order {
         match self {
             Order::Promote { node } => write!(f, "promote {node}"),
             Order::Replicate { node, of } => write!(f, "{node} replicates {of}"),
+            Order::HandOver { node, of } => write!(f, "{of} hands over to {node}"),
             Order::Send { node, words } => write!(f, "{} to {node}", words.join(" ")),
             Order::SendToProxy { node, words } => {
                 write!(f, "{} to the proxy port of {node}", words.join(" "))

@@ -12,6 +12,9 @@ use crate::format::setting::Setting;
 /// The name of the monitored group, unless the scenario names the primary.
 pub(crate) const DEFAULT_GROUP: &str = "mymaster";
 
+/// The `down-after-milliseconds` of sentinels for which the scenario gives none.
+pub(crate) const DOWN_AFTER_MS: i64 = 5_000;
+
 /// Sentinels with the same configuration.
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
@@ -66,7 +69,7 @@ impl SentinelGroup {
         let quorum = self.quorum.unwrap_or(self.count / 2 + 1);
         let (group, Address { host, port: primary_port }) = (self.group(), primary);
         let mut text = format!("port {port}\nsentinel monitor {group} {host} {primary_port} {quorum}\n");
-        let defaults = [("down-after-milliseconds", 5_000), ("failover-timeout", 60_000)];
+        let defaults = [("down-after-milliseconds", DOWN_AFTER_MS), ("failover-timeout", 60_000)];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
         let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
         for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {

@@ -322,7 +322,7 @@ pub const MEASURES: &[Measure] = &[
         .harm("writes possibly lost"),
     of_programs("doubled-writes", "writes of programs that a retry applied a second time")
         .harm("writes doubled")
-    .finding(),
+        .finding(),
     of_programs(
         "possibly-doubled-writes",
         "the same where the traffic leaves a doubt, as with a stream of equal INCRs",

@@ -37,12 +37,13 @@ impl Targets {
     }
 }
 
-/// Starts to watch the nodes.
+/// Starts to watch the nodes. A world has only one watcher, so this one also calls `at_each_look`.
 pub(crate) fn watch_recovery<W: Testbed>(
     world: &W,
     scenario: &Rc<Scenario>,
     roles: &RoleDirectory,
     faults: &FaultInjector<W>,
+    at_each_look: impl Fn() + 'static,
 ) -> AgreedSince {
     let found = AgreedSince::default();
     let (scenario, roles, faults, agreed) =
@@ -51,6 +52,7 @@ pub(crate) fn watch_recovery<W: Testbed>(
     let (mut seen, mut calm_since, mut next) = (0, None, Mono(0));
     let mut targets = Targets::default();
     world.watch(INTERVAL, move |now| {
+        at_each_look();
         let count = faults.injected_count();
         if count != seen || !faults.is_idle() {
             (seen, calm_since, next) = (count, None, Mono(0));

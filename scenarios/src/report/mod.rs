@@ -2,6 +2,7 @@
 //! not depend on the computer that made it; only [`WallTime`] does.
 
 pub mod artefacts;
+pub mod coverage;
 pub(crate) mod html_report;
 pub(crate) mod inputs;
 mod json;
@@ -32,6 +33,7 @@ use crate::nodes::binary::ServerProgram;
 use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::replay::Replayed;
 use crate::run::run_record::{FaultKind, RunRecord};
+use coverage::Coverage;
 use summary::LagTable;
 pub use untested::NothingTested;
 
@@ -58,6 +60,7 @@ pub struct Report {
     pub measures: Measures,
     /// The coverage probes that any node has reached.
     pub probes: Probes,
+    pub coverage: Coverage,
     /// Violated invariants and expectations.
     pub failures: Vec<Failure>,
     /// The harm that no expectation bounds. In a strict scenario, each entry is among the failures, too.
@@ -197,6 +200,7 @@ impl Report {
             seed,
             measures,
             probes: record.probes,
+            coverage: Coverage::of(record),
             failures,
             harm,
             operations: record.history.len() as u64,

@@ -2,12 +2,15 @@
 
 pub mod bootstrap;
 pub mod breakpoint;
+pub(crate) mod cancellation;
 pub mod cause;
+mod command_trigger;
 pub mod inspection;
 pub mod operator;
 pub mod play;
 pub(crate) mod processes;
 pub mod program;
+pub(crate) mod rehearsal;
 pub mod replay;
 pub(crate) mod reshard;
 pub mod run_record;

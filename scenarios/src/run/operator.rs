@@ -18,6 +18,9 @@ use crate::nodes::roles::RoleDirectory;
 use crate::run::processes::NodeStarter;
 use crate::run::reshard::SlotMover;
 
+/// A primary holds writes back for at most this time while its successor catches up.
+const HAND_OVER_TIMEOUT_MS: &str = "5000";
+
 /// An order that a node has accepted.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct CompletedOrder {
@@ -89,7 +92,7 @@ impl CompletedOrder {
     /// The replica that the order made a primary.
     pub(crate) fn promoted(&self) -> Option<&str> {
         match &self.order {
-            Order::Promote { node } => Some(node),
+            Order::Promote { node } | Order::HandOver { node, .. } => Some(node),
             _ => None,
         }
     }
@@ -110,7 +113,7 @@ impl CompletedOrder {
 
     /// Whether the order asked a working primary to hand over to its replica.
     pub(crate) fn is_hand_over(&self) -> bool {
-        matches!(self.order, Order::Failover { how: FailoverMode::Agreed, .. })
+        matches!(self.order, Order::Failover { how: FailoverMode::Agreed, .. } | Order::HandOver { .. })
     }
 }
 
@@ -122,13 +125,14 @@ impl<H: TestbedHost> Operator<H> {
                 self.faults.heal_all();
                 true
             }
-            Order::Await { node, until } => self.await_condition(node, *until).await,
+            Order::Await { node, until } => self.await_condition(node, *until, *deadline).await,
             Order::Promote { node } => {
                 send_until_accepted(host, node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
             }
             Order::Replicate { node, of } => {
                 send_until_accepted(host, node, &[&["REPLICAOF", of, "6379"]], *deadline).await
             }
+            Order::HandOver { node, of } => self.hand_over(of, node).await,
             Order::Send { node, words } => self.command(node, words, *deadline).await,
             Order::SendOnce { node, words } => {
                 // The deadline is over after the first attempt.
@@ -174,6 +178,28 @@ impl<H: TestbedHost> Operator<H> {
                 return is_done;
             }
         }
+    }
+
+    /// The primary refuses FAILOVER until the replica is in sync, and gives up if the replica falls behind. So the
+    /// command is repeated until the replica leads.
+    async fn hand_over(&self, primary: &str, replica: &str) -> bool {
+        let (Some(primary), Some(replica)) = (self.roles.resolve(primary), self.roles.resolve(replica))
+        else {
+            return false;
+        };
+        let world = self.host.world();
+        let ip = world.ip_of(&replica);
+        let port = world.address_of(&replica).port.to_string();
+        let words = ["FAILOVER", "TO", &ip, &port, "TIMEOUT", HAND_OVER_TIMEOUT_MS];
+        while self.host.now().mono < self.deadline {
+            // The deadline of the command is over after its first attempt.
+            send_until_accepted(&self.host, &primary, &[&words], self.host.now().mono + Nanos(1)).await;
+            let patience = self.host.now().mono + RETRY_AFTER;
+            if self.await_condition(&replica, Condition::Primary, patience).await {
+                return true;
+            }
+        }
+        false
     }
 
     /// Roles are resolved before the first restart, which may change them.
@@ -256,8 +282,8 @@ impl<H: TestbedHost> Operator<H> {
         false
     }
 
-    async fn await_condition(&self, node: &str, until: Condition) -> bool {
-        while self.host.now().mono < self.deadline {
+    async fn await_condition(&self, node: &str, until: Condition, deadline: Mono) -> bool {
+        while self.host.now().mono < deadline {
             if let Some(node) = self.roles.resolve(node) {
                 let mut client = NodeClient::new(&self.host, &node, self.roles.is_clustered(), TIMEOUT);
                 let is_met = client.role().await.is_some_and(|state| match until {

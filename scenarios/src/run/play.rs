@@ -18,10 +18,12 @@ use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
 use crate::report::{Detail, Report};
 use crate::run::breakpoint::Breakpoint;
+use crate::run::cancellation::Cancellation;
 use crate::run::replay::{KeptTrace, ReplayCheck};
 use crate::run::run_record::{GuestRecord, RunRecord};
 use crate::run::runner::Runner;
 use crate::run::trace_clock::with_scenario_clock;
+use crate::run::worker_pool::StopSignal;
 use crate::tls::server_config;
 
 #[derive(Default)]
@@ -37,6 +39,8 @@ pub struct RunOptions {
     pub replay_check: ReplayCheck,
     /// Ends the run early, and opens its machines to the user. The record is then empty.
     pub breakpoint: Option<Breakpoint>,
+    /// Ends the run early when it is requested. The run then returns an error.
+    pub cancel: Option<StopSignal>,
 }
 
 impl RunOptions {
@@ -55,6 +59,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     options.trace = options.trace.map(with_scenario_clock);
     let kept = scenario.has_guests().then(|| keep(options.trace.take())).transpose()?;
     options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
+    let cancel = options.cancel.clone();
     let run = record(scenario, options)?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
     report.page_data = html_report.then(|| page_data(scenario, &run, &report));
@@ -65,7 +70,13 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
         let again = keep(None)?;
         record(
             scenario,
-            RunOptions { seed, detail, trace: Some(Box::new(again.clone())), ..RunOptions::default() },
+            RunOptions {
+                seed,
+                detail,
+                trace: Some(Box::new(again.clone())),
+                cancel,
+                ..RunOptions::default()
+            },
         )?;
         report.replayed = Some(kept.compare(&again, &run.outcome));
     }
@@ -74,7 +85,9 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
 
 /// Runs `scenario` in a simulated world, without judging it. The trace has the world's clock.
 pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
-    let RunOptions { seed, trace, html_report, progress, detail, breakpoint, .. } = options;
+    let RunOptions { seed, trace, html_report, progress, detail, breakpoint, cancel, .. } = options;
+    let cancel = cancel.unwrap_or_default();
+    let signal = cancel.clone();
     let untraced = trace.is_none() && detail != Detail::Full;
     let world =
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
@@ -85,7 +98,7 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
     let setup =
         refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));
-    run(seed, world, async move |world: World| {
+    let ended = run(seed, world, async move |world: World| {
         let guests = match setup.map(|setup| Guests::new(&world, &script, setup?)).transpose() {
             Ok(guests) => guests,
             Err(halt) => {
@@ -105,10 +118,18 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
             breakpoint.interrupt(runner.run(), &world, &script, guests.as_ref()).await;
             return RunRecord::default();
         }
-        let mut record = runner.run().await;
+        let cancellation = Cancellation::new(signal);
+        runner.cancellation = cancellation.clone();
+        let Some(mut record) = cancellation.guard(&world, runner.run()).await else {
+            return RunRecord::default();
+        };
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         record
-    })
+    });
+    if cancel.is_requested() {
+        return Err(RunFailure { message: "the run was cancelled".to_owned() });
+    }
+    ended
 }
 
 /// Why the nodes cannot run in the simulator as they are configured.

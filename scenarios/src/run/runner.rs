@@ -32,6 +32,8 @@ use crate::nodes::recovery_watch::{AgreedSince, watch_recovery};
 use crate::nodes::sampler::{Samples, StateSample};
 use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
+use crate::run::cancellation::Cancellation;
+use crate::run::command_trigger::await_command;
 use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
@@ -73,6 +75,8 @@ pub struct Runner<W: Testbed> {
     pub(crate) orders: Rc<RefCell<Vec<CompletedOrder>>>,
     /// Whether to find out when the nodes agree again, for the measure.
     pub(crate) times_recovery: bool,
+    /// The watcher of the recovery has to look after it.
+    pub(crate) cancellation: Cancellation,
     /// Programs of the user's beside the clients.
     pub(crate) guests: Vec<Rc<dyn Guest>>,
     /// The real programs and servers of a simulated world.
@@ -164,6 +168,7 @@ impl<W: Testbed> Runner<W> {
             clients: ClientPool::default(),
             orders: Rc::default(),
             times_recovery: true,
+            cancellation: Cancellation::default(),
             guests: Vec::new(),
             traced: None,
             backups: None,
@@ -336,7 +341,12 @@ impl<W: Testbed> Runner<W> {
         // A service may never speak to a node.
         let has_foreground = self.foreground().any(|guest| !guest.has_ended());
         let awaited = || self.guests.iter().filter(|guest| !(has_foreground && guest.is_background()));
-        while awaited().any(|guest| !guest.has_sent() && !guest.has_ended()) && self.world.now() < deadline {
+        let are_at_work = || awaited().all(|guest| guest.has_sent() || guest.has_ended());
+        if let Some(number) = self.scenario.fault_phase.at_command.filter(|_| self.traced.is_some()) {
+            await_command(&self.world, &self.guests, number, are_at_work, deadline).await;
+            return Ok(());
+        }
+        while !are_at_work() && self.world.now() < deadline {
             self.world.sleep(FIRST_COMMAND_POLL_INTERVAL).await;
         }
         // Otherwise every seed would hit the programs at the same point of their work.
@@ -358,7 +368,10 @@ impl<W: Testbed> Runner<W> {
     }
 
     fn watch_recovery(&self) -> AgreedSince {
-        watch_recovery(&self.world, &self.scenario, &self.samples.roles, &self.faults)
+        let cancellation = self.cancellation.clone();
+        watch_recovery(&self.world, &self.scenario, &self.samples.roles, &self.faults, move || {
+            cancellation.look()
+        })
     }
 
     /// Lets clients, faults and orders happen. Returns when that time was over and all faults had ended.
@@ -398,11 +411,10 @@ impl<W: Testbed> Runner<W> {
     /// Between two restarts the nodes agree for a moment, which must not count as their recovery.
     async fn await_rolling_restarts(&self, deadline: Mono) {
         let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
-        let Some(last) =
-            orders.rposition(|order| matches!(order, Order::RollingRestart { .. } | Order::Upgrade { .. }))
-        else {
-            return;
+        let takes_time = |order: &Order| {
+            matches!(order, Order::RollingRestart { .. } | Order::Upgrade { .. } | Order::HandOver { .. })
         };
+        let Some(last) = orders.rposition(takes_time) else { return };
         while self.orders.borrow().len() <= last && self.world.now() < deadline {
             self.world.sleep(POLL_INTERVAL).await;
         }

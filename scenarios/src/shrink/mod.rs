@@ -5,11 +5,15 @@
 //! the probes that the scenario covers. Otherwise a partition that loses writes could shrink to an operator's mistake
 //! that loses some, too.
 //!
+//! A run that passes but does harm is made strict, so that the harm is its failure, also in the resulting file.
+//!
 //! A scenario is data, so each step tries a copy with less in it. Lists are halved, then quartered, down to single
 //! entries (delta debugging); numbers are halved. A step that still fails is kept. Every random decision has its own
 //! generator, so removing one part does not change the rest.
 
 mod fewer;
+
+use std::fmt;
 
 use squall_clock::Nanos;
 use squall_guest::Halt;
@@ -19,6 +23,7 @@ use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
 use crate::format::file::{ClientGroup, Order, Scenario};
+use crate::report::Report;
 use crate::run::play::{RunOptions, play};
 use crate::run::replay::{ReplayCheck, Replayed};
 use crate::run::run_record::FaultKind;
@@ -52,18 +57,43 @@ pub enum Unshrinkable {
     Halted(Halt),
     /// The first difference between two runs.
     NotReplayable(String),
+    /// A stop was requested before the first run had ended.
+    Stopped,
+}
+
+impl fmt::Display for Unshrinkable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Unshrinkable::Passes => f.write_str("the run passes, and does no harm"),
+            Unshrinkable::Halted(halt) => f.write_str(&halt.text),
+            Unshrinkable::NotReplayable(difference) => {
+                write!(f, "the run does not replay, so it cannot be shrunk: {difference}")
+            }
+            Unshrinkable::Stopped => f.write_str("shrinking was stopped before its first run had ended"),
+        }
+    }
+}
+
+/// What the smaller scenario has to keep, and how much effort it is worth.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ShrinkGoal {
+    /// The measure of the harm to keep. Default: the run's first failure, or else its first harm.
+    pub harm: Option<&'static str>,
+    /// The most scenarios to try.
+    pub tries_max: Option<u64>,
 }
 
 struct Shrinker<'a, F: FnMut(u64, ScenarioSize)> {
     seed: u64,
     wanted: Cause,
-    /// With programs: the kinds of all failures of the original. A scenario with others would fail with their fix, too.
+    /// With programs or harm: the kinds of all failures of the original. A scenario with others would fail with their fix, too.
     allowed: Option<Vec<String>>,
     best: Scenario,
     /// How the best scenario fails.
     failure: String,
     operations: u64,
     tried: u64,
+    tries_max: u64,
     stop: &'a StopSignal,
     report: F,
 }
@@ -96,27 +126,38 @@ pub fn shrink(
     stop: &StopSignal,
     report: impl FnMut(u64, ScenarioSize),
 ) -> Result<Shrunk, Unshrinkable> {
+    shrink_towards(scenario, seed, ShrinkGoal::default(), stop, report)
+}
+
+/// The same for a chosen kind of harm, or with a limit.
+pub fn shrink_towards(
+    scenario: &Scenario,
+    seed: u64,
+    goal: ShrinkGoal,
+    stop: &StopSignal,
+    report: impl FnMut(u64, ScenarioSize),
+) -> Result<Shrunk, Unshrinkable> {
     let mut whole = scenario.clone();
     // Random faults are written out, so that they can be removed one by one.
     whole.faults = scenario.fault_plan(seed).steps.into_iter().map(unspanned).collect();
     whole.random_faults = None;
-    if whole.has_guests()
-        && let Ok(report) = play("whole", &whole, RunOptions::verdict(seed))
-    {
-        report.halt.map_or(Ok(()), |halt| Err(Unshrinkable::Halted(halt)))?;
-        if let Some(Replayed::Differs(difference)) = report.replayed {
-            return Err(Unshrinkable::NotReplayable(difference));
-        }
+    whole.strict |= goal.harm.is_some();
+    let mut failed = first_failure(&whole, seed, stop);
+    if failed.as_ref().is_err_and(|reason| *reason == Unshrinkable::Passes) && !whole.strict {
+        whole.strict = true;
+        failed = first_failure(&whole, seed, stop);
     }
-    let failed = failure_of(&whole, seed).ok_or(Unshrinkable::Passes)?;
+    let failed = failed?;
+    let position = failed.causes.iter().position(|cause| Some(cause.kind.as_str()) == goal.harm).unwrap_or(0);
     let before = ScenarioSize::measure(&whole, failed.operations);
     let mut shrinker = Shrinker {
         seed,
-        wanted: failed.causes[0].clone(),
-        allowed: (!whole.programs.is_empty())
+        wanted: failed.causes[position].clone(),
+        allowed: (!whole.programs.is_empty() || whole.strict)
             .then(|| failed.causes.iter().map(|cause| cause.kind.clone()).collect()),
         best: whole,
-        failure: failed.texts[0].clone(),
+        failure: failed.texts[position].clone(),
+        tries_max: goal.tries_max.unwrap_or(u64::MAX),
         operations: failed.operations,
         tried: 0,
         stop,
@@ -306,7 +347,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
 
     /// Runs the candidate. If it is valid and fails like the original, it becomes the best so far.
     fn accept(&mut self, mut candidate: Scenario) -> bool {
-        if self.stop.is_requested() {
+        if self.stop.is_requested() || self.tried >= self.tries_max {
             return false;
         }
         prune_zones(&mut candidate);
@@ -314,7 +355,8 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.tried += 1;
         let is_allowed =
             |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));
-        let failed = failure_of(&candidate, self.seed).filter(|failed| failed.causes.iter().all(is_allowed));
+        let failed = failure_unless_stopped(&candidate, self.seed, self.stop)
+            .filter(|failed| failed.causes.iter().all(is_allowed));
         let alike = failed.and_then(|failed| {
             Some((failed.causes.iter().position(|cause| cause.is_like(&self.wanted))?, failed))
         });
@@ -377,30 +419,57 @@ fn unspanned<T>(value: T) -> Spanned<T> {
     Spanned::new(0..0, value)
 }
 
+/// The failures of the original scenario, if it can be shrunk.
+fn first_failure(scenario: &Scenario, seed: u64, stop: &StopSignal) -> Result<Failed, Unshrinkable> {
+    let options = RunOptions { cancel: Some(stop.clone()), ..RunOptions::verdict(seed) };
+    let outcome = play("whole", scenario, options);
+    match &outcome {
+        Ok(Report { halt: Some(halt), .. }) => Err(Unshrinkable::Halted(halt.clone())),
+        Ok(Report { replayed: Some(Replayed::Differs(difference)), .. }) => {
+            Err(Unshrinkable::NotReplayable(difference.clone()))
+        }
+        Err(_) if stop.is_requested() => Err(Unshrinkable::Stopped),
+        _ => Failed::of(scenario, outcome).ok_or(Unshrinkable::Passes),
+    }
+}
+
+/// The failures of a run; `None` if it has none.
 pub fn failure_of(scenario: &Scenario, seed: u64) -> Option<Failed> {
-    match play(
-        "candidate",
-        scenario,
-        RunOptions { replay_check: ReplayCheck::Never, ..RunOptions::verdict(seed) },
-    ) {
-        Ok(report) if report.passed() => None,
-        Ok(report) => {
-            let is_reached = |name: &&String| report.probes.iter().any(|probe| probe.name() == name.as_str());
-            let covered = scenario.covers.iter().filter(is_reached).count();
-            let causes = report.failures.iter().map(|failure| Cause {
-                kind: failure_kind(&failure.text),
-                faults: failure.faults.clone(),
-                covered,
-            });
-            let causes = causes.collect();
-            let texts = report.failures.into_iter().map(|failure| failure.text).collect();
-            Some(Failed { texts, causes, operations: report.operations })
-        }
-        Err(RunFailure { message }) => {
-            let text = format!("panic: {message}");
-            let cause = Cause { kind: failure_kind(&text), faults: Vec::new(), covered: 0 };
-            Some(Failed { texts: vec![text], causes: vec![cause], operations: 0 })
-        }
+    failure_unless_stopped(scenario, seed, &StopSignal::default())
+}
+
+fn failure_unless_stopped(scenario: &Scenario, seed: u64, stop: &StopSignal) -> Option<Failed> {
+    let options = RunOptions {
+        replay_check: ReplayCheck::Never,
+        cancel: Some(stop.clone()),
+        ..RunOptions::verdict(seed)
+    };
+    let outcome = play("candidate", scenario, options);
+    if stop.is_requested() { None } else { Failed::of(scenario, outcome) }
+}
+
+impl Failed {
+    fn of(scenario: &Scenario, outcome: Result<Report, RunFailure>) -> Option<Failed> {
+        let report = match outcome {
+            Ok(report) if report.passed() || report.nothing_tested.is_some() => return None,
+            Ok(report) => report,
+            Err(RunFailure { message }) => {
+                let text = format!("panic: {message}");
+                let cause = Cause { kind: failure_kind(&text), faults: Vec::new(), covered: 0 };
+                return Some(Failed { texts: vec![text], causes: vec![cause], operations: 0 });
+            }
+        };
+        let is_reached = |name: &&String| report.probes.iter().any(|probe| probe.name() == name.as_str());
+        let covered = scenario.covers.iter().filter(is_reached).count();
+        let causes = report.failures.iter().map(|failure| {
+            // The words for one kind of harm vary with its details, so its measure stands for it.
+            let harm = report.harm.iter().find(|harm| harm.text == failure.text);
+            let kind = harm.map_or_else(|| failure_kind(&failure.text), |harm| harm.measure.to_owned());
+            Cause { kind, faults: failure.faults.clone(), covered }
+        });
+        let causes = causes.collect();
+        let texts = report.failures.into_iter().map(|failure| failure.text).collect();
+        Some(Failed { texts, causes, operations: report.operations })
     }
 }
 

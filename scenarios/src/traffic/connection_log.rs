@@ -177,6 +177,9 @@ impl AcceptorTap for ConnectionLog {
                 return Ok(());
             }
             connection.stalled.get_or_insert(at);
+            if let Some(waker) = traffic.reply_waker.take() {
+                waker.wake();
+            }
             reader.add_replies(traffic, at, bytes)
         });
     }

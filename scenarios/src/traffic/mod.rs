@@ -43,6 +43,8 @@ pub struct Traffic {
     abandoned_scripts: BTreeSet<u64>,
     /// By their SHA-1: since when NOSCRIPT has been the answer.
     missing_scripts: BTreeMap<Bytes, Mono>,
+    /// Is woken and removed when a server next writes to the program.
+    pub(crate) reply_waker: Option<std::task::Waker>,
     bytes: usize,
 }
 

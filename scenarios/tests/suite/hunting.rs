@@ -33,6 +33,12 @@ fn a_hunt_gives_the_same_result_with_any_number_of_threads() {
 }
 
 #[test]
+fn a_hunt_of_a_swarm_lists_the_probes_that_it_has_not_reached() {
+    let told = String::from_utf8_lossy(&hunt(&["swarm", "--seeds", "1"]).stdout).into_owned();
+    assert!(told.contains("reached  ") && told.contains("never    "), "{told}");
+}
+
+#[test]
 fn a_hunt_counts_and_saves_failures() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = |name: &str| directory.path().join(name).to_str().expect("a path of letters").to_owned();
@@ -44,7 +50,7 @@ fn a_hunt_counts_and_saves_failures() {
     let output = hunt(&[&at("strict.toml"), "--seeds", "1..4", "--out", &at("out")]);
     assert_eq!(output.status.code(), Some(1));
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(told.contains("4 seeds; squall run") && told.contains("never    "), "{told}");
+    assert!(told.contains("4 seeds; squall run") && !told.contains("never    "), "{told}");
     assert!(directory.path().join("out/strict-seed-1/report.html").exists());
     #[allow(clippy::disallowed_methods, reason = "a CI system reads what squall wrote")]
     let kept = std::fs::read(at("out/hunt.json")).expect("a result");

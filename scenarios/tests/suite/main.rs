@@ -20,6 +20,7 @@ mod first_steps;
 mod format;
 mod guests;
 mod hunting;
+mod hunting_setups;
 mod importing;
 mod inspectors;
 mod lasting_faults;

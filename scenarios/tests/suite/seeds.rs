@@ -32,17 +32,13 @@ fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
     probes.iter().for_each(|probe| set.reach(*probe));
     let failures = failures.iter().map(|text| (*text).to_owned()).collect();
     SeedResult {
-        anomalies: Default::default(),
-        excuses: Default::default(),
-        halt: None,
-        replayed: None,
         seed,
         failures,
-        panicked: false,
         probes: set,
         simulated: Nanos::from_secs(10),
         events: 5,
         operations: 7,
+        ..SeedResult::default()
     }
 }
 

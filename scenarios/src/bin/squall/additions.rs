@@ -22,7 +22,7 @@ pub struct GuestArguments {
     /// Squall's own server.
     #[arg(long, value_name = "BINARY")]
     server: Vec<String>,
-    /// Add faults that the seed draws for the nodes, sentinels and services. A hunt does so if the file has no faults.
+    /// Add faults and failovers that the seed draws for the set-up. A hunt does so if the file has no faults.
     #[arg(long)]
     pub random_faults: bool,
     /// Fail on harm, such as doubled writes or two holders of a lock, as `strict = true` in the file does.

@@ -115,9 +115,9 @@ enum Command {
         #[arg(long, conflicts_with = "word")]
         schema: bool,
     },
-    /// Run many seeds, with a preference for those that reach rare events, and report failures.
+    /// Run many seeds, with a preference for those that reach rare events, and report failures and harm.
     Hunt(HuntArguments),
-    /// Reduce a failing scenario to a small one that fails in the same way.
+    /// Reduce a scenario that fails or does harm to a small one that does the same.
     Shrink(ShrinkArguments),
     /// Stop a replay at any moment, and look at its servers with redis-cli and at its machines' files.
     Inspect(InspectArguments),

@@ -1,4 +1,4 @@
-//! `squall shrink`: reduces a failing scenario to the smallest file that fails in the same way.
+//! `squall shrink`: reduces a scenario that fails or does harm to the smallest file that does the same.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use crate::{EXIT_INVALID, exit_with_error, find_one, print_text};
 pub struct ShrinkArguments {
     /// The name of a scenario, `swarm`, `cluster-swarm`, or the path of a file, a page or a saved folder.
     scenario: String,
-    /// A seed with which the scenario fails. Default: that of the file, page or folder, or else 1.
+    /// A seed with which the scenario fails or does harm. Default: that of the file, page or folder, or else 1.
     #[arg(long)]
     seed: Option<u64>,
     /// Write the smaller scenario to this file instead of printing it.
@@ -53,15 +53,10 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
         Err(Unshrinkable::Passes) => {
             return exit_with_error(
                 EXIT_INVALID,
-                &format!("{scenario} passes with seed {seed}: there is no failure to shrink"),
+                &format!("{scenario} passes with seed {seed}: there is no failure to shrink, and no harm"),
             );
         }
-        Err(Unshrinkable::NotReplayable(difference)) => {
-            return exit_with_error(
-                EXIT_INVALID,
-                &format!("the run does not replay, so it cannot be shrunk: {difference}"),
-            );
-        }
+        Err(reason) => return exit_with_error(EXIT_INVALID, &reason.to_string()),
     };
     line.clear();
     let text = shrunk.to_toml(&scenario, seed);

@@ -1,0 +1,167 @@
+//! `squall hunt`: its options, its exit status, and the handling of ^C.
+
+#![allow(clippy::disallowed_methods, reason = "a hunt is bounded by, and measured in, real time")]
+
+mod findings;
+mod table;
+mod timer;
+
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use squall_scenarios::Replayed;
+use squall_scenarios::catalog::Source;
+use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
+use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json, write_junit};
+use squall_scenarios::run::seeds::{Seeds, Shard};
+use squall_scenarios::run::worker_pool::StopSignal;
+use squall_sim::Span;
+
+use self::timer::HuntTimer;
+use crate::additions::{GuestArguments, exit_status};
+use crate::progress::StatusLine;
+use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
+
+#[derive(Args)]
+pub struct HuntArguments {
+    /// `swarm`, `cluster-swarm`, the name of a scenario, or the path of a file. For a file without faults, each seed
+    /// draws some that fit its set-up, most often a failover.
+    scenario: String,
+    /// Stop after this time, also in the middle of a seed. Default: one minute, or the end of --seeds.
+    #[arg(long = "for", value_name = "TIME")]
+    lasting: Option<Span>,
+    /// Measure the time of --for in CPU time, so that other work on this computer does not matter.
+    #[arg(long, requires = "lasting")]
+    cpu: bool,
+    /// Run only the seeds of this range, both ends included.
+    #[arg(long, value_name = "A..B")]
+    seeds: Option<Seeds>,
+    /// Run every N-th seed, starting with the I-th, counted from 0: N computers can share a hunt.
+    #[arg(long, value_name = "I/N")]
+    shard: Option<Shard>,
+    /// Stop after the first failure or harm.
+    #[arg(long)]
+    until_found: bool,
+    /// Number of runs at the same time.
+    #[arg(long, default_value_t = 1)]
+    jobs: usize,
+    /// Save hunt.json, and a folder for each kind of failure or harm: its page and, for harm, a shrunk scenario.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Write the results as JUnit XML, one case per seed. A seed that did harm is a failed case.
+    #[arg(long, value_name = "FILE.xml")]
+    junit: Option<PathBuf>,
+    /// Print the result as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    guests: GuestArguments,
+}
+
+/// The last seed of a hunt without a range; larger seeds are variants of the same families.
+const LAST_SEED: u64 = (1 << 48) - 1;
+const DEFAULT_DURATION: Duration = Duration::from_secs(60);
+
+pub fn run(mut arguments: HuntArguments) -> ExitCode {
+    let signals = HuntSignals::default();
+    let source = match prepare(&mut arguments, &signals.cancel) {
+        Ok(source) => source,
+        Err(error) => return exit_with_error(EXIT_INVALID, &error),
+    };
+    let range = SeedRange {
+        seeds: arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED }),
+        shard: arguments.shard.unwrap_or_default(),
+        revisits_families: arguments.seeds.is_none() && (source.file().is_none() || source.draws_faults()),
+    };
+    let limit = match (arguments.lasting, arguments.seeds) {
+        (Some(span), _) => Some(Duration::from_nanos(span.0.0)),
+        (None, None) => Some(DEFAULT_DURATION),
+        (None, Some(_)) => None,
+    };
+    let timer = HuntTimer::start(limit, arguments.cpu, &signals.cancel);
+    let mut line = StatusLine::default();
+    let mut cases = Vec::new();
+    let mut error = None;
+    let mut halt = None;
+    let summary = hunt(&source, range, arguments.jobs, &signals, |result, summary| {
+        if let Some(Replayed::Differs(difference)) = &result.replayed {
+            line.clear();
+            eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed);
+        }
+        // After a halt, the next seeds would end in the same way.
+        halt = halt.or(result.halt);
+        let has_found = summary.failed() > 0 || summary.harmed > 0;
+        if halt.is_some() || arguments.until_found && has_found {
+            signals.stop.request();
+        }
+        if arguments.junit.is_some() {
+            cases.push(findings::finished_run(&source, result));
+        }
+        if findings::is_new(result, summary) {
+            line.clear();
+            let saved = findings::report(&source, result, summary, arguments.out.as_deref(), &signals.cancel);
+            error = saved.err().or(error.take());
+        }
+        line.show(&table::status_line(source.name(), summary, &timer));
+    });
+    line.clear();
+    if arguments.json {
+        print_text(&format!("{:#}\n", summary.to_json(&source)));
+    } else {
+        print_text(&table::summary_text(&source, &summary, &timer));
+    }
+    if let Some(error) = write_results(&arguments, &source, &summary, cases).err().or(error) {
+        return exit_with_error(EXIT_INVALID, &error);
+    }
+    if summary.failed() > 0 {
+        return ExitCode::from(halt.map_or(EXIT_FAILED, exit_status));
+    }
+    if summary.seeds == 0 && summary.skipped > 0 {
+        let replay = source.replay_command(range.seeds.first);
+        return exit_with_error(EXIT_INVALID, &format!("no seed could run; `{replay}` says why"));
+    }
+    // A hunt without seeds is no surprise after ^C, or for a shard whose part of the range is empty.
+    if summary.is_inconclusive() && (summary.seeds > 0 || timer.is_over()) {
+        return ExitCode::from(EXIT_INCONCLUSIVE);
+    }
+    ExitCode::SUCCESS
+}
+
+/// Finds the scenario, checks that the results can be written, and lets ^C request `cancel`.
+fn prepare(arguments: &mut HuntArguments, cancel: &StopSignal) -> Result<Source, String> {
+    let source = crate::find_one(&arguments.scenario).map_err(|error| error.to_string())?;
+    if source.lacks_faults() {
+        eprintln!("{}: it has no faults, so each seed draws some", arguments.scenario);
+        arguments.guests.random_faults = true;
+    }
+    let source = arguments.guests.add_to(source)?;
+    if let Some(path) = &arguments.junit {
+        prepare_output(path)?;
+    }
+    // The first ^C ends the hunt with its results, the second one at once.
+    for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+        signal_hook::flag::register_conditional_shutdown(signal, 130, cancel.flag())
+            .and_then(|_| signal_hook::flag::register(signal, cancel.flag()))
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(source)
+}
+
+fn write_results(
+    arguments: &HuntArguments,
+    source: &Source,
+    summary: &HuntSummary,
+    mut cases: Vec<FinishedRun>,
+) -> io::Result<()> {
+    if let Some(directory) = &arguments.out {
+        write_json(&directory.join("hunt.json"), &summary.to_json(source))?;
+    }
+    if let Some(path) = &arguments.junit {
+        cases.sort_by_key(|case| case.seed);
+        write_junit(path, &cases)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,189 @@
+//! The episodes in which a replica replaces its primary: after a failure, as planned, or in a rolling restart.
+//! Where nothing in the set-up promotes a replica or takes the old primary back, the plan has the operator's orders.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_sim::random::{below, chance};
+use squall_sim::{Fault, Latency, LinkChange, Span};
+
+use super::plan::Plan;
+use super::topology::{Leadership, ReplicaSet};
+use crate::format::file::{Condition, FailoverMode, Order, Setting};
+use crate::generate::swarm::pick;
+
+/// Once a failure has been noticed, the election and the promotion take less than this.
+const PROMOTION_MS: u64 = 4_000;
+/// A planned failover takes less than this.
+const HAND_OVER_MS: u64 = 3_000;
+/// A replica is in sync again within this time. Redis waits five seconds before it sends a snapshot.
+const RESYNC_MS: u64 = 7_000;
+/// The slowest link with which a short test is stretched. Common timeouts of clients are well above it.
+const STRETCHED_LATENCY_MAX_MS: u64 = 200;
+
+/// Adds a failover of this set. `kinds` decides which kind.
+pub(super) fn fail_over(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
+    let successor = pick(&mut plan.rng, &set.successors).clone();
+    // A test that ends before the failure is noticed meets that failover only if it waits for its server.
+    let failure_share = if plan.has_time_for(set.detection_ms) { 0.6 } else { 0.25 };
+    if chance(kinds, failure_share) {
+        fail_primary(plan, kinds, set, &successor);
+    } else if chance(kinds, 0.35) && plan.has_time_for(RESYNC_MS * set.members.len() as u64) {
+        restart_in_turn(plan, set, &successor);
+    } else {
+        stretch_short_test(plan);
+        hand_over(plan, set, &successor);
+    }
+    plan.roles_have_changed = true;
+    if matches!(set.leadership, Leadership::Operator) && !can_follow_to(plan, &successor) {
+        plan.now += plan.between(1_000, 3_000);
+        hand_over_by_operator(plan, set, &successor, &set.members[0]);
+        plan.now += RESYNC_MS;
+    }
+}
+
+/// Whether all traffic finds the new primary. If it may not, an operator has to give the first one its role back.
+fn can_follow_to(plan: &Plan<'_>, successor: &String) -> bool {
+    let programs_follow = plan.setup.programs.is_empty() || plan.setup.endpoint.is_some();
+    programs_follow
+        && plan.setup.clients.iter().all(|group| group.get_ref().work.write_to.contains(successor))
+}
+
+/// The primary is away for longer than the set-up needs to replace it.
+fn fail_primary(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet, successor: &str) {
+    let kind = below(kinds, 7);
+    let replaced_after = match set.leadership {
+        Leadership::Operator => plan.between(500, set.detection_ms),
+        _ => set.detection_ms + PROMOTION_MS,
+    };
+    // Without a role that names the primary, only a failure of each member in turn is sure to hit it.
+    let is_primary_unknown = set.elects_first_primary && set.primary_role.is_none();
+    let victims = if is_primary_unknown { set.members.clone() } else { vec![set.primary()] };
+    for victim in victims {
+        let lasting = replaced_after + plan.between(1_000, 5_000);
+        let fault = failure_of(plan, kind, victim.clone());
+        plan.add_fault(fault, lasting);
+        let returns = plan.now + lasting;
+        plan.now += replaced_after;
+        match &set.leadership {
+            Leadership::Operator => {
+                plan.add_order(Order::Promote { node: successor.to_owned() });
+                redirect_replicas(plan, set, successor);
+                plan.now = returns;
+                plan.add_order(Order::Replicate { node: victim, of: successor.to_owned() });
+            }
+            Leadership::Shard(shard) if shard.lacks_majority => {
+                let replica = shard.replica.clone().expect("the set has a replica");
+                plan.add_order(Order::Failover { node: replica, how: FailoverMode::Takeover });
+            }
+            _ => {}
+        }
+        plan.now = returns + plan.between(1_000, 3_000);
+    }
+}
+
+fn failure_of(plan: &mut Plan<'_>, kind: u64, node: String) -> Fault {
+    let users = plan.users_of_nodes();
+    match kind {
+        0 | 1 => Fault::Crash { node },
+        2 | 3 => Fault::PowerLoss { node, empty_disk: false },
+        4 => Fault::Pause { node },
+        // A split brain: one client goes on writing to the old primary.
+        5 if users.len() > 1 => {
+            let user = pick(&mut plan.rng, &users).clone();
+            Fault::Partition { left: vec![node, user], right: vec!["*".to_owned()] }
+        }
+        _ => Fault::Isolate { nodes: vec![node] },
+    }
+}
+
+/// The working primary gives up its role, by the command that the set-up has for that.
+fn hand_over(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
+    let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+    match &set.leadership {
+        Leadership::Operator => hand_over_by_operator(plan, set, &set.members[0], successor),
+        Leadership::Sentinels { sentinel, monitor } => {
+            plan.add_order(Order::Send {
+                node: sentinel.clone(),
+                words: words(&["SENTINEL", "FAILOVER", monitor]),
+            });
+        }
+        Leadership::Group if set.primary_role.is_some() => {
+            plan.add_order(Order::Send { node: set.primary(), words: words(&["FAILOVER"]) });
+        }
+        // Only the member that leads accepts the command.
+        Leadership::Group => {
+            for member in &set.members {
+                plan.add_order(Order::SendOnce { node: member.clone(), words: words(&["FAILOVER"]) });
+            }
+        }
+        Leadership::Shard(shard) => {
+            let node = match &shard.replica {
+                Some(role) if set.elects_first_primary => role.clone(),
+                _ => successor.to_owned(),
+            };
+            plan.add_order(Order::Failover { node, how: FailoverMode::Agreed });
+        }
+    }
+    plan.now += HAND_OVER_MS;
+}
+
+fn hand_over_by_operator(plan: &mut Plan<'_>, set: &ReplicaSet, primary: &str, successor: &str) {
+    if plan.setup.has_shards() {
+        // A server with `shards` refuses FAILOVER.
+        plan.add_order(Order::Await { node: successor.to_owned(), until: Condition::Linked });
+        plan.add_order(Order::Promote { node: successor.to_owned() });
+        plan.add_order(Order::Replicate { node: primary.to_owned(), of: successor.to_owned() });
+    } else {
+        plan.add_order(Order::HandOver { node: successor.to_owned(), of: primary.to_owned() });
+    }
+    redirect_replicas(plan, set, successor);
+}
+
+/// The direct replicas of the first primary follow the new one. Those further down a chain stay where they are.
+fn redirect_replicas(plan: &mut Plan<'_>, set: &ReplicaSet, primary: &str) {
+    for replica in set.successors.iter().filter(|replica| *replica != primary) {
+        plan.add_order(Order::Replicate { node: replica.clone(), of: primary.to_owned() });
+    }
+}
+
+/// A rolling restart as a careful operator does it: each replica, then a planned failover, then the old primary.
+fn restart_in_turn(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
+    if set.elects_first_primary {
+        // These servers say themselves when the next one may go.
+        hand_over(plan, set, successor);
+        plan.add_order(Order::RollingRestart { nodes: set.members.clone() });
+        plan.now += HAND_OVER_MS * set.members.len() as u64;
+        return;
+    }
+    for replica in &set.members[1..] {
+        plan.add_order(Order::RollingRestart { nodes: vec![replica.clone()] });
+        plan.add_order(Order::Await { node: replica.clone(), until: Condition::Linked });
+        plan.now += RESYNC_MS;
+    }
+    hand_over(plan, set, successor);
+    let old_primary = set.members[0].clone();
+    plan.add_order(Order::Await { node: old_primary.clone(), until: Condition::Linked });
+    // Outside a cluster, only its configuration tells a restarted node that it is a replica now.
+    let mut config = BTreeMap::new();
+    if !matches!(set.leadership, Leadership::Shard(_)) {
+        let address = format!("{successor} {}", plan.setup.port_of(successor));
+        config.insert("replicaof".to_owned(), Setting::Text(address));
+    }
+    plan.add_order(Order::Restart { node: old_primary, config });
+    plan.now += RESYNC_MS;
+}
+
+/// Slows the links of a test that would end before a planned failover is complete.
+fn stretch_short_test(plan: &mut Plan<'_>) {
+    let users = plan.users_of_nodes();
+    if users.is_empty() || plan.has_time_for(HAND_OVER_MS) {
+        return;
+    }
+    let is_left = |number: u64| plan.at_command.is_none_or(|first| number > first);
+    let commands_left = plan.rehearsal.commands.iter().filter(|command| is_left(command.number)).count();
+    let latency = (2 * HAND_OVER_MS / (commands_left as u64).max(1)).clamp(1, STRETCHED_LATENCY_MAX_MS);
+    let change =
+        LinkChange { latency: Some(Latency::Fixed(Span::from_millis(latency))), ..LinkChange::default() };
+    plan.add_fault(Fault::Link { from: users, to: plan.nodes(), change }, HAND_OVER_MS);
+}

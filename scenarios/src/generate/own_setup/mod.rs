@@ -1,0 +1,130 @@
+//! Faults and orders for a set-up of the user's: `--random-faults`, and a hunt of a file that has none.
+//!
+//! They follow from the set-up. Its [`topology`] says who replaces a primary, and how long that takes. A [`Rehearsal`]
+//! says which links and slots carry traffic, and how long that lasts. A [`Plan`] is a sequence of episodes, each of
+//! which leaves the set-up in a state from which it recovers without further help:
+//!
+//! 1. sometimes a lost reply, or a move of slots;
+//! 2. the main episode, which is usually one of the [`failovers`] if there is a replica, and else one of the [`outages`];
+//! 3. a few further faults, if the traffic lasts.
+//!
+//! As in the swarms, the family of a seed decides the kinds of the first two, and the whole seed decides everything
+//! else. A hunt can thus try a promising kind again with other times.
+
+mod failovers;
+mod outages;
+mod plan;
+mod slot_moves;
+mod topology;
+
+use squall_clock::Nanos;
+use squall_sim::random::{chance, seeded_rng};
+use squall_sim::{Fault, Span};
+
+use self::plan::Plan;
+use self::topology::{Leadership, ReplicaSet, replica_sets};
+use super::swarm::{family_of, pick, unspanned};
+use crate::format::file::Scenario;
+use crate::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
+
+/// The share of the seeds whose main episode is a failover, if the set-up has a replica.
+const FAILOVER_SHARE: f64 = 0.85;
+/// The traffic goes on for this time after the last episode, so that an outage which never ends can be told from a
+/// slow recovery.
+const CALM_MS: u64 = 10_000;
+/// Sentinels may need twice their `failover-timeout`.
+const RECOVERY_OF_SENTINELS: Span = Span::from_secs(180);
+/// Servers give up a silent connection after `repl-timeout`, which is a minute by default.
+const RECOVERY_FROM_SILENCE: Span = Span::from_secs(90);
+
+/// Adds the faults and orders of this seed to the scenario, and gives it the time that they need.
+pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed: u64) {
+    let setup = scenario.clone();
+    let sets = replica_sets(&setup);
+    let kinds = &mut seeded_rng(family_of(seed), "kinds of faults for a set-up", 0);
+    let mut plan = Plan::new(&setup, rehearsal, &sets, seed);
+
+    // The file's own faults and orders may change roles, and the drawn ones could not know who leads afterwards.
+    let has_own_course =
+        !setup.faults.is_empty() || !setup.operator.is_empty() || setup.random_faults.is_some();
+    if has_own_course {
+        plan.roles_have_changed = true;
+        plan.begin_after_warm_up();
+        outages::any_fault(&mut plan);
+    } else {
+        plan.begin_amid_traffic();
+        if chance(kinds, 0.4) {
+            outages::lose_replies(&mut plan);
+        }
+        if chance(kinds, 0.35) {
+            slot_moves::move_slots(&mut plan);
+        }
+        let replicated: Vec<&ReplicaSet> = sets.iter().filter(|set| set.has_replica()).collect();
+        if !replicated.is_empty() && chance(kinds, FAILOVER_SHARE) {
+            let set = *pick(kinds, &busiest(replicated, rehearsal));
+            failovers::fail_over(&mut plan, kinds, set);
+        } else {
+            let candidates = busiest(sets.iter().collect(), rehearsal);
+            let set = (!candidates.is_empty()).then(|| *pick(kinds, &candidates));
+            outages::interrupt_service(&mut plan, kinds, set);
+        }
+    }
+    add_further_faults(&mut plan);
+    write_into(scenario, plan);
+}
+
+/// Whether the set-up can fail over at all.
+pub(crate) fn has_replica(scenario: &Scenario) -> bool {
+    replica_sets(scenario).iter().any(ReplicaSet::has_replica)
+}
+
+/// The sets that carry traffic; all of them if none is known to.
+fn busiest<'a>(sets: Vec<&'a ReplicaSet>, rehearsal: &Rehearsal) -> Vec<&'a ReplicaSet> {
+    let busy: Vec<&ReplicaSet> = sets.iter().copied().filter(|set| set.carries_traffic(rehearsal)).collect();
+    if busy.is_empty() { sets } else { busy }
+}
+
+/// Adds up to two faults, and as many more as fill a `duration` that the file asks for.
+fn add_further_faults(plan: &mut Plan<'_>) {
+    let asked_until = plan.setup.fault_phase.duration.0.as_millis().saturating_sub(CALM_MS);
+    let mut left = plan.between(0, 2);
+    while (left > 0 || plan.now < asked_until) && plan.has_time_for(outages::ANY_FAULT_MS) {
+        left = left.saturating_sub(1);
+        plan.now += plan.between(500, 3_000);
+        if plan.chance(0.3) {
+            outages::lose_replies(plan);
+        } else {
+            outages::any_fault(plan);
+        }
+    }
+}
+
+fn write_into(scenario: &mut Scenario, plan: Plan<'_>) {
+    let endpoint_delay = scenario.endpoint.map_or(0, |endpoint| endpoint.moves_after.0.as_millis());
+    let mut duration = Span::from_millis(plan.end() + endpoint_delay + CALM_MS);
+    if has_test(scenario) {
+        duration = duration.max(DURATION_OF_TESTS);
+    }
+    scenario.fault_phase.duration = scenario.fault_phase.duration.max(duration);
+    if let Some(number) = plan.at_command {
+        scenario.fault_phase.at_command = Some(number);
+    } else if plan.traffic_ends.is_some() {
+        // The usual delay of up to a second could outlast a short test.
+        scenario.fault_phase.jitter.get_or_insert(Span::default());
+    }
+
+    let recovery = &mut scenario.recovery.within;
+    for set in plan.sets {
+        // A cluster forgets a failure after twice its timeout, and a lost election takes as long again.
+        *recovery = (*recovery).max(Span(Nanos::from_millis(4 * set.detection_ms)));
+        if matches!(set.leadership, Leadership::Sentinels { .. }) {
+            *recovery = (*recovery).max(RECOVERY_OF_SENTINELS);
+        }
+    }
+    if plan.faults.iter().any(|step| matches!(step.fault, Fault::Blackhole { .. })) {
+        *recovery = (*recovery).max(RECOVERY_FROM_SILENCE);
+    }
+
+    scenario.faults.extend(plan.faults.into_iter().map(unspanned));
+    scenario.operator.extend(plan.orders.into_iter().map(unspanned));
+}

@@ -1,0 +1,50 @@
+//! The episode in which a cluster moves slots that its clients use.
+
+use super::plan::Plan;
+use super::topology::{Leadership, ReplicaSet, Shard};
+use crate::format::file::Order;
+use crate::generate::swarm::pick;
+
+/// Each slot takes several round trips, which are expensive with real servers.
+const SLOTS_MAX: u64 = 16;
+/// A move of so many slots takes less than this.
+const MOVE_MS: u64 = 3_000;
+
+/// Moves a few slots from one shard to another, if the set-up has two shards and leaves their slots to an operator.
+pub(super) fn move_slots(plan: &mut Plan<'_>) {
+    let shards: Vec<(&ReplicaSet, &Shard)> = plan.sets.iter().filter_map(as_shard).collect();
+    if shards.is_empty() || plan.setup.is_managed() {
+        return;
+    }
+    let used: Vec<u16> = plan.rehearsal.slots.iter().copied().collect();
+    let first = if used.is_empty() { 0 } else { *pick(&mut plan.rng, &used) };
+    let owners: Vec<_> = shards.iter().filter(|(_, shard)| shard.slots.contains(&first)).collect();
+    let (source, shard) = **pick(&mut plan.rng, &owners);
+    let is_neighbour = |other: &Shard| other.site == shard.site && other.slots != shard.slots;
+    let targets: Vec<_> = shards.iter().filter(|(_, other)| is_neighbour(other)).collect();
+
+    // The slot in the middle stays, because roles such as `primary of shard 2` name its owner.
+    let middle = shard.slots.start().midpoint(*shard.slots.end());
+    if targets.is_empty() || first == middle {
+        return;
+    }
+    let limit = if first < middle { middle - 1 } else { *shard.slots.end() };
+    let last = limit.min(first + plan.between(0, SLOTS_MAX - 1) as u16);
+    let (target, _) = **pick(&mut plan.rng, &targets);
+    plan.add_order(Order::Reshard { from: source.primary(), to: target.primary(), slots: [first, last] });
+
+    // A move between roles goes on after a failover, so the next episode may interrupt it. One between names cannot.
+    if source.primary_role.is_none() {
+        plan.now += MOVE_MS;
+    } else if plan.has_time_for(MOVE_MS) {
+        let pause = if plan.chance(0.5) { 20 } else { MOVE_MS };
+        plan.now += plan.between(0, pause);
+    }
+}
+
+fn as_shard(set: &ReplicaSet) -> Option<(&ReplicaSet, &Shard)> {
+    match &set.leadership {
+        Leadership::Shard(shard) => Some((set, shard)),
+        _ => None,
+    }
+}

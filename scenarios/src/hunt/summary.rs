@@ -1,0 +1,210 @@
+//! The combined results of the seeds of a hunt. Parallel runs end in any order, so nothing here depends on the order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use squall_clock::Nanos;
+use squall_driver::Probe;
+
+use super::SeedResult;
+use crate::catalog::Source;
+use crate::excuses::ExcuseTotals;
+use crate::generate::own_setup::has_replica;
+
+const FINDINGS_MAX: usize = 50;
+
+/// The combined results of all seeds so far.
+#[derive(Clone, Debug, Default)]
+pub struct HuntSummary {
+    /// Whether the probes of clusters can be reached.
+    pub is_clustered: bool,
+    pub seeds: u64,
+    /// Seeds of a swarm whose configuration a real server has refused. They are not among the others.
+    pub skipped: u64,
+    /// The seeds that have tested nothing.
+    pub inconclusive: Occurrences,
+    /// The seeds in which a replica became a primary.
+    pub failovers: u64,
+    /// Those of them in which clients or programs were at work at the time.
+    pub failovers_under_traffic: u64,
+    /// The parts of the set-up that some seeds have left untested, by their subject.
+    pub untested: BTreeMap<String, Occurrences>,
+    pub simulated: Nanos,
+    pub events: u64,
+    pub operations: u64,
+    /// For each probe, the number of seeds that reached it, and the first of them.
+    pub probes: BTreeMap<Probe, (u64, u64)>,
+    /// One entry for each kind of failure.
+    pub findings: Vec<Finding>,
+    /// The seeds that did harm of any kind.
+    pub harmed: u64,
+    /// Each kind of harm, by its measure.
+    pub harm: BTreeMap<&'static str, Occurrences>,
+    /// Each kind of anomaly, by its measure.
+    pub anomalies: BTreeMap<&'static str, Occurrences>,
+    pub excuses: ExcuseTotals,
+}
+
+/// One kind of failure: its lowest seed, and the number of its seeds.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub first: SeedResult,
+    pub count: u64,
+}
+
+/// The seeds in which one kind of thing has happened.
+#[derive(Clone, Debug, Default)]
+pub struct Occurrences {
+    pub count: u64,
+    /// The lowest of them.
+    pub seed: u64,
+    /// What happened in that seed.
+    pub text: String,
+}
+
+impl Occurrences {
+    fn add(&mut self, seed: u64, text: &str) {
+        if self.count == 0 || seed < self.seed {
+            self.seed = seed;
+            text.clone_into(&mut self.text);
+        }
+        self.count += 1;
+    }
+}
+
+impl HuntSummary {
+    pub fn add(&mut self, result: &SeedResult) {
+        let seed = result.seed;
+        self.seeds += 1;
+        self.simulated = Nanos(self.simulated.0 + result.simulated.0);
+        self.events += result.events;
+        self.operations += result.operations;
+        self.failovers += u64::from(result.coverage.has_failover);
+        self.failovers_under_traffic += u64::from(result.coverage.has_failover_under_traffic);
+        self.excuses.add(seed, &result.excuses);
+        for probe in result.probes.iter() {
+            let (count, first) = self.probes.entry(probe).or_insert((0, seed));
+            *count += 1;
+            *first = seed.min(*first);
+        }
+        for (measure, text) in &result.anomalies {
+            self.anomalies.entry(measure).or_default().add(seed, text);
+        }
+        // Several programs may have suffered the same kind of harm, but the seed counts once.
+        let mut counted = BTreeSet::new();
+        for harm in result.harm.iter().filter(|harm| counted.insert(harm.measure)) {
+            self.harm.entry(harm.measure).or_default().add(seed, &harm.text);
+        }
+        self.harmed += u64::from(!result.harm.is_empty());
+        for text in &result.untested {
+            let subject = text.split(':').next().unwrap_or_default();
+            self.untested.entry(subject.to_owned()).or_default().add(seed, text);
+        }
+        if let Some(reason) = &result.inconclusive {
+            self.inconclusive.add(seed, reason);
+        }
+        if !result.failures.is_empty() {
+            self.add_failure(result);
+        }
+    }
+
+    fn add_failure(&mut self, result: &SeedResult) {
+        let kind = result.kind();
+        let has_room = self.findings.len() < FINDINGS_MAX;
+        match self.findings.iter_mut().find(|finding| finding.first.kind() == kind) {
+            Some(finding) => {
+                finding.count += 1;
+                if result.seed < finding.first.seed {
+                    finding.first = result.clone();
+                }
+            }
+            None if has_room => self.findings.push(Finding { first: result.clone(), count: 1 }),
+            None => {}
+        }
+    }
+
+    pub fn failed(&self) -> u64 {
+        self.findings.iter().map(|finding| finding.count).sum()
+    }
+
+    /// Whether no seed has tested anything, or none has come to its end.
+    pub fn is_inconclusive(&self) -> bool {
+        self.inconclusive.count == self.seeds
+    }
+
+    /// What no seed has tested, in plain words.
+    pub fn not_tested(&self, source: &Source) -> Vec<String> {
+        if self.seeds == 0 {
+            return vec!["anything: no seed came to its end".to_owned()];
+        }
+        let mut parts = Vec::new();
+        if self.is_inconclusive() {
+            parts.push(format!("anything: {}", self.inconclusive.text));
+        }
+        let in_every_seed = self.untested.iter().filter(|(_, seeds)| seeds.count == self.seeds);
+        // The hunt has more to say about failovers than a single run.
+        let others = in_every_seed.filter(|(subject, _)| *subject != "a failover");
+        parts.extend(others.map(|(_, seeds)| seeds.text.clone()));
+        let scenario = source.file().map(|found| &found.scenario);
+        if self.failovers > 0 {
+            if self.failovers_under_traffic == 0 {
+                parts.push("a failover under traffic: nothing used the nodes when one happened".to_owned());
+            }
+        } else if scenario.is_none_or(has_replica) {
+            parts.push("a failover: no replica was promoted in any seed".to_owned());
+        } else if scenario.is_some_and(|scenario| !scenario.nodes.is_empty()) {
+            parts.push("a failover: the set-up has no replica".to_owned());
+        }
+        parts
+    }
+
+    /// Probes that no seed has reached, although one could.
+    pub fn unreached(&self) -> impl Iterator<Item = Probe> + '_ {
+        // Cluster nodes do not support FAILOVER.
+        let can_be = |probe: &Probe| match self.is_clustered {
+            true => !matches!(probe, Probe::FailedOver | Probe::FailoverEnded),
+            false => !probe.is_of_cluster(),
+        };
+        Probe::ALL.iter().copied().filter(can_be).filter(|probe| !self.probes.contains_key(probe))
+    }
+
+    pub fn to_json(&self, source: &Source) -> Value {
+        let mut findings: Vec<&Finding> = self.findings.iter().collect();
+        findings.sort_by_key(|finding| finding.first.seed);
+        let findings = findings.into_iter().map(|finding| {
+            json!({
+                "seed": finding.first.seed, "failures": finding.first.failures, "count": finding.count,
+                "panicked": finding.first.panicked,
+                "replay": source.replay_command(finding.first.seed),
+            })
+        });
+        let probes: serde_json::Map<_, _> = Probe::ALL
+            .iter()
+            .map(|probe| {
+                let (count, first) = self.probes.get(probe).copied().unwrap_or((0, 0));
+                (probe.name().to_owned(), json!({ "seeds": count, "first_seed": first }))
+            })
+            .collect();
+        let by_measure = |kinds: &BTreeMap<&str, Occurrences>| -> Value {
+            let entries = kinds.iter().map(|(measure, Occurrences { count, seed, text })| {
+                let replay = source.replay_command(*seed);
+                json!({ "measure": measure, "title": text, "count": count, "seed": seed, "replay": replay })
+            });
+            entries.collect()
+        };
+        let mut summary = json!({
+            "anomalies": by_measure(&self.anomalies),
+            "harm": by_measure(&self.harm),
+            "scenario": source.name(), "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
+            "harmed": self.harmed, "inconclusive": self.inconclusive.count, "not_tested": self.not_tested(source),
+            "failovers": self.failovers, "failovers_under_traffic": self.failovers_under_traffic,
+            "simulated_seconds": self.simulated.0 as f64 / 1e9,
+            "events": self.events, "operations": self.operations,
+            "findings": findings.collect::<Vec<_>>(), "probes": probes, "marks": probes,
+        });
+        if !self.excuses.is_empty() {
+            summary["excuses"] = self.excuses.to_json();
+        }
+        summary
+    }
+}

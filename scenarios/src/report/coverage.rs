@@ -1,0 +1,89 @@
+//! What a run has put to the test. A hunt counts this over its seeds, and returns to seeds that reach something rare.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_clock::Mono;
+
+use crate::run::run_record::RunRecord;
+
+#[derive(Clone, Debug, Default)]
+pub struct Coverage {
+    /// A replica became a primary.
+    pub has_failover: bool,
+    /// Clients or programs were at work both before and after that.
+    pub has_failover_under_traffic: bool,
+    /// What has happened to the commands of programs, such as `worker got READONLY`. Programs have no coverage probes,
+    /// and each of these leads into another part of their handling of errors.
+    pub behaviours: BTreeSet<String>,
+}
+
+/// A replica that became a primary between two samples.
+struct Promotion<'a> {
+    node: &'a str,
+    after: Mono,
+    before: Mono,
+}
+
+impl Coverage {
+    pub(crate) fn of(record: &RunRecord) -> Coverage {
+        let promotions = promotions(record);
+        Coverage {
+            has_failover: !promotions.is_empty(),
+            has_failover_under_traffic: promotions
+                .iter()
+                .any(|promotion| is_under_traffic(record, promotion)),
+            behaviours: behaviours(record),
+        }
+    }
+}
+
+fn promotions(record: &RunRecord) -> Vec<Promotion<'_>> {
+    let mut last_seen_as_replica: BTreeMap<&str, Mono> = BTreeMap::new();
+    let mut promotions = Vec::new();
+    for sample in &record.samples {
+        let node = sample.node.as_str();
+        if !sample.state.is_primary {
+            last_seen_as_replica.insert(node, sample.at);
+        } else if let Some(after) = last_seen_as_replica.remove(node)
+            && record.first_trouble().is_some_and(|trouble| sample.answered >= trouble)
+        {
+            promotions.push(Promotion { node, after, before: sample.answered });
+        }
+    }
+    promotions
+}
+
+fn is_under_traffic(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
+    if record.history.last().is_some_and(|operation| operation.invoked >= promotion.before) {
+        return true;
+    }
+    record.programs.iter().any(|program| {
+        let traffic = &program.traffic;
+        let has_begun = traffic.commands.first().is_some_and(|command| command.sent <= promotion.before);
+        // A short test may end before the next sample, but then its last commands have gone to the promoted node.
+        let has_followed = traffic.commands.last().is_some_and(|command| {
+            command.sent >= promotion.after && traffic.connections[command.connection].peer == promotion.node
+        });
+        has_begun && (program.ended >= promotion.before || has_followed)
+    })
+}
+
+fn behaviours(record: &RunRecord) -> BTreeSet<String> {
+    let mut behaviours = BTreeSet::new();
+    for program in &record.programs {
+        let machine = &program.machine;
+        for command in &program.traffic.commands {
+            if let Some(error) = command.error() {
+                let code = error.split(' ').next().unwrap_or_default();
+                behaviours.insert(format!("{machine} got {code}"));
+            } else if program.traffic.abandoned(command).is_some_and(|at| at < program.ended) {
+                let fate = if command.reply.is_some() { "lost the reply to" } else { "could not send" };
+                behaviours.insert(format!("{machine} {fate} {}", command.name));
+            }
+        }
+        if !program.traffic.failed_dials.is_empty() {
+            behaviours.insert(format!("{machine} could not connect"));
+        }
+    }
+    behaviours
+}

@@ -1,0 +1,150 @@
+//! Hunts of a user's set-up: the faults that they draw, the harm that they report, and their end.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "a hunt reads and writes real files")]
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::guests::{has, report, squall, text};
+
+const PAIR: &str = "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }]";
+const CLIENT: &str = "clients = [{ work = { rate = 2 } }]";
+const BUGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/bugs");
+
+fn project(lines: &[&str]) -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("s.toml"), lines.join("\n")).expect("a file");
+    folder
+}
+
+/// The exit status and the summary of a hunt of `s.toml`.
+fn hunt(folder: &TempDir, options: &[&str]) -> (Option<i32>, Value) {
+    let output = squall(folder, &[&["hunt", "s.toml", "--json"], options].concat());
+    let summary = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)));
+    (output.status.code(), summary)
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    String::from_utf8(std::fs::read(path).expect("the file is there")).expect("text")
+}
+
+#[test]
+fn every_setup_with_a_replica_fails_over_under_traffic_in_half_of_its_seeds_and_recovers() {
+    let slow_sentinels = "sentinel = [{ config = { down-after-milliseconds = 30000 } }]";
+    let setups: [&[&str]; 8] = [
+        &[PAIR],
+        &[PAIR, "endpoint = {}", "compatible = 'redis'"],
+        &["node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }, { name = 'c', replica_of = 'b' }]"],
+        &[PAIR, slow_sentinels, "compatible = 'redis'"],
+        &["cluster = { primaries = 3, replicas = 1 }", "compatible = 'redis'"],
+        &["cluster = { primaries = 3, replicas = 1, formed = 'by-itself' }"],
+        &["node = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]", "group = true"],
+        &["site = [{ name = 'east', nodes = ['e1', 'e2'] }, { name = 'west', nodes = ['w1', 'w2'] }]"],
+    ];
+    for setup in setups {
+        let (status, summary) = hunt(&project(&[setup, &[CLIENT]].concat()), &["--seeds", "1..6"]);
+        assert_eq!(status, Some(0), "{setup:?}: {}", summary["findings"]);
+        assert!(summary["failovers_under_traffic"].as_u64() >= Some(3), "{setup:?}: {summary}");
+        assert_eq!(summary["not_tested"], json!([]), "{setup:?}");
+    }
+}
+
+#[test]
+fn a_summary_begins_with_what_was_not_tested_and_lists_no_probes() {
+    let output = squall(project(&["node = [{ name = 'a' }]"]), &["hunt", "s.toml", "--seeds", "1..2"]);
+    let told = String::from_utf8_lossy(&output.stdout).into_owned();
+    let lines: Vec<&str> = told.lines().map(str::trim).collect();
+    assert_eq!(lines[2], "not tested traffic: the scenario has no clients and no programs");
+    assert_eq!(lines[3], "not tested a failover: the set-up has no replica");
+    assert!(lines.len() < 10, "{told}");
+}
+
+#[test]
+fn a_hunt_whose_seeds_all_test_nothing_is_inconclusive() {
+    let idle = "program = [{ run = 'sleep 1000', background = true, ready = { run = 'true' } }]";
+    if has("sleep 0") {
+        let (status, summary) = hunt(&project(&[PAIR, idle]), &["--seeds", "1..2"]);
+        assert_eq!((status, &summary["inconclusive"], &summary["failed"]), (Some(7), &json!(2), &json!(0)));
+    }
+}
+
+#[test]
+fn harm_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
+    // The holder of a lock stays with the old primary, while the other client takes it at the new one.
+    let folder = project(&[
+        PAIR,
+        "clients = [{ name = 'x', work = { kind = 'locks', lease = '2s', write_to = ['a'] } },",
+        "    { name = 'y', work = { kind = 'locks', lease = '2s', write_to = ['b'] } }]",
+        "fault = [{ at = '1s', for = '4s', fault = 'partition', left = ['a'], right = ['b'] },",
+        "    { at = '1s', for = '1s', fault = 'clock-drift', node = 'b', ppm = 1 }]",
+        "operator = [{ at = '1s', do = 'promote', node = 'b' }, { at = '5s', do = 'replicate', node = 'a', of = 'b' }]",
+    ]);
+    let (status, summary) =
+        hunt(&folder, &["--seeds", "1..9", "--until-found", "--out", "out", "--junit", "hunt.xml"]);
+    assert_eq!((status, &summary["seeds"], &summary["failed"]), (Some(0), &json!(1), &json!(0)), "{summary}");
+    assert_eq!(summary["harm"][0]["measure"], "mutual-exclusion-violations");
+    assert!(read(folder.path().join("hunt.xml")).contains("<failure"));
+    assert!(folder.path().join("out/s-seed-1/report.html").exists());
+
+    let shrunk = "out/s-seed-1/shrunk-mutual-exclusion-violations.toml";
+    assert!(!read(folder.path().join(shrunk)).contains("clock-drift"));
+    assert!(report(&folder, &[shrunk])["failures"][0].to_string().contains("held twice"));
+    assert!(text(&squall(&folder, &["shrink", "s.toml"])).contains("strict = true"));
+
+    assert_eq!(hunt(&folder, &["--seeds", "1", "--strict"]).0, Some(1));
+    assert_eq!(squall(&folder, &["run", "s.toml"]).status.code(), Some(0));
+    assert_eq!(squall(&folder, &["run", "s.toml", "--strict"]).status.code(), Some(1));
+    let bound = "\nexpect = [{ measure = 'mutual-exclusion-violations', at_most = 1000 }]";
+    let scenario = folder.path().join("s.toml");
+    std::fs::write(&scenario, read(&scenario) + bound).expect("a file");
+    assert_eq!(squall(&folder, &["run", "s.toml", "--strict"]).status.code(), Some(0));
+}
+
+#[test]
+fn the_end_of_the_time_ends_a_seed_that_would_take_hours() {
+    let endless = "faults.duration = '86400s'\nfault = [{ at = '1s', for = '1s', fault = 'pause', node = 'b' }]";
+    let folder = project(&[PAIR, "clients = [{ count = 20 }]", endless]);
+    let mut options = vec![vec!["--for", "500ms"]];
+    if has("redis-server --version") {
+        options.push(vec!["--for", "1s", "--cpu", "--server", "redis-server"]);
+    }
+    for options in options {
+        let (status, summary) = hunt(&folder, &options);
+        assert_eq!((status, &summary["seeds"]), (Some(7), &json!(0)), "{summary}");
+    }
+}
+
+#[test]
+fn a_test_without_sleeps_meets_a_failover() {
+    let suite = "program = [{ run = 'for n in $(seq 20); do until redis-cli -e -u $REDIS_URL set n $n; do sleep 1; done; done' }]";
+    if has("redis-cli --version") {
+        let (status, summary) = hunt(&project(&[PAIR, "endpoint = {}", suite]), &["--seeds", "1..4"]);
+        assert_eq!(status, Some(0), "{}", summary["findings"]);
+        assert!(summary["failovers_under_traffic"].as_u64() >= Some(2), "{summary}");
+    }
+}
+
+#[test]
+fn the_bugs_of_the_example_applications_are_found_without_their_placed_faults() {
+    let bugs = [
+        ("double_charge", "py", "python3 -c 'import redis'", "the account has b'51'"),
+        ("stuck_worker", "py", "python3 -c 'import redis'", "the worker takes none"),
+        ("read_only", "js", "node -e 'require(\"ioredis\")'", "READONLY"),
+    ];
+    for (name, extension, _, symptom) in bugs.into_iter().filter(|(_, _, needed, _)| has(needed)) {
+        let placed = read(format!("{BUGS}/{name}.toml"));
+        let end = ["[[fault]]", "[[operator]]"].iter().filter_map(|table| placed.find(table)).min();
+        let folder = project(&[&placed[..end.expect("the example has faults or orders")]]);
+        let program = format!("{name}.{extension}");
+        std::fs::copy(Path::new(BUGS).join(&program), folder.path().join(&program)).expect("a copy");
+        let is_found = (1..=50).any(|seed| {
+            let seed = seed.to_string();
+            let run = report(&folder, &["s.toml", "--random-faults", "--no-replay-check", "--seed", &seed]);
+            run["failures"].to_string().contains(symptom)
+        });
+        assert!(is_found, "{name}");
+    }
+}
