@@ -101,6 +101,26 @@ pub enum Answer {
     Taken(Option<u64>),
 }
 
+/// One command of a transaction on lists.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ListAccess {
+    /// Appends an element to a list.
+    Append {
+        /// The key of the list.
+        list: String,
+        /// No other access appends this element to this list.
+        element: u64,
+    },
+    /// Reads a whole list.
+    Read {
+        /// The key of the list.
+        list: String,
+        /// What the read has returned; `None` without a reply.
+        elements: Option<Vec<u64>>,
+    },
+}
+
 /// An interval in which a client believed that it held a lock.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct LockHold {
@@ -157,6 +177,9 @@ pub struct Subscription {
 #[derive(Clone, Default)]
 pub struct History {
     operations: Rc<RefCell<Vec<Operation>>>,
+    transactions: Rc<RefCell<BTreeMap<OpId, Vec<ListAccess>>>>,
+    /// The number of transactions that have been drawn for each key of `list-append`.
+    transaction_counts: Rc<RefCell<BTreeMap<String, u64>>>,
     lock_holds: Rc<RefCell<Vec<LockHold>>>,
     received_messages: Rc<RefCell<Vec<ReceivedMessage>>>,
     subscriptions: Rc<RefCell<Vec<Subscription>>>,
@@ -210,6 +233,24 @@ impl History {
         assert_eq!(operation.outcome, Outcome::Pending, "an operation completes once");
         operation.completed = Some(now);
         operation.outcome = outcome;
+    }
+
+    /// Records the commands of an operation that is a transaction. A later call replaces them, to add what the reads returned.
+    pub fn record_transaction(&self, id: OpId, accesses: Vec<ListAccess>) {
+        self.transactions.borrow_mut().insert(id, accesses);
+    }
+
+    /// The commands of all operations that are transactions.
+    pub fn transactions(&self) -> BTreeMap<OpId, Vec<ListAccess>> {
+        self.transactions.borrow().clone()
+    }
+
+    /// Counts a transaction on `key`, and returns how many there were before it.
+    pub(crate) fn count_transaction(&self, key: &str) -> u64 {
+        let mut counts = self.transaction_counts.borrow_mut();
+        let count = counts.entry(key.to_owned()).or_default();
+        *count += 1;
+        *count - 1
     }
 
     /// Records that a client held a lock.
@@ -283,6 +324,31 @@ impl History {
     /// All operations in the order of their starts.
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.borrow().clone()
+    }
+}
+
+impl ListAccess {
+    /// The key of the list.
+    pub fn list(&self) -> &str {
+        match self {
+            ListAccess::Append { list, .. } | ListAccess::Read { list, .. } => list,
+        }
+    }
+}
+
+impl fmt::Display for ListAccess {
+    /// The access in words. Of a long list, only the end is shown.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SHOWN_MAX: usize = 3;
+        match self {
+            ListAccess::Append { list, element } => write!(f, "append {element} to {list}"),
+            ListAccess::Read { list, elements: None } => write!(f, "read {list}"),
+            ListAccess::Read { list, elements: Some(elements) } => {
+                let omitted = elements.len().saturating_sub(SHOWN_MAX);
+                let shown: Vec<String> = elements[omitted..].iter().map(u64::to_string).collect();
+                write!(f, "read {list} = [{}{}]", if omitted > 0 { "… " } else { "" }, shown.join(" "))
+            }
+        }
     }
 }
 

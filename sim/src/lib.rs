@@ -103,7 +103,7 @@ pub use fault::{
     Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,
     is_role,
 };
-pub use history::{Action, Answer, FinalData, History, OpId, Operation, Outcome};
+pub use history::{Action, Answer, FinalData, History, ListAccess, OpId, Operation, Outcome};
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};

@@ -17,6 +17,7 @@ mod pubsub;
 mod rate_limits;
 mod sessions;
 mod stale_reads;
+mod transactions;
 mod withdrawn_reads;
 
 pub use crate::history::{LockHold, ReceivedMessage, Subscription};
@@ -38,6 +39,9 @@ pub use pubsub::{DELIVERY_TIME_MAX, PubSubReport, check_pubsub};
 pub use rate_limits::{RateLimitReport, check_rate_limits};
 pub use sessions::{SessionViolations, check_sessions};
 pub use stale_reads::{StaleReads, stale_reads};
+pub use transactions::{
+    AnomalyKind, TransactionAnomaly, TransactionOrder, TransactionReport, check_transactions,
+};
 pub use withdrawn_reads::withdrawn_reads;
 
 #[cfg(test)]

@@ -383,7 +383,7 @@
     text(pen, "lag behind", 4, 26, ink.ink); text(pen, "the primary", 4, 42, ink.ink);
     let peak = 1000;
     for (const name of names) for (const [at, , behind] of run.lag[name]) if (at >= view.from && at <= view.to) peak = Math.max(peak, behind);
-    text(pen, "at most " + length(peak), GUTTER + 4, 14, ink.soft);
+    text(pen, (run.lag_is_sampled ? "lower bounds from samples, up to " : "at most ") + length(peak), GUTTER + 4, 14, ink.soft);
     pen.save(); pen.beginPath(); pen.rect(GUTTER, 0, width - GUTTER, tall); pen.clip();
     names.forEach((name, n) => {
       pen.strokeStyle = ink[LINES[n % LINES.length]]; pen.lineWidth = 1.8; pen.beginPath();
@@ -689,6 +689,19 @@
       }
       el("failures").append(card);
     }
+    (run.transactions?.examples ?? []).forEach((example, position) => {
+      const card = make("details", undefined, "card finding anomaly"), rows = make("tbody"), table = make("table"), reasons = make("ol");
+      for (const transaction of example.transactions) {
+        const row = make("tr"), link = make("td", undefined, "who"), button = make("button", "#" + transaction.operation);
+        button.type = "button"; button.addEventListener("click", () => choose(transaction.operation - 1, true)); link.append(button);
+        row.append(link, make("td", transaction.seconds.toFixed(3) + " s", "time"), make("td", `${transaction.client} at ${transaction.node}`, "who"), make("td", transaction.text, "what"));
+        rows.append(row);
+      }
+      const scroller = make("div", undefined, "scroll tall");
+      table.append(rows); scroller.append(table); reasons.append(...example.reasons.map((reason) => make("li", reason)));
+      card.append(make("summary", example.title), scroller, reasons); card.open = position === 0;
+      el("transactions").append(card);
+    });
     const KEY = [...run.measures.filter((measure) => measure.harm).map((measure) => measure.name),
       "acknowledged-writes", "acquired-locks", "admitted-requests", "lost-window", "stalest-read", "longest-outage", "failover", "recovery", "peak-lag", "full-resyncs"];
     for (const name of KEY) {

@@ -16,11 +16,11 @@ use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{WorkKind, WorkSpec, Workload, WriteConfirmation};
-use super::{merging, mixed_commands, user};
+use super::{list_append, merging, mixed_commands, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
-use crate::history::{Action, Answer, History, LIMIT_MARK, OpId, Outcome};
+use crate::history::{Action, Answer, History, LIMIT_MARK, ListAccess, OpId, Outcome};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
 use crate::testbed::{Testbed, TestbedHost};
@@ -46,6 +46,8 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     keys: Keys,
     /// For the workload `queries`: what the client has written.
     queries: Option<Queries>,
+    /// For the workload `list-append`: the commands of the current transaction.
+    transaction: Vec<ListAccess>,
     /// The receipt of the last claim, and the number of its connection.
     claimed: Option<(Vec<u8>, u64)>,
 }
@@ -92,6 +94,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 .then(|| ItemClient::new(host, &write_to, workload)),
             keys: Keys::new(workload),
             queries: (workload.kind == WorkKind::Queries).then(|| Queries::new(host.name())),
+            transaction: Vec::new(),
             claimed: None,
             host: host.clone(),
         }
@@ -248,8 +251,18 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(node) = self.client(action).redirected_to() {
             self.history.set_node(id, &node);
         }
+        if self.workload.kind == WorkKind::ListAppend && matches!(outcome, Outcome::Done(_)) {
+            self.record_transaction(id);
+        }
         self.complete(id, &outcome);
         (id, outcome)
+    }
+
+    fn record_transaction(&self, id: OpId) {
+        for access in &self.transaction {
+            self.host.world().trace(&self.name, format_args!("op {} {access}", id.0));
+        }
+        self.history.record_transaction(id, self.transaction.clone());
     }
 
     fn complete(&self, id: OpId, outcome: &Outcome) {
@@ -260,6 +273,12 @@ impl<H: TestbedHost> WorkloadClient<H> {
     fn requests(&mut self, action: Action, key: &str, id: OpId) -> Vec<Vec<Vec<u8>>> {
         if let Some(queries) = &self.queries {
             return vec![queries.request(key, id)];
+        }
+        if self.workload.kind == WorkKind::ListAppend {
+            let earlier = self.history.count_transaction(key);
+            self.transaction = list_append::draw(&mut self.rng, action, key, id, earlier);
+            self.record_transaction(id);
+            return list_append::requests(&self.transaction, &self.workload, &mut self.letters);
         }
         let value = match (&self.claimed, action) {
             (Some((receipt, _)), Action::Confirm) => receipt.clone(),
@@ -311,6 +330,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
             requests.iter().map(|request| request.iter().map(Vec::as_slice).collect()).collect();
         let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
         let replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
+        if kind == WorkKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
+            return AttemptResult::Completed(Outcome::Unknown("the commands ran without MULTI".to_owned()));
+        }
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
         if let (Some(queries), Ok(reply)) = (&self.queries, &reply)
             && let Some(outcome) = queries.interpret(reply)
@@ -341,7 +363,11 @@ impl<H: TestbedHost> WorkloadClient<H> {
                     let given = taken_element(kind, action, &reply).ok().flatten();
                     self.claimed = given.map(|given| given.receipt).zip(client.connection_number());
                 }
-                match interpret(kind, action, &reply) {
+                let outcome = match kind {
+                    WorkKind::ListAppend => list_append::interpret(&mut self.transaction, &reply),
+                    _ => interpret(kind, action, &reply),
+                };
+                match outcome {
                     Outcome::Done(answer) if action != Action::Read => {
                         self.wait_for_replicas(action, answer).await
                     }

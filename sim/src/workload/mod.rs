@@ -8,6 +8,7 @@
 mod client;
 mod items;
 mod keys;
+mod list_append;
 mod merging;
 mod mixed_commands;
 mod queries;
@@ -197,6 +198,8 @@ pub enum WorkKind {
     Sessions,
     /// FT.SEARCH, FT.AGGREGATE and TS.MRANGE over what the client has written.
     Queries,
+    /// MULTI and EXEC with appends to lists and reads of them.
+    ListAppend,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -355,6 +358,11 @@ impl WorkSpec {
         if self.kind == WorkKind::Queries && (has_options || self.keys > 10_000) {
             return Err("queries has at most 10000 keys, and no retries, database or wait".to_owned());
         }
+        if self.kind == WorkKind::ListAppend && self.retries > 0 {
+            return Err(
+                "list-append needs unique elements, which a retry would repeat; retries must be 0".to_owned()
+            );
+        }
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
@@ -369,6 +377,7 @@ impl WorkKind {
         WorkKind::Counters,
         WorkKind::Transactions,
         WorkKind::Scripts,
+        WorkKind::ListAppend,
         WorkKind::Appends,
         WorkKind::Lists,
         WorkKind::Sets,
@@ -402,6 +411,10 @@ impl WorkKind {
                 ("transactions", "MULTI and EXEC increment or read two counters together: atomicity")
             }
             WorkKind::Scripts => ("scripts", "a script increments or reads two counters together: atomicity"),
+            WorkKind::ListAppend => (
+                "list-append",
+                "MULTI and EXEC append to and read the lists of a hash tag: dependency cycles, strict serializability",
+            ),
             WorkKind::Appends => {
                 ("appends", "APPEND to a string of each client: lost, repeated and resurrected writes")
             }
@@ -507,6 +520,7 @@ impl WorkKind {
             WorkKind::Queues | WorkKind::ReliableQueues => Action::Put,
             _ if reads => Action::Read,
             WorkKind::Registers => Action::Write,
+            WorkKind::ListAppend => Action::Change,
             WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
                 Action::Increment
             }
@@ -550,6 +564,7 @@ impl WorkKind {
             WorkKind::Caches => "cache",
             WorkKind::Sessions => "session",
             WorkKind::Queries => "query",
+            WorkKind::ListAppend => "txn",
         }
     }
 }

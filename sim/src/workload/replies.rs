@@ -67,8 +67,11 @@ pub(super) fn taken_element(
     match (kind, action, reply) {
         (_, _, Value::Null) => Ok(None),
         (WorkKind::Streams, _, Value::Array(parts)) => match &parts[..] {
-            // XAUTOCLAIM: the next start ID, the entries, the deleted IDs.
-            [Value::Bulk(_), Value::Array(entries), Value::Array(_)] => first_entry(entries).ok_or_else(odd),
+            // XAUTOCLAIM: the next start ID, the entries, and since Redis 7.0 the deleted IDs.
+            [Value::Bulk(_), Value::Array(entries)]
+            | [Value::Bulk(_), Value::Array(entries), Value::Array(_)] => {
+                first_entry(entries).ok_or_else(odd)
+            }
             // XREADGROUP: each stream with its entries.
             [Value::Array(stream)] => match &stream[..] {
                 [_, Value::Array(entries)] => first_entry(entries).ok_or_else(odd),

@@ -7,3 +7,4 @@ mod faults;
 mod machines;
 mod network;
 mod old_names;
+mod transactions;

@@ -33,6 +33,10 @@ pub fn linearizable_keys(history: &[Operation]) -> BTreeMap<String, Linearizabil
     let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
     let judged = [Action::Read, Action::Write, Action::Increment];
     for operation in history.iter().filter(|operation| judged.contains(&operation.action)) {
+        // A read-only transaction of lists has no value that this checker could judge.
+        if operation.action == Action::Read && operation.outcome == Outcome::Done(Answer::Acknowledged) {
+            continue;
+        }
         let operations = keys.entry(&operation.key).or_default();
         operations.push(operation.clone());
         // Each attempt of an operation may have been applied, at any later time.
