@@ -1,7 +1,6 @@
 //! A real server, such as redis-server, as a node or a sentinel of a simulated world.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::process::ExitStatusExt;
 use std::rc::Rc;
@@ -9,14 +8,16 @@ use std::rc::Rc;
 use squall_clock::{Mono, Nanos};
 use squall_guest::{Command, Surroundings, Tap};
 use squall_net::{Address, Host};
-use squall_sim::{ConnectionId, Process, Program, SimHost, Testbed};
+use squall_sim::{Client, ConnectionId, Process, Program, SimHost, Testbed};
 
 use super::{Guests, cannot_run};
 use crate::format::file::{NodeSpec, Scenario};
 use crate::format::programs::stuck_after;
 use crate::format::sentinel_group::SentinelGroup;
 use crate::nodes::binary::ServerProgram;
-use crate::nodes::node_client::{NodeClient, TIMEOUT};
+use crate::nodes::exits::{LastLines, ServerExits};
+use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, TIMEOUT};
+use crate::nodes::offset_probe::OffsetProbe;
 use crate::nodes::poller::poll_state;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::run::bootstrap::{NodesConfFormat, first_files};
@@ -25,7 +26,6 @@ use crate::run::processes::restart_after_exit;
 /// Each request to a guest costs as much as hundreds of simulated events.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(250);
 const PANIC_STATUS: i32 = 101;
-const LAST_LINES: usize = 3;
 /// A server that exits before this time has not accepted its configuration.
 const STARTED_BY: Mono = Mono(Nanos::from_millis(500).0);
 
@@ -33,7 +33,9 @@ const STARTED_BY: Mono = Mono(Nanos::from_millis(500).0);
 struct ServerProcess {
     guests: Guests,
     host: SimHost,
-    last_lines: RefCell<VecDeque<String>>,
+    last_lines: LastLines,
+    /// Only a node that can have a replica or a primary has one.
+    probe: Option<OffsetProbe>,
 }
 
 impl Guests {
@@ -51,7 +53,7 @@ impl Guests {
             // Other servers do not know the settings that make Squall behave like them.
             let compatible = guests.0.scenario.compatible.filter(|_| server.is_squall);
             let text = Scenario { compatible, ..guests.0.scenario.clone() }.config_text(&configured);
-            let mut files = vec![("server.conf", text.into_bytes())];
+            let mut files = vec![("server.conf", server.fit_config(text).into_bytes())];
             if host.world().start_count(host.machine()) == 1 {
                 let (scenario, format) = (&guests.0.scenario, NodesConfFormat::Plain);
                 files.extend(first_files(host.world(), scenario, &spec, &samples.roles, format));
@@ -65,16 +67,28 @@ impl Guests {
                 };
                 let _registration =
                     poll_state(&host, &guests.0.scenario, here.clone(), &samples.roles, POLL_INTERVAL);
+                let probe = (guests.0.scenario.nodes.len() > 1).then(OffsetProbe::default);
+                if let Some(probe) = probe.clone() {
+                    let client = Client::logged_in(&host, vec![here.clone()], READ_TIMEOUT);
+                    host.spawn(probe.run(host.clone(), client, samples.offsets.clone()));
+                }
+                let exits = samples.exits.clone();
                 let inspector = NodeClient::local(&host, &guests.0.scenario, here, TIMEOUT);
                 host.spawn(sample_periodically(host.clone(), inspector, samples));
-                guests.serve(host, server, command).await;
+                guests.serve(host, server, command, probe, exits).await;
             }) as Process
         }))
     }
 
     /// The same for a sentinel. A restart finds the file that it has written.
-    pub(crate) fn sentinel_program(&self, group: &SentinelGroup, name: &str) -> Option<Program> {
+    pub(crate) fn sentinel_program(
+        &self,
+        group: &SentinelGroup,
+        name: &str,
+        samples: &Samples,
+    ) -> Option<Program> {
         self.0.installed.on(name)?;
+        let exits = samples.exits.clone();
         let (guests, group, written_to) = (self.clone(), group.clone(), Cell::new(None));
         Some(Rc::new(move |host: SimHost| {
             let server = guests.server_to_start(&host.name());
@@ -87,7 +101,7 @@ impl Guests {
             let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
             let command =
                 guests.server_command(&server, &["./sentinel.conf", "--sentinel"], Vec::from_iter(file));
-            Box::pin(guests.clone().serve(host, server, command)) as Process
+            Box::pin(guests.clone().serve(host, server, command, None, exits.clone())) as Process
         }))
     }
 
@@ -122,23 +136,43 @@ impl Guests {
         }
     }
 
-    async fn serve(self, host: SimHost, server: ServerProgram, command: Command) {
+    async fn serve(
+        self,
+        host: SimHost,
+        server: ServerProgram,
+        command: Command,
+        probe: Option<OffsetProbe>,
+        exits: ServerExits,
+    ) {
         let who = format!("{} on {}", server.name, host.name());
         let process = Rc::new(ServerProcess {
             guests: self.clone(),
             host: host.clone(),
-            last_lines: RefCell::default(),
+            last_lines: LastLines::default(),
+            probe,
         });
+        exits.note_start(&host);
         let status = self.run(&host, &who, &command, process.clone()).await;
         if status.signal().is_some() || server.is_squall && status.code() == Some(PANIC_STATUS) {
             self.0.record.borrow_mut().crashes.push(format!("{who} crashed ({status})"));
         } else if !status.success() && host.now().mono < STARTED_BY {
-            let said = Vec::from(process.last_lines.take()).join(" ");
+            let said = process.last_lines.text();
             return self.halt(cannot_run(format!("{who} does not start: {said}")));
+        }
+        if !status.success() {
+            exits.note_failure(&host, &who, &status.to_string(), &process.last_lines);
         }
         if !status.success() || self.0.installed.on(&host.name()) != Some(server) {
             restart_after_exit(&host);
         }
+    }
+}
+
+impl ServerProcess {
+    /// The tap for a connection with `peer`. Those over loopback are the testbed's own, and only read.
+    fn tap(&self, peer: SocketAddrV4) -> Option<Box<dyn Tap>> {
+        let probe = self.probe.clone().filter(|_| !peer.ip().is_loopback())?;
+        Some(Box::new(probe))
     }
 }
 
@@ -154,11 +188,7 @@ impl Surroundings for ServerProcess {
             (Some(role), [.., "#", text]) => world.annotate(&name, format_args!("log {role} Warning {text}")),
             _ => world.trace(&name, format_args!("log {line}")),
         }
-        let mut last = self.last_lines.borrow_mut();
-        last.push_back(line.to_owned());
-        if last.len() > LAST_LINES {
-            last.pop_front();
-        }
+        self.last_lines.push(line);
     }
 
     fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
@@ -174,7 +204,16 @@ impl Surroundings for ServerProcess {
         Some(to)
     }
 
-    fn connected(&self, _: SocketAddrV4, _: SocketAddrV4, _: Option<ConnectionId>) -> Option<Box<dyn Tap>> {
-        None
+    fn connected(
+        &self,
+        _: SocketAddrV4,
+        peer: SocketAddrV4,
+        _: Option<ConnectionId>,
+    ) -> Option<Box<dyn Tap>> {
+        self.tap(peer)
+    }
+
+    fn accepted(&self, peer: SocketAddrV4) -> Option<Box<dyn Tap>> {
+        self.tap(peer)
     }
 }

@@ -8,9 +8,9 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
     LockOverlap, LostWrites, MemoryReport, OffsetSample, PubSubReport, RateLimitReport, SessionViolations,
-    StaleReads, check_atomicity, check_deliveries, check_fencing, check_memory, check_pubsub,
-    check_rate_limits, check_sessions, find_divergences, impossible_offsets, linearizable_keys,
-    lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
+    StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing, check_memory,
+    check_pubsub, check_rate_limits, check_sessions, check_transactions, find_divergences,
+    impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
@@ -54,7 +54,9 @@ macro_rules! results {
 results! {
     withdrawn_reads(run): Vec<OpId> = withdrawn_reads(&run.record.history);
     losses(run): LostWrites = lost_writes(&run.record.history, &run.final_data);
-    lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses());
+    lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses(), &run.transactions().lost);
+    transactions(run): TransactionReport =
+        check_transactions(&run.record.history, &run.record.transactions, &run.record.final_lists);
     fencing(run): FencingReport = check_fencing(&run.record.history);
     rate_limits(run): RateLimitReport = check_rate_limits(&run.record.history);
     reads(run): StaleReads = stale_reads(&run.record.history);
@@ -129,12 +131,24 @@ impl<'a> CheckedRun<'a> {
             .unwrap_or(0)
     }
 
-    /// Samples are too few to tell a quantile.
+    /// A figure of the lag. Samples give only bounds of it, which must not pass for a measurement.
+    pub(crate) fn exact_lag(&self, figure: impl FnOnce(&Lag) -> Amount) -> Amount {
+        if self.lag().is_sampled() { Amount::Unknown } else { figure(self.lag()) }
+    }
+
     pub(crate) fn lag_quantile(&self, q: f64) -> Amount {
-        match self.lag().peak_at_most {
-            Some(_) => Amount::Unknown,
-            None => quantile(&self.lag().of_writes, q).map_or(Amount::Never, Amount::Time),
-        }
+        self.exact_lag(|lag| quantile(&lag.of_writes, q).map_or(Amount::Never, Amount::Time))
+    }
+
+    /// The divergences of digests, and the replicas that only the comparison of their keys has told from their primary.
+    pub(crate) fn diverging_nodes(&self) -> u64 {
+        let has_other_digest = |node: &String| {
+            self.divergences()
+                .iter()
+                .any(|Divergence { one, other }| one.node == *node || other.node == *node)
+        };
+        let others = self.record.replica_differences.iter().filter(|found| !has_other_digest(&found.replica));
+        (self.divergences().len() + others.count()) as u64
     }
 }
 

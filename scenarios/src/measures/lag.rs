@@ -2,7 +2,7 @@
 //! until the replica had applied it. A write that a replica never gets counts for the peak only, until the replica
 //! turns to another history. The PINGs of an idle primary are no writes.
 //!
-//! Where only samples exist, all figures are lower bounds, and the peak has an upper bound as well.
+//! Outside the simulator only samples exist. There all figures are lower bounds, and the peak has an upper bound as well.
 
 use std::collections::BTreeMap;
 
@@ -72,6 +72,11 @@ impl Lag {
         lag.of_writes.sort_unstable();
         lag.peak_at_most = lag.peak_at_most.map(|bound| bound.max(lag.peak));
         lag
+    }
+
+    /// Whether only samples exist, so that the figures are bounds.
+    pub fn is_sampled(&self) -> bool {
+        self.peak_at_most.is_some()
     }
 
     /// A replica has moved on from an offset of the track `before`.

@@ -23,12 +23,19 @@ pub(crate) struct Losses {
 }
 
 impl Losses {
-    pub(crate) fn of(record: &RunRecord, data: &FinalData, checked: &LostWrites) -> Losses {
+    /// `transactions` are those of `list-append` that have lost an append.
+    pub(crate) fn of(
+        record: &RunRecord,
+        data: &FinalData,
+        checked: &LostWrites,
+        transactions: &[OpId],
+    ) -> Losses {
         // Sites count at once, so equal replies say nothing there.
         let has_sites = record.samples.iter().any(|sample| sample.state.site.is_some());
         let mut lost = if has_sites { Vec::new() } else { lost_increments(record, data) };
-        let count = checked.lost.len() as u64 + checked.increments_lost.max(lost.len() as u64);
-        lost.extend(checked.lost.iter().filter_map(|id| record.operation(*id)));
+        let count =
+            (checked.lost.len() + transactions.len()) as u64 + checked.increments_lost.max(lost.len() as u64);
+        lost.extend(checked.lost.iter().chain(transactions).filter_map(|id| record.operation(*id)));
         lost.sort_by_key(|write| (write.completed, write.id));
         let window =
             lost.first().zip(lost.last()).and_then(|(first, last)| first.completed.zip(last.completed));

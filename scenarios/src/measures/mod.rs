@@ -17,7 +17,7 @@ pub(crate) mod subject;
 mod values;
 
 use squall_clock::Nanos;
-use squall_sim::checkers::Linearizability;
+use squall_sim::checkers::{Linearizability, TransactionAnomaly};
 use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
 
 use self::amount::Amount;
@@ -158,6 +158,25 @@ pub const MEASURES: &[Measure] = &[
     .formerly("torn-transactions")
     .must_be_zero("transactions or scripts were seen half applied")
     .of(Subject::PAIRS),
+    measure(
+        "dependency-cycles",
+        "groups of transactions that depend on each other in a circle, so that no serial order explains them",
+        |run| count(run.transactions().cycles.len() as u64),
+    )
+    .with_proof(|run| transactions_of(&run.transactions().cycles))
+    .of(Subject::LIST_TRANSACTIONS)
+    .harm("dependency cycles")
+    .finding(),
+    measure(
+        "transaction-anomalies",
+        "aborted, intermediate, inconsistent and incompatible reads of lists, and doubled or lost appends",
+        |run| count(run.transactions().anomalies.len() as u64),
+    )
+    .with_proof(|run| transactions_of(&run.transactions().anomalies))
+    .of(Subject::LIST_TRANSACTIONS)
+    .at_the_end()
+    .harm("violations of isolation or durability")
+    .finding(),
     measure("acknowledged-jobs", "elements that queues and streams accepted", |run| {
         run.operations(|operation| is_job(operation) && operation.is_acknowledged())
     })
@@ -376,12 +395,12 @@ pub const MEASURES: &[Measure] = &[
     .in_time(),
     measure("lag-p99", "the 99th percentile of that time", |run| run.lag_quantile(0.99)).in_time(),
     measure("peak-lag", "the longest time that a replica lacked a write of its primary", |run| {
-        Amount::Time(run.lag().peak)
+        run.exact_lag(|lag| Amount::Time(lag.peak))
     })
     .in_time()
     .counted("PINGs of an idle primary do not count"),
     measure("peak-lag-bytes", "the most bytes that a replica was behind its primary", |run| {
-        Amount::Bytes(run.lag().peak_bytes)
+        run.exact_lag(|lag| Amount::Bytes(lag.peak_bytes))
     })
     .in_bytes(),
     measure("latency-p50-before", "the median latency of operations before the first fault", |run| {
@@ -414,19 +433,21 @@ pub const MEASURES: &[Measure] = &[
     measure("impossible-offsets", "offsets that decreased, or replicas ahead of their primary", |run| {
         count(run.impossible_offsets().len() as u64)
     }),
-    measure("peak-dataset", "the maximum memory of a node's dataset", |run| {
+    measure("peak-dataset", "the most memory of a node's dataset in any sample", |run| {
         Amount::Bytes(run.memory().peak_dataset)
     })
     .in_bytes(),
-    measure("peak-backlog", "the maximum length of a node's replication backlog", |run| {
+    measure("peak-backlog", "the longest replication backlog in any sample", |run| {
         Amount::Bytes(run.memory().peak_backlog)
     })
     .in_bytes(),
-    measure("peak-buffers", "the maximum memory of a node's buffers for replicas and clients", |run| {
-        Amount::Bytes(run.memory().peak_buffers)
-    })
+    measure(
+        "peak-buffers",
+        "the most memory of a node's buffers for replicas and clients in any sample",
+        |run| Amount::Bytes(run.memory().peak_buffers),
+    )
     .in_bytes(),
-    measure("peak-bus-link", "the maximum output buffer of a cluster bus link", |run| {
+    measure("peak-bus-link", "the largest output buffer of a cluster bus link in any sample", |run| {
         Amount::Bytes(run.memory().peak_bus_link)
     })
     .in_bytes()
@@ -536,7 +557,7 @@ pub const MEASURES: &[Measure] = &[
     )
     .of(Subject::Sites)
     .in_time(),
-    measure("site-log", "the largest log that a node kept for other sites", |run| {
+    measure("site-log", "the largest log that a node kept for other sites in any sample", |run| {
         Amount::Bytes(run.most_of_sites(|site| site.log_bytes))
     })
     .of(Subject::Sites)
@@ -544,7 +565,7 @@ pub const MEASURES: &[Measure] = &[
     measure(
         "diverging-nodes",
         "pairs of nodes with different data at one offset of one replication ID",
-        |run| count(run.divergences().len() as u64),
+        |run| count(run.diverging_nodes()),
     ),
 ];
 
@@ -566,6 +587,10 @@ pub(crate) fn current_name(name: &str) -> &str {
 
 pub(crate) fn measure_by_name(name: &str) -> Option<&'static Measure> {
     MEASURES.iter().find(|measure| measure.name == name)
+}
+
+fn transactions_of(anomalies: &[TransactionAnomaly]) -> Vec<OpId> {
+    anomalies.iter().flat_map(|anomaly| anomaly.transactions.clone()).collect()
 }
 
 fn is_job(operation: &Operation) -> bool {

@@ -29,12 +29,14 @@ fn counts(kind: WorkKind) -> bool {
 
 impl Subject {
     pub(crate) const CLIENTS: Subject = Subject::Work(|_| true);
-    pub(crate) const KEPT_WRITES: Subject =
-        Subject::Work(|kind| kind.is_append_only() || counts(kind) || kind == Streams);
+    pub(crate) const KEPT_WRITES: Subject = Subject::Work(|kind| {
+        kind.is_append_only() || counts(kind) || matches!(kind, Streams | WorkKind::ListAppend)
+    });
     pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
     pub(crate) const PAIRS: Subject = Subject::Work(|kind| matches!(kind, Transactions | Scripts));
+    pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkKind::ListAppend);
     pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));

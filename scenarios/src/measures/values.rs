@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
-use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
+use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads, TransactionReport};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::definition::machines_called;
@@ -29,6 +29,8 @@ pub struct Measures {
     pub(crate) lost_between: Option<(Nanos, Nanos)>,
     pub(crate) outage: Option<Outage>,
     pub(crate) lag: Lag,
+    /// `None` unless a measure has needed the checker of transactions.
+    pub(crate) transactions: Option<TransactionReport>,
     /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
     pub(crate) reads_after_writes: Vec<(Nanos, bool)>,
     pub(crate) divergences: Vec<Divergence>,
@@ -84,6 +86,7 @@ impl Measures {
                 .get()
                 .map_or(Vec::new(), |reads| reads_after_writes(record, reads)),
             outage: run.results.outage.into_inner().flatten(),
+            transactions: run.results.transactions.into_inner(),
             lag: run.results.lag.into_inner().unwrap_or_default(),
         }
     }

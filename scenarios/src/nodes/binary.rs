@@ -18,6 +18,10 @@ pub struct ServerProgram {
     pub is_squall: bool,
 }
 
+/// The settings that the testbed writes, and that Redis has only since 7.0. Earlier releases behave as the testbed asks
+/// without them: they allow DEBUG, and connect from the first address of `bind`.
+const SETTINGS_SINCE_REDIS_7: [&str; 2] = ["enable-debug-command", "bind-source-addr"];
+
 /// The real server that each simulated machine runs at its next start.
 #[derive(Clone, Default)]
 pub(crate) struct InstalledServers(Rc<RefCell<BTreeMap<String, ServerProgram>>>);
@@ -25,6 +29,10 @@ pub(crate) struct InstalledServers(Rc<RefCell<BTreeMap<String, ServerProgram>>>)
 impl InstalledServers {
     pub(crate) fn on(&self, machine: &str) -> Option<ServerProgram> {
         self.0.borrow().get(machine).cloned()
+    }
+
+    pub(crate) fn all(&self) -> Vec<ServerProgram> {
+        self.0.borrow().values().cloned().collect()
     }
 
     pub(crate) fn install(&self, machine: &str, server: ServerProgram) {
@@ -39,6 +47,29 @@ impl ServerProgram {
         static FOUND: Mutex<BTreeMap<String, Result<ServerProgram, String>>> = Mutex::new(BTreeMap::new());
         let mut found = FOUND.lock().unwrap_or_else(PoisonError::into_inner);
         found.entry(given.to_owned()).or_insert_with(|| ServerProgram::look_for(given)).clone()
+    }
+
+    /// Whether the program reports a version of Redis before 7.0.
+    pub(crate) fn is_before_redis_7(&self) -> bool {
+        let major = self
+            .name
+            .rsplit_once(' ')
+            .and_then(|(_, version)| version.split('.').next()?.parse::<u32>().ok());
+        !self.is_squall && major.is_some_and(|major| major < 7)
+    }
+
+    /// A configuration file without the settings of the testbed that this program is too old for.
+    pub(crate) fn fit_config(&self, text: String) -> String {
+        if !self.is_before_redis_7() {
+            return text;
+        }
+        // A member of a cluster does need its `cluster-port`, so there the server's refusal is the right answer.
+        let is_member = text.lines().any(|line| line == "cluster-enabled yes");
+        let is_known = |line: &&str| {
+            let name = line.split(' ').next().unwrap_or_default();
+            !SETTINGS_SINCE_REDIS_7.contains(&name) && (name != "cluster-port" || is_member)
+        };
+        text.split_inclusive('\n').filter(is_known).collect()
     }
 
     fn look_for(given: &str) -> Result<ServerProgram, String> {

@@ -12,8 +12,9 @@ use squall_sim::{
 
 use crate::excuses::{Excuse, Excuses};
 use crate::format::file::Scenario;
+use crate::nodes::contents::{Contents, ReplicaDifference};
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
-use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, query_states};
+use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, client, query_states};
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
 use crate::nodes::offset_log::PING_BYTES;
 use crate::nodes::sites::{check_at_rest, compare_clusters};
@@ -22,6 +23,9 @@ use crate::nodes::sites::{check_at_rest, compare_clusters};
 pub(crate) struct FinalState {
     pub(crate) datasets: Vec<DatasetSample>,
     pub(crate) data: FinalData,
+    /// The lists of the workload `list-append`.
+    pub(crate) lists: BTreeMap<String, Vec<u64>>,
+    pub(crate) differences: Vec<ReplicaDifference>,
     pub(crate) views: Vec<ObservedView>,
     pub(crate) stray_keys: u64,
     pub(crate) excuses: Excuses,
@@ -30,11 +34,13 @@ pub(crate) struct FinalState {
 impl FinalState {
     /// Fails if the nodes have not converged yet: they disagree, or a replica's offset differs from its primary's.
     /// With `allows_ping`, it may differ by one PING: a lasting lag can keep one in flight at every look.
+    /// With `compares_keys`, each replica is also compared with its primary key by key.
     pub(crate) async fn read(
         host: &impl TestbedHost,
         scenario: &Scenario,
         history: &History,
         allows_ping: bool,
+        compares_keys: bool,
     ) -> Result<FinalState, String> {
         let clustered = scenario.cluster.is_some() || scenario.has_cluster_sites();
         let wanted = nodes_to_agree(scenario);
@@ -59,6 +65,10 @@ impl FinalState {
         let offsets =
             datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        let mut differences = Vec::new();
+        if compares_keys && scenario.sites.is_empty() {
+            differences = compare_replicas(host, scenario, &states, &datasets).await?;
+        }
         let mut excuses = Excuses::default();
         if allows_ping {
             excuses.grant(Excuse::PingInFlight, level_offsets(&mut datasets));
@@ -98,6 +108,7 @@ impl FinalState {
             clients: BTreeMap::new(),
         };
         let data = read_final_data(&mut clients, history).await?;
+        let lists = read_final_lists(&mut clients, history).await?;
         let mut stray_keys = 0;
         for node in &mut nodes {
             let state = states.iter().find(|(name, state)| *name == node.node && state.is_primary);
@@ -111,7 +122,7 @@ impl FinalState {
         let views = states.into_iter().filter(|_| scenario.sites.is_empty()).filter_map(|(node, state)| {
             Some(ObservedView { at, node, view: ClusterView::clone(state.view.as_deref()?) })
         });
-        Ok(FinalState { datasets, data, views: views.collect(), stray_keys, excuses })
+        Ok(FinalState { datasets, data, lists, differences, views: views.collect(), stray_keys, excuses })
     }
 }
 
@@ -136,6 +147,52 @@ fn differing_caches(states: &[(String, NodeState)], datasets: &[DatasetSample]) 
     caches.filter(|(_, own)| datasets.iter().any(|other| other.digest != own.digest)).count()
 }
 
+/// The primary whose data the replica `node` has to hold.
+fn primary_of(
+    host: &impl TestbedHost,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    node: &str,
+    state: &NodeState,
+) -> Option<String> {
+    if scenario.cluster.is_some() || scenario.has_cluster_sites() || scenario.has_independent_primaries() {
+        return host.world().machine_name_at(&state.primary);
+    }
+    let mut primaries = states.iter().filter(|(_, state)| state.is_primary).map(|(name, _)| name);
+    primaries.find(|name| scenario.site_of(name) == scenario.site_of(node)).cloned()
+}
+
+/// Compares each replica with its primary key by key. `datasets` are their digests at equal offsets.
+async fn compare_replicas(
+    host: &impl TestbedHost,
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    datasets: &[DatasetSample],
+) -> Result<Vec<ReplicaDifference>, String> {
+    let dataset_of = |node: &str| datasets.iter().find(|sample| sample.node == node);
+    let mut differences = Vec::new();
+    for (replica, state) in states.iter().filter(|(_, state)| !state.is_primary) {
+        let primary = primary_of(host, scenario, states, replica, state);
+        let Some((original, copy)) = primary.as_deref().and_then(dataset_of).zip(dataset_of(replica)) else {
+            continue;
+        };
+        let read = async |node: &str| {
+            let mut client = client(host, node, READ_TIMEOUT);
+            let contents = Contents::read(node, &mut client, original.digest != copy.digest).await;
+            contents.ok_or_else(|| format!("{node} does not return its keys"))
+        };
+        let of_replica = read(replica).await?;
+        let Some(difference) = read(&original.node).await?.compare(&of_replica) else { continue };
+        // A key or a field may have expired between the two reads. The primary has then written its deletion.
+        let later = NodeClient::new(host, &original.node, false, READ_TIMEOUT).role().await;
+        if !later.is_some_and(|later| [0, PING_BYTES].contains(&later.offset.wrapping_sub(original.offset))) {
+            return Err(format!("{} still writes, and {}", original.node, difference.text));
+        }
+        differences.push(difference);
+    }
+    Ok(differences)
+}
+
 /// All nodes of one shard, or of one primary, must have the same replication ID and offset.
 fn check_in_sync(
     host: &impl TestbedHost,
@@ -144,15 +201,7 @@ fn check_in_sync(
     offsets: &BTreeMap<String, (String, u64)>,
     allows_ping: bool,
 ) -> Result<(), String> {
-    let has_several =
-        scenario.cluster.is_some() || scenario.has_cluster_sites() || scenario.has_independent_primaries();
-    let primary_of = |node: &str, state: &NodeState| match has_several {
-        true => host.world().machine_name_at(&state.primary),
-        false => states
-            .iter()
-            .find(|(name, state)| state.is_primary && scenario.site_of(name) == scenario.site_of(node))
-            .map(|(name, _)| name.clone()),
-    };
+    let primary_of = |node: &str, state: &NodeState| primary_of(host, scenario, states, node, state);
     let is_in_sync = |(name, state): &(String, NodeState)| {
         let agrees = |primary: String| match (offsets.get(&primary), offsets.get(name)) {
             (Some(one), Some(other)) if allows_ping && one.1.abs_diff(other.1) == PING_BYTES => {
@@ -253,6 +302,25 @@ async fn read_final_data<H: TestbedHost>(
         data.undelivered.insert(key.to_owned(), waiting);
     }
     Ok(data)
+}
+
+/// Reads every list that a transaction has used.
+async fn read_final_lists<H: TestbedHost>(
+    clients: &mut DatabaseClients<H>,
+    history: &History,
+) -> Result<BTreeMap<String, Vec<u64>>, String> {
+    // The key of the operation tells which primary has its lists.
+    let mut keys_by_list = BTreeMap::new();
+    for (id, accesses) in history.transactions() {
+        let key = history.inspect(|operations| operations[id.0 as usize - 1].key.clone());
+        keys_by_list.extend(accesses.iter().map(|access| (access.list().to_owned(), key.clone())));
+    }
+    let mut lists = BTreeMap::new();
+    for (list, key) in keys_by_list {
+        let elements = read_elements(clients.of(&key), &[b"LRANGE", list.as_bytes(), b"0", b"-1"]).await?;
+        lists.insert(list, elements);
+    }
+    Ok(lists)
 }
 
 /// The clients that claimed elements from a queue, as each has a list of its own for them.

@@ -1,14 +1,17 @@
 //! What the testbed knows of the nodes: their state, roles and offsets, and whether they agree.
 
 pub mod binary;
+pub(crate) mod contents;
 pub mod convergence;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
+pub(crate) mod exits;
 pub(crate) mod final_state;
 pub mod invariants;
 pub mod node_client;
 pub mod node_state;
 pub mod offset_log;
+pub(crate) mod offset_probe;
 pub(crate) mod poller;
 pub(crate) mod recovery_watch;
 pub mod roles;

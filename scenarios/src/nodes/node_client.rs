@@ -141,6 +141,10 @@ impl<H: Host> NodeInspector for NodeClient<H> {
                 "used_memory_dataset" => sample.dataset = number(),
                 "maxmemory" => sample.dataset_max = number(),
                 "mem_total_replication_buffers" => sample.stream = number(),
+                // Redis 6.2 has a buffer for each replica, and only this field.
+                "mem_clients_slaves" if !text.contains("mem_total_replication_buffers") => {
+                    sample.stream = number()
+                }
                 "mem_clients_normal" => sample.clients = number(),
                 "mem_cluster_links" => links_wait = number() > 0,
                 _ => {}

@@ -11,6 +11,7 @@ use squall_sim::{Testbed, TestbedHost};
 
 use crate::format::file::Observe;
 use crate::nodes::dataset_log::DatasetLog;
+use crate::nodes::exits::ServerExits;
 use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
@@ -40,11 +41,12 @@ pub struct Samples {
     digest_interval: Nanos,
     /// The roles of a cluster's nodes.
     pub roles: RoleDirectory,
-    /// Set if simulated nodes are to be observed after every turn.
+    /// Set if the exact times of replication offsets are wanted.
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
     pub(crate) datasets: DatasetLog,
     pub(crate) invariants: Rc<InvariantLog>,
+    pub(crate) exits: ServerExits,
     /// Set if the scenario has backups.
     pub(crate) held_states: Option<StateHistory>,
 }
@@ -62,6 +64,7 @@ impl Samples {
             shards: ShardLog::default(),
             datasets: DatasetLog::default(),
             invariants: Rc::default(),
+            exits: ServerExits::default(),
             held_states: None,
         }
     }

@@ -41,9 +41,21 @@ const LINES: &[Line] = &[
     Line { name: "unknown outcomes", unit: "", of: |report| amount(report, "unknown-operations") },
     Line { name: "stale reads", unit: "%", of: stale_share },
     Line { name: "stalest read", unit: "s", of: |report| amount(report, "stalest-read") },
-    Line { name: "mean lag", unit: "ms", of: mean_lag },
+    Line {
+        name: "mean lag",
+        unit: "ms",
+        of: |report| mean_lag(report).filter(|_| !report.measures.lag.is_sampled()),
+    },
+    Line {
+        name: "mean lag at least",
+        unit: "ms",
+        of: |report| mean_lag(report).filter(|_| report.measures.lag.is_sampled()),
+    },
     Line { name: "peak lag", unit: "s", of: |report| amount(report, "peak-lag") },
+    Line { name: "peak lag at least", unit: "s", of: |report| Some(peak_lag_bounds(report)?[0]) },
+    Line { name: "peak lag at most", unit: "s", of: |report| Some(peak_lag_bounds(report)?[1]) },
     Line { name: "peak lag", unit: "kb", of: |report| Some(amount(report, "peak-lag-bytes")? / 1024.0) },
+    Line { name: "peak lag at least", unit: "kb", of: sampled_peak_lag_kb },
     Line { name: "full resyncs", unit: "", of: |report| amount(report, "full-resyncs") },
     Line { name: "partial resyncs", unit: "", of: |report| amount(report, "partial-resyncs") },
     Line { name: "refused resyncs", unit: "", of: |report| amount(report, "refused-partial-resyncs") },
@@ -167,6 +179,16 @@ fn amount(report: &Report, measure: &str) -> Option<f64> {
 fn stale_share(report: &Report) -> Option<f64> {
     let reads = amount(report, "reads").filter(|reads| *reads > 0.0)?;
     Some(amount(report, "stale-reads")? * 100.0 / reads)
+}
+
+/// The bounds of the peak in seconds, where only samples exist.
+fn peak_lag_bounds(report: &Report) -> Option<[f64; 2]> {
+    let lag = &report.measures.lag;
+    Some([lag.peak, lag.peak_at_most?].map(|time| time.0 as f64 / 1e9))
+}
+
+fn sampled_peak_lag_kb(report: &Report) -> Option<f64> {
+    report.measures.lag.is_sampled().then(|| report.measures.lag.peak_bytes as f64 / 1024.0)
 }
 
 /// The mean over all replicas and samples.

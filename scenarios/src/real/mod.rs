@@ -35,7 +35,7 @@ use crate::nodes::node_client::{NodeClient, TIMEOUT};
 use crate::nodes::poller::poll_state;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::report::html_report::page_data;
-use crate::report::{Detail, Report};
+use crate::report::{Detail, Report, jepsen};
 use crate::run::bootstrap::{NodesConfFormat, first_files};
 use crate::run::processes::ReachedProbes;
 use crate::run::program::Guest;
@@ -59,6 +59,8 @@ pub struct RealOptions<'a> {
     pub server: &'a ServerProgram,
     /// Whether to collect the data of the HTML report.
     pub html_report: bool,
+    /// Whether to export the history in Jepsen's format.
+    pub history: bool,
     /// Receives the time of the run, in nanoseconds.
     pub progress: Option<Arc<AtomicU64>>,
     /// Programs of the user's beside the scenario's clients.
@@ -128,6 +130,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     report.compatible = report.compatible.filter(|_| options.server.is_squall);
     report.server = Some(options.server.clone());
     report.page_data = options.html_report.then(|| page_data(scenario, &run, &report));
+    report.history = options.history.then(|| jepsen::history(scenario, &run.outcome));
     Ok(report)
 }
 
@@ -141,6 +144,7 @@ async fn run(
     let shared = (scenario.clone(), samples.clone());
     let program = move |spec: &NodeSpec| server(&shared.0, spec, &shared.1);
     let mut runner = Runner::prepare(world.clone(), scenario, &samples, &reached, program);
+    runner.real_servers = vec![world.server().clone()];
     runner.start_sentinels(|group, _| sentinel(scenario, group));
     let services = match guests.is_empty() {
         true => Ok(RealServices::default()),
@@ -195,6 +199,7 @@ fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<Re
             // All machines have an address by now.
             let primary = spec.replica_of.as_ref().map(|primary| world.address_of(primary));
             let text = server::config_text(&scenario, &spec, &address, primary.as_ref(), &directory);
+            let text = world.server().fit_config(text);
             let mut files = first_files(&world, &scenario, &spec, &samples.roles, NodesConfFormat::Plain);
             if world.start_count(id) > 1 {
                 files.clear();
@@ -224,7 +229,7 @@ fn sentinel(scenario: &Scenario, group: &SentinelGroup) -> Program<RealMachine> 
             let (address, directory) = (world.server_address(id), world.directory(id));
             let text =
                 server::sentinel_text(&group, &address, &world.address_of(&primary), &directory) + &more;
-            if let Err(error) = process::write_sentinel_file(&directory, &text) {
+            if let Err(error) = process::write_sentinel_file(&directory, &world.server().fit_config(text)) {
                 return world.record_failure(format!("{}: {error}", directory.display()));
             }
             world.run_server(id).await;

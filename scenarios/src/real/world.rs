@@ -281,6 +281,11 @@ impl RealWorld {
         }
     }
 
+    /// The program that all servers run.
+    pub(super) fn server(&self) -> &ServerProgram {
+        &self.0.server
+    }
+
     /// Records a failure outside the scenario, which ends the run.
     pub(super) fn record_failure(&self, what: String) {
         self.state().failure.get_or_insert(what);

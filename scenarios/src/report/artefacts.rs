@@ -86,6 +86,11 @@ pub fn write_page(path: &Path, report: &Report, scenario: &str) -> io::Result<()
     std::fs::write(path, to_page(report, scenario).expect("the data of the page was requested"))
 }
 
+/// Writes the history in Jepsen's format.
+pub fn write_history(path: &Path, report: &Report) -> io::Result<()> {
+    std::fs::write(path, report.history.as_ref().expect("the history was requested"))
+}
+
 /// Makes sure before a run that its result can be written: creates the folder, and tries the file.
 pub fn prepare_output(path: &Path) -> Result<(), String> {
     let attempt = || {

@@ -52,7 +52,13 @@ impl Report {
             report["measures"]["lost-window"] = Value::Null;
         }
         if let Some(bound) = self.measures.lag.peak_at_most {
+            report["lag"]["lower_bounds"] = json!(true);
+            report["lag"]["peak_at_least"] = Amount::Time(self.measures.lag.peak).to_json();
             report["lag"]["peak_at_most"] = Amount::Time(bound).to_json();
+            report["lag"]["peak_bytes_at_least"] = json!(self.measures.lag.peak_bytes);
+        }
+        if let Some(transactions) = &self.transactions {
+            report["transactions"] = transactions.to_json();
         }
         if !self.measures.excuses.is_empty() {
             report["excuses"] = self.measures.excuses.to_json();

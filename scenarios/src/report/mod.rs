@@ -5,6 +5,7 @@ pub mod artefacts;
 pub mod coverage;
 pub(crate) mod html_report;
 pub(crate) mod inputs;
+pub mod jepsen;
 mod json;
 mod programs;
 pub mod recording;
@@ -12,6 +13,7 @@ pub mod seed_figures;
 mod story;
 mod summary;
 pub(crate) mod text_table;
+mod transactions;
 mod untested;
 pub mod variant_table;
 
@@ -26,8 +28,9 @@ use squall_sim::{Fault, OpId, Run, Span};
 
 use crate::format::file::{Bound, Compatible, Expectation, Scenario};
 use crate::format::programs::shell_word;
-use crate::measures::amount::{Amount, Seconds};
+use crate::measures::amount::{Amount, Seconds, Unit};
 use crate::measures::harm::{Harm, list_harm};
+use crate::measures::lag::Lag;
 use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
 use crate::nodes::binary::ServerProgram;
 use crate::run::program::{ProgramEnd, ProgramRun};
@@ -35,6 +38,7 @@ use crate::run::replay::Replayed;
 use crate::run::run_record::{FaultKind, RunRecord};
 use coverage::Coverage;
 use summary::LagTable;
+use transactions::TransactionFindings;
 pub use untested::NothingTested;
 
 /// Programs that need all operations can read the data of the HTML report.
@@ -76,6 +80,8 @@ pub struct Report {
     pub unjudged_probes: Vec<String>,
     /// The data of the HTML report, if requested.
     pub(crate) page_data: Option<Value>,
+    /// The history in Jepsen's format, if requested.
+    pub history: Option<String>,
     /// The user's programs.
     pub programs: Vec<ProgramRun>,
     /// Why a guest has ended the run. It is then inconclusive, and this is its only failure.
@@ -85,7 +91,7 @@ pub struct Report {
     /// The parts of the set-up about which the run says nothing.
     pub untested: Vec<String>,
     /// The run was aborted before its faults, so it has a cause, but no results.
-    never_began: bool,
+    pub(crate) never_began: bool,
     /// The result of playing a run with guests again.
     pub replayed: Option<Replayed>,
     /// Hashes of what the guests have read; only with the data of the HTML report.
@@ -100,6 +106,9 @@ pub struct Report {
     pub(crate) compatible: Option<Compatible>,
     has_nodes: bool,
     lag: Option<LagTable>,
+    /// The scenario has expectations about lag, and only samples of it exist.
+    has_open_lag_expectations: bool,
+    transactions: Option<TransactionFindings>,
     /// Why the run says nothing about a program of the user's.
     missed_fault: Option<String>,
     /// Orders that no node accepted, and those behind them.
@@ -149,16 +158,18 @@ impl Report {
         failures
             .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
         failures.extend(invariant_violations(&measures));
+        failures.extend(record.replica_differences.iter().map(|found| {
+            Failure::without_proof(format!(
+                "{} differs from its primary {}: {}",
+                found.replica, found.primary, found.text
+            ))
+        }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
             failures.extend(unreached_probes(scenario, record.probes));
         }
-        failures.extend(unmet_expectations(
-            scenario,
-            &measures,
-            if has_probes { &[] } else { &LAG_MEASURES[..] },
-        ));
+        failures.extend(unmet_expectations(scenario, &measures));
         if record.never_began() {
             failures.truncate(causes);
         }
@@ -198,6 +209,13 @@ impl Report {
             },
             compatible: Some(scenario.compatible.unwrap_or_default()),
             seed,
+            has_open_lag_expectations: measures.lag.is_sampled()
+                && LAG_MEASURES.iter().any(|name| scenario.expects(name)),
+            transactions: measures
+                .transactions
+                .as_ref()
+                .and_then(|found| TransactionFindings::new(record, found)),
+            history: None,
             measures,
             probes: record.probes,
             coverage: Coverage::of(record),
@@ -422,15 +440,35 @@ fn unreached_probes(scenario: &Scenario, probes: Probes) -> Vec<Failure> {
         .collect()
 }
 
-fn unmet_expectations(scenario: &Scenario, measures: &Measures, unjudged: &[&str]) -> Vec<Failure> {
+/// The failure of an expectation about lag, if the bounds that samples give are enough to refute it.
+fn refuted_by_samples(lag: &Lag, measure: &str, [at_least, at_most]: [Option<u64>; 2]) -> Option<String> {
+    let (unit, lower, upper) = match measure {
+        "peak-lag" => (Unit::Time, lag.peak.0, lag.peak_at_most.map(|bound| bound.0)),
+        "peak-lag-bytes" => (Unit::Bytes, lag.peak_bytes, None),
+        _ => return None,
+    };
+    if let Some(limit) = at_most.filter(|limit| lower > *limit) {
+        return Some(format!(
+            "{measure} is {} or more; at most {} expected",
+            unit.amount(lower),
+            unit.amount(limit)
+        ));
+    }
+    let (upper, limit) = upper.zip(at_least).filter(|(upper, limit)| upper < limit)?;
+    Some(format!("{measure} is {} or less; at least {} expected", unit.amount(upper), unit.amount(limit)))
+}
+
+fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<Failure> {
     let mut unmet = Vec::new();
     for expectation in scenario.expectations.iter().map(toml::Spanned::get_ref) {
         let Expectation { measure, program, at_least, at_most } = expectation;
-        if unjudged.contains(&measure.as_str()) {
-            continue;
-        }
         let known = measure_by_name(measure).expect("the scenario has been checked");
         let bound = |bound: &Bound| bound.number_in(known.unit).expect("the scenario has been checked");
+        if measures.lag.is_sampled() && LAG_MEASURES.contains(&measure.as_str()) {
+            let limits = [at_least, at_most].map(|limit| limit.as_ref().map(bound));
+            unmet.extend(refuted_by_samples(&measures.lag, measure, limits).map(Failure::without_proof));
+            continue;
+        }
         let (amount, proof) = measures.bounded_by(scenario, expectation);
         let whose = program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
         let least = at_least.as_ref().map(bound).filter(|least| amount.number().is_none_or(|is| is < *least));

@@ -5,6 +5,7 @@ use std::fmt::{self, Write};
 use squall_clock::Nanos;
 
 use super::Report;
+use super::transactions::TransactionFindings;
 use crate::format::file::{Compatible, Observe};
 use crate::measures::Measures;
 use crate::measures::amount::{Amount, Seconds};
@@ -31,6 +32,8 @@ const COUNTED: &[(&str, &[(&str, &str)])] = &[
 #[derive(Clone, Debug)]
 pub(super) struct LagTable {
     node: String,
+    /// The figures are lower bounds.
+    is_sampled: bool,
     /// Seconds since the beginning, bytes, milliseconds.
     rows: Vec<(u64, u64, u64)>,
 }
@@ -40,7 +43,7 @@ impl LagTable {
     pub(super) fn new(measures: &Measures, observe: &Observe) -> Option<LagTable> {
         let node = observe.lag_of.clone()?;
         let rows = lag_rows(measures, &node, observe.lag_step.0);
-        Some(LagTable { node, rows })
+        Some(LagTable { node, is_sampled: measures.lag.is_sampled(), rows })
     }
 }
 
@@ -63,6 +66,9 @@ impl fmt::Display for Report {
         }
         if let Some(table) = &self.lag {
             write!(f, "{table}")?;
+        }
+        if let Some(transactions) = &self.transactions {
+            write!(f, "{transactions}")?;
         }
         self.write_anomalies(f)?;
         // Only the story names faults that the seed has drawn.
@@ -119,7 +125,9 @@ impl Report {
         let of_replicas = match self.measures.lag.peak_at_most.map(Amount::Time) {
             _ if self.measures.lag.over_time.is_empty() => None,
             Some(bound) => {
-                Some(format!("peak between {peak} and {bound}, {bytes} or more, by samples every {every}"))
+                let least = Amount::Time(self.measures.lag.peak);
+                let bytes = Amount::Bytes(self.measures.lag.peak_bytes);
+                Some(format!("peak between {least} and {bound}, {bytes} or more, by samples every {every}"))
             }
             None if median == Amount::Never => Some("no write has reached a replica".to_owned()),
             None => Some(format!("p50 {median}, p99 {p99}, peak {peak} and {bytes}")),
@@ -184,6 +192,7 @@ impl Report {
         if self.operations > 0 || self.programs.is_empty() {
             rows.extend(self.workload_rows());
         }
+        rows.extend(self.transactions.as_ref().map(TransactionFindings::summary_row));
         rows.extend(self.latency_row());
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));
@@ -227,6 +236,12 @@ impl Report {
                 format!("whether a node reached {probes}, which real processes do not report"),
             ));
         }
+        if self.has_open_lag_expectations {
+            rows.push((
+                "not judged",
+                "expectations about lag, unless the bounds of the samples refute them".to_owned(),
+            ));
+        }
         if self.server.is_some() {
             rows.push(("duration", format!("{} with real processes on loopback", Seconds(self.simulated))));
             return rows;
@@ -239,7 +254,8 @@ impl Report {
 
 impl fmt::Display for LagTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "\n  lag of {}:  at s     bytes behind    ms behind", self.node)?;
+        let note = if self.is_sampled { " (lower bounds, by samples)" } else { "" };
+        writeln!(f, "\n  lag of {}:  at s     bytes behind    ms behind{note}", self.node)?;
         for (second, bytes, millis) in &self.rows {
             writeln!(f, "  {:>16} {bytes:>16} {millis:>12}", second)?;
         }

@@ -156,8 +156,14 @@ fn members_named(names: Vec<String>, spec: ClusterSpec, mut rng: impl Rng) -> Ve
     members
 }
 
-/// Forms the cluster as `redis-cli --cluster create` does.
-pub(crate) async fn form_by_commands(host: &impl TestbedHost, spec: ClusterSpec, deadline: Mono) -> bool {
+/// Forms the cluster as `redis-cli --cluster create` does. Redis has had ADDSLOTSRANGE only since 7.0, so
+/// `has_slot_ranges` says whether all servers know it.
+pub(crate) async fn form_by_commands(
+    host: &impl TestbedHost,
+    spec: ClusterSpec,
+    has_slot_ranges: bool,
+    deadline: Mono,
+) -> bool {
     let names = spec.member_names();
     let primaries = usize::from(spec.primaries);
     for (number, name) in names.iter().enumerate() {
@@ -165,7 +171,13 @@ pub(crate) async fn form_by_commands(host: &impl TestbedHost, spec: ClusterSpec,
         let mut orders = vec![words(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch])];
         if number < primaries {
             let (first, last) = slots_of_shard(spec.primaries, number as u16 + 1);
-            orders.insert(0, words(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()]));
+            let add_slots = if has_slot_ranges {
+                words(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &last.to_string()])
+            } else {
+                let slots = (first..=last).map(|slot| slot.to_string());
+                words(&["CLUSTER", "ADDSLOTS"]).into_iter().chain(slots).collect()
+            };
+            orders.insert(0, add_slots);
         }
         for order in orders {
             if !send_until_accepted(host, name, &[&order], deadline).await {

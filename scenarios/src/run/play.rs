@@ -16,7 +16,7 @@ use crate::nodes::sampler::Samples;
 use crate::nodes::state_history::StateHistory;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
-use crate::report::{Detail, Report};
+use crate::report::{Detail, Report, jepsen};
 use crate::run::breakpoint::Breakpoint;
 use crate::run::cancellation::Cancellation;
 use crate::run::replay::{KeptTrace, ReplayCheck};
@@ -32,6 +32,8 @@ pub struct RunOptions {
     pub trace: Option<TraceSink>,
     /// Whether to collect the data of the HTML report.
     pub html_report: bool,
+    /// Whether to export the history in Jepsen's format.
+    pub history: bool,
     /// Receives the simulated time of the run, in nanoseconds.
     pub progress: Option<Arc<AtomicU64>>,
     /// Only with [`Detail::Full`], the run writes a trace.
@@ -52,7 +54,7 @@ impl RunOptions {
 
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
 pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
-    let RunOptions { seed, html_report, detail, replay_check, .. } = options;
+    let RunOptions { seed, html_report, history, detail, replay_check, .. } = options;
     let keep = |next| {
         KeptTrace::new(next).map_err(|error| RunFailure { message: format!("a temporary file: {error}") })
     };
@@ -63,6 +65,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     let run = record(scenario, options)?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
     report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    report.history = history.then(|| jepsen::history(scenario, &run.outcome));
     let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
     let files = run.outcome.guests.inputs.files.iter();
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
@@ -94,7 +97,6 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
     let script = scenario.clone();
     let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
     let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
-    let times_lag = times_lag && scenario.real_servers().is_empty();
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
     let setup =
         refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));

@@ -19,6 +19,7 @@ use crate::format::file::{NodeSpec, Scenario, Setting};
 use crate::nodes::binary::InstalledServers;
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
+use crate::nodes::exits::LastLines;
 use crate::nodes::invariants;
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
@@ -51,6 +52,7 @@ struct ServerProcess {
     has_cluster_sites: bool,
     has_programs: bool,
     nodes: RefCell<Vec<Rc<ObservedNode>>>,
+    last_warnings: Rc<LastLines>,
 }
 
 /// Its probes are saved when its process ends for any reason.
@@ -202,8 +204,10 @@ pub(crate) fn server_program(
             has_cluster_sites,
             has_programs,
             nodes: RefCell::default(),
+            last_warnings: Rc::default(),
         });
         Box::pin(async move {
+            process.samples.exits.note_start(&host);
             if process.samples.held_states.is_some() {
                 // As in `squall-server`, a failure does not prevent the start.
                 let _ = squall_backup::note_whether_log_is_used(host.disk(), &config).await;
@@ -219,11 +223,15 @@ pub(crate) fn server_program(
                 Ok(running) => running.exited().await,
                 Err(complaint) => {
                     host.world().annotate(&host.name(), format_args!("log M Warning {complaint}"));
+                    process.last_warnings.push(&complaint.to_string());
                     1
                 }
             };
             drop(process.nodes.take());
             if status != 0 {
+                let who = format!("the server on {}", host.name());
+                let status = format!("exit status: {status}");
+                process.samples.exits.note_failure(&host, &who, &status, &process.last_warnings);
                 restart_after_exit(&host);
             }
         }) as Process
@@ -242,7 +250,13 @@ impl ServerProcess {
         let (has_logged, is_first, is_shard) =
             (Rc::new(Cell::new(false)), config.is_first_shard(), config.shard.is_some());
         let (logs, logging_host) = (Rc::clone(&has_logged), host.clone());
-        let log = move |line: LogLine<'_>| logs.set(log(&logging_host, line) || logs.get());
+        let last_warnings = Rc::clone(&self.last_warnings);
+        let log = move |line: LogLine<'_>| {
+            if matches!(line.level, LogLevel::Warning) {
+                last_warnings.push(&line.message.to_string());
+            }
+            logs.set(log(&logging_host, line) || logs.get());
+        };
         let boot_id = host.world().boot_id(host.machine());
         let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
         let running = launcher.start(with_tls, ServerOptions { config, environment, log: Box::new(log) });

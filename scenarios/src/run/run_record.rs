@@ -8,10 +8,11 @@ use squall_guest::{Halt, Inputs};
 use squall_sim::checkers::{
     DatasetSample, LockHold, MemorySample, ObservedView, ReceivedMessage, Subscription,
 };
-use squall_sim::{Action, Fault, FinalData, InjectedFault, OpId, Operation, Vote};
+use squall_sim::{Action, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote};
 
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
+use crate::nodes::contents::ReplicaDifference;
 use crate::nodes::dataset_log::Versions;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
@@ -38,6 +39,8 @@ pub struct RunRecord {
     /// When the clients stopped, or the wait for them was given up.
     pub stopped: Mono,
     pub history: Vec<Operation>,
+    /// The commands of the operations of `list-append`.
+    pub transactions: BTreeMap<OpId, Vec<ListAccess>>,
     /// The clients of `proxy-port`. The node of such an operation may only have forwarded it.
     pub(crate) proxy_clients: BTreeSet<String>,
     pub(crate) lock_holds: Vec<LockHold>,
@@ -67,6 +70,10 @@ pub struct RunRecord {
     /// The final digest of each node.
     pub final_datasets: Vec<DatasetSample>,
     pub final_data: Option<FinalData>,
+    /// The lists of `list-append` at the end.
+    pub final_lists: BTreeMap<String, Vec<u64>>,
+    /// With real servers: the replicas whose data differs from their primary's at the end.
+    pub(crate) replica_differences: Vec<ReplicaDifference>,
     /// In a cluster: the final view of each node.
     pub final_views: Vec<ObservedView>,
     /// Keys at a primary in slots that it does not own.

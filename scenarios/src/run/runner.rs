@@ -21,6 +21,7 @@ use crate::format::programs::PROGRAM;
 use crate::format::sentinel_group::SentinelGroup;
 use crate::guests::Guests;
 use crate::measures::checked_run::LINKS_RECOVER_WITHIN;
+use crate::nodes::binary::ServerProgram;
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::final_state::FinalState;
 use crate::nodes::node_client::{
@@ -81,6 +82,8 @@ pub struct Runner<W: Testbed> {
     pub(crate) guests: Vec<Rc<dyn Guest>>,
     /// The real programs and servers of a simulated world.
     traced: Option<Guests>,
+    /// The real servers with which the run begins.
+    pub(crate) real_servers: Vec<ServerProgram>,
     /// The jobs of `[[backup]]`, in a simulated world.
     pub(crate) backups: Option<Rc<Backups>>,
     /// Why the nodes did not agree at the last check.
@@ -113,8 +116,9 @@ impl Runner<World> {
         };
         let mut runner = Runner::prepare(world, scenario, samples, &reached, program);
         runner.starter.installed = traced.as_ref().map(Guests::installed).unwrap_or_default();
+        runner.real_servers = runner.starter.installed.all();
         runner.start_sentinels(|group, name| {
-            let real = traced.as_ref().and_then(|traced| traced.sentinel_program(group, name));
+            let real = traced.as_ref().and_then(|traced| traced.sentinel_program(group, name, samples));
             real.unwrap_or_else(|| sentinel_program(scenario, group, name, tls(&traced)))
         });
         let sentinel = || Sentinel::of(&runner.world, scenario, &runner.orders, &samples.roles);
@@ -171,6 +175,7 @@ impl<W: Testbed> Runner<W> {
             cancellation: Cancellation::default(),
             guests: Vec::new(),
             traced: None,
+            real_servers: Vec::new(),
             backups: None,
             disagreement: Rc::default(),
             world,
@@ -192,7 +197,8 @@ impl<W: Testbed> Runner<W> {
 
     pub(crate) async fn run(self) -> RunRecord {
         let mut phases = RunRecord::default();
-        phases.abort_reason = self.run_until_halted(&mut phases).await.err();
+        phases.abort_reason =
+            self.run_until_halted(&mut phases).await.err().map(|reason| self.samples.exits.explain(reason));
         let completed_orders = self.orders.borrow().clone();
         let later = self.scenario.operator.iter().skip(completed_orders.len());
         let proxied = self.scenario.clients.iter().filter(|group| group.get_ref().work.proxy);
@@ -204,6 +210,7 @@ impl<W: Testbed> Runner<W> {
                 true => self.history.take_operations(),
                 false => self.history.operations(),
             },
+            transactions: self.history.transactions(),
             lock_holds: self.history.lock_holds(),
             received_messages: self.history.received_messages(),
             subscriptions: self.history.subscriptions(),
@@ -296,7 +303,10 @@ impl<W: Testbed> Runner<W> {
         if let Some(time) = drain_time {
             self.world.sleep(time).await;
         }
-        let FinalState { datasets, data, views, stray_keys, excuses } = self.await_final_state().await?;
+        let FinalState { datasets, data, lists, differences, views, stray_keys, excuses } =
+            self.await_final_state().await?;
+        record.final_lists = lists;
+        record.replica_differences = differences;
         record.excuses.join(&excuses);
         // A replica that cannot keep up catches up only when the clients have stopped.
         record.agreed = agreed.map(|agreed| agreed.get().unwrap_or(self.world.now()));
@@ -325,7 +335,10 @@ impl<W: Testbed> Runner<W> {
             return Ok(());
         };
         let deadline = self.world.now() + SYNC_TIMEOUT;
-        let form = move |host: W::Host| async move { form_by_commands(&host, spec, deadline).await };
+        let has_slot_ranges = !self.real_servers.iter().any(ServerProgram::is_before_redis_7);
+        let form = move |host: W::Host| async move {
+            form_by_commands(&host, spec, has_slot_ranges, deadline).await
+        };
         match run_on_machine(&self.world, self.operator, form).await {
             true => Ok(()),
             false => Err(format!("the nodes did not form a cluster within {} s", SYNC_TIMEOUT.as_secs())),
@@ -567,13 +580,16 @@ impl<W: Testbed> Runner<W> {
     async fn await_final_state(&self) -> Result<FinalState, String> {
         let (scenario, history) = (Rc::clone(&self.scenario), self.history.clone());
         let deadline = self.world.now() + CATCH_UP_TIMEOUT;
+        // Squall's own digest covers all data.
+        let compares_keys = self.real_servers.iter().any(|server| !server.is_squall)
+            || self.scenario.upgrades().next().is_some();
         let found = run_on_machine(&self.world, self.observer, move |host| {
             let (scenario, history) = (Rc::clone(&scenario), history.clone());
             async move {
                 loop {
                     let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
                     let allows_ping = scenario.fault_phase.permanent && is_late;
-                    match FinalState::read(&host, &scenario, &history, allows_ping).await {
+                    match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys).await {
                         Ok(state) => return Ok(state),
                         Err(reason) if host.world().now() >= deadline => return Err(reason),
                         Err(_) => host.world().sleep(POLL_INTERVAL).await,

@@ -195,7 +195,8 @@ pub fn conduct(
             Ok(outcome) => {
                 let failures = outcome.report().into_iter().flat_map(|report| &report.failures);
                 failed.extend(failures.map(|failure| format!("{address}: {}", failure.text)));
-                outcomes.iter().map(|measured| measured.value_of(&outcome)).collect()
+                let has_figures = outcome.report().is_none_or(has_figures);
+                outcomes.iter().map(|measured| measured.value_of(&outcome).filter(|_| has_figures)).collect()
             }
             Err(RunFailure { message }) => {
                 failed.push(format!("{address}: {message}"));
@@ -208,6 +209,11 @@ pub fn conduct(
     runs.sort_by_key(|run| (run.sweep, run.point, run.seed));
     failed.sort();
     StudyResults { plan, runs, seeds, failed_runs: failed }
+}
+
+/// Whether a run has measured anything. The figures of one that was halted, or never began, are only zeros or lower bounds.
+fn has_figures(report: &Report) -> bool {
+    report.halt.is_none() && !report.never_began
 }
 
 impl Experiment {

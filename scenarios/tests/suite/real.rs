@@ -189,6 +189,11 @@ fn plays_it(server: &str) {
     let measures = report["measures"].as_object().expect("measures by name");
     assert!(squall_scenarios::MEASURES.iter().all(|measure| measures.contains_key(measure.name)));
     assert!(report["lag"]["nodes"]["b"].as_array().is_some_and(|points| points.len() > 20), "{report}");
+    assert!(
+        measures["peak-lag"].is_null() && measures["peak-lag-bytes"].is_null(),
+        "a bound is no measurement"
+    );
+    assert!(report["lag"]["peak_at_least"].as_f64() < report["lag"]["peak_at_most"].as_f64(), "{report}");
     let page = text(&std::fs::read(place.0.path().join("page.html")).expect("a page"));
     assert!(page.contains("killed") && page.contains("squall real"), "the page tells what happened");
     assert_eq!(place.left_behind(), Vec::<PathBuf>::new());

@@ -70,6 +70,8 @@ fn every_workload_runs_without_violations() {
             "memory-limit-violations",
             "unknown-operations",
             "wrong-query-results",
+            "dependency-cycles",
+            "transaction-anomalies",
         ];
         for measure in never {
             assert_eq!(counted(&report, measure), 0, "{name}: {measure}\n{report}");

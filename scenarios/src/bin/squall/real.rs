@@ -9,7 +9,9 @@ use squall_scenarios::catalog::LoadedScenario;
 use squall_scenarios::real::addresses::{Addresses, FirstAddress, PortRange};
 use squall_scenarios::real::compare::{Column, Comparison};
 use squall_scenarios::real::{GuestProgram, RealError, RealOptions, ServerProgram, play_real};
-use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_junit, write_page};
+use squall_scenarios::report::artefacts::{
+    FinishedRun, prepare_output, write_history, write_junit, write_page,
+};
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::{Report, RunOptions, play};
 
@@ -65,6 +67,9 @@ pub struct RealArguments {
     /// Write the HTML report of the run: one self-contained file.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
+    /// Write the operations of the clients and the faults in Jepsen's format, for other checkers.
+    #[arg(long, value_name = "FILE.edn", conflicts_with_all = ["compare", "runs"])]
+    history: Option<PathBuf>,
     /// Print the result as JSON; with several runs, one line per run.
     #[arg(long)]
     json: bool,
@@ -121,6 +126,7 @@ pub fn serve(arguments: ServeArguments) -> ExitCode {
             network,
             junit: None,
             report,
+            history: None,
             json: false,
         },
         true,
@@ -167,11 +173,14 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
     let cannot = |error: &dyn std::fmt::Display| (EXIT_INVALID, error.to_string());
     let source = find_one(&arguments.scenario).map_err(|error| cannot(&error))?;
     print_warnings(&source);
-    for path in arguments.report.iter().chain(&arguments.junit) {
+    for path in arguments.report.iter().chain(&arguments.history).chain(&arguments.junit) {
         prepare_output(path).map_err(|error| cannot(&error))?;
     }
     let first_seed = source.seed_or_own(arguments.seed);
     let found = source.scenario_for(first_seed);
+    if arguments.history.is_some() {
+        crate::run::check_history(&found.scenario).map_err(|error| cannot(&error))?;
+    }
     let exec = arguments.exec.clone().map(|command| GuestProgram::Exec { command, zone: None });
     let guests: Vec<GuestProgram> = exec
         .into_iter()
@@ -227,6 +236,7 @@ fn run_once(
         seed,
         server,
         html_report: arguments.report.is_some(),
+        history: arguments.history.is_some(),
         progress: Some(progress.time_counter()),
         guests,
         addresses: Addresses { first: arguments.network.address, ports: arguments.network.ports },
@@ -250,6 +260,10 @@ fn run_once(
     }
     if let Some(path) = &arguments.report {
         write_page(path, &report, &found.text)
+            .map_err(|error| (EXIT_INVALID, format!("{}: {error}", path.display())))?;
+    }
+    if let Some(path) = &arguments.history {
+        write_history(path, &report)
             .map_err(|error| (EXIT_INVALID, format!("{}: {error}", path.display())))?;
     }
     Ok(report)

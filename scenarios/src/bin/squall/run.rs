@@ -11,11 +11,16 @@ use clap::Args;
 use squall_clock::Nanos;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, LoadedScenario, Source, find_source};
 use squall_scenarios::excuses::ExcuseTotals;
-use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, save_run, write_junit, write_page};
+use squall_scenarios::report::artefacts::{
+    FinishedRun, prepare_output, save_run, write_history, write_junit, write_page,
+};
+use squall_scenarios::report::jepsen::clients_left_out;
 use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
 use squall_scenarios::run::seeds::{Seeds, Shard};
 use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
-use squall_scenarios::{Detail, ReplayCheck, Replayed, Report, RunOptions, SeedFigures, WallTime, play};
+use squall_scenarios::{
+    Detail, ReplayCheck, Replayed, Report, RunOptions, Scenario, SeedFigures, WallTime, play,
+};
 use squall_sim::{RunFailure, TraceSink};
 
 use crate::additions::{GuestArguments, exit_status, refusal};
@@ -52,6 +57,9 @@ pub struct RunArguments {
     /// Write the HTML report of the run, or the comparison of the variants: one self-contained file.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
+    /// Write the operations of the clients and the faults in Jepsen's format, for other checkers.
+    #[arg(long, value_name = "FILE.edn", conflicts_with = "seeds")]
+    history: Option<PathBuf>,
     /// Write the results as JUnit XML, one case per seed.
     #[arg(long, value_name = "FILE.xml")]
     junit: Option<PathBuf>,
@@ -125,7 +133,15 @@ fn play_all(arguments: &RunArguments) -> Result<Vec<FinishedRun>, String> {
                     --report also for the variants of one file"
             .to_owned());
     }
-    for path in [&arguments.report, &arguments.trace, &arguments.junit].into_iter().flatten() {
+    if arguments.history.is_some() {
+        if !is_one_run {
+            return Err("--history is for one scenario (or FILE#VARIANT) and one seed".to_owned());
+        }
+        check_history(&series[0].sources[0].scenario_for(series[0].seeds.first).scenario)?;
+    }
+    for path in
+        [&arguments.report, &arguments.history, &arguments.trace, &arguments.junit].into_iter().flatten()
+    {
         prepare_output(path)?;
     }
     let ended = match is_one_run {
@@ -135,6 +151,15 @@ fn play_all(arguments: &RunArguments) -> Result<Vec<FinishedRun>, String> {
     let sources: Vec<Source> = series.into_iter().flat_map(|series| series.sources).collect();
     write_results(&sources, arguments, &ended).map_err(|error| error.to_string())?;
     Ok(ended)
+}
+
+/// Fails if `--history` would have no operations, and warns of the clients that it leaves out.
+pub fn check_history(scenario: &Scenario) -> Result<(), String> {
+    let left_out = clients_left_out(scenario)?;
+    if !left_out.is_empty() {
+        eprintln!("squall: the history leaves out the clients {}", left_out.join(", "));
+    }
+    Ok(())
 }
 
 /// The runs that one argument stands for.
@@ -179,6 +204,7 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
         seed,
         trace,
         html_report: arguments.report.is_some(),
+        history: arguments.history.is_some(),
         progress: Some(progress.time_counter()),
         replay_check: arguments.replay_check(true),
         ..RunOptions::default()
@@ -199,6 +225,9 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
                 source.recording().filter(|recording| recording.seed == Some(seed) && !arguments.quiet);
             if let Some(comparison) = recording.and_then(|recording| recording.compare(report.trace_hash)) {
                 eprintln!("  recorded   {comparison}");
+            }
+            if let Some(path) = &arguments.history {
+                write_history(path, report).map_err(|error| at(path, error))?;
             }
             if let Some(path) = &arguments.report {
                 write_page(path, report, &source.scenario_for(seed).text).map_err(|error| at(path, error))?;

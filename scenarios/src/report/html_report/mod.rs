@@ -13,6 +13,7 @@ use crate::measures::MEASURES;
 use crate::measures::amount::Amount;
 use crate::report::Report;
 use crate::report::recording::VERSION;
+use crate::report::transactions::TransactionFindings;
 use crate::run::program::ProgramRun;
 use crate::run::run_record::RunRecord;
 use states::{SENTINEL_LEGEND, states_of, states_of_sentinel};
@@ -72,6 +73,7 @@ json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sen
         "faults": view.faults(&record.injected_faults),
         "remarks": view.annotations(),
         "lag": lag,
+        "lag_is_sampled": report.measures.lag.is_sampled(),
         "more_legend": if sentinels.is_empty() { &[][..] } else { &SENTINEL_LEGEND[..] },
         "left_out": run.timeline.omitted,
     })
@@ -93,6 +95,7 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["harms"] = json!(report.measures.harms());
     data["programs"] = report.programs_of_page();
     data["anomalies"] = report.anomalies_json();
+    data["transactions"] = json!(report.transactions.as_ref().map(TransactionFindings::to_json));
     data["passed"] = json!(report.passed());
     data["replay"] = json!(report.replay_command());
     data["trace"] = json!(format!("{:016x}", report.trace_hash));

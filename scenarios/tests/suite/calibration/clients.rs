@@ -2,9 +2,35 @@
 
 use squall_clock::Mono;
 use squall_scenarios::run::run_record::RunRecord;
-use squall_sim::{Action, Answer, History, Outcome};
+use squall_sim::{Action, Answer, History, ListAccess, Outcome};
 
 use super::{Calibration, lasting, millis};
+
+pub(super) fn of_transactions() -> Vec<Calibration> {
+    vec![
+        // The last transaction misses the appends to one list, and no other read is stale.
+        lasting(2)
+            .alone()
+            .client("t", "kind = 'list-append', rate = 10")
+            .tampered(|record| {
+                let (list, _) =
+                    record.final_lists.iter().find(|(_, elements)| !elements.is_empty()).expect("a list");
+                let stale = ListAccess::Read { list: list.clone(), elements: Some(Vec::new()) };
+                record.transactions.values_mut().next_back().expect("a transaction").insert(0, stale);
+            })
+            .exactly("dependency-cycles", 1),
+        // The lists are gone when the testbed reads them.
+        lasting(2)
+            .alone()
+            .client("t", "kind = 'list-append', rate = 10")
+            .tampered(|record| record.final_lists.values_mut().for_each(Vec::clear))
+            .exactly("lost-writes", 20 + 1)
+            .equal_to_count("transaction-anomalies", |record| {
+                let accesses = record.transactions.values().flatten();
+                accesses.filter(|access| matches!(access, ListAccess::Append { .. })).count() as u64
+            }),
+    ]
+}
 
 pub(super) fn of_requests() -> Vec<Calibration> {
     let slower = |latency| format!("from = ['w1'], to = ['a'], change.latency = '{latency}'");

@@ -152,6 +152,7 @@ fn all() -> Vec<Calibration> {
     let parts = [
         clients::of_requests(),
         clients::of_reads(),
+        clients::of_transactions(),
         clients::of_queues_and_channels(),
         clients::of_locks_and_limits(),
         servers::of_replication(),

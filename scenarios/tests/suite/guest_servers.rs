@@ -1,0 +1,132 @@
+//! Real servers in the simulator: their lag, the comparison of their replicas, old releases, and failed starts.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
+
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::Value;
+
+use crate::guests::{has, project, report};
+
+const REDIS: &str = "redis-server --version";
+/// The replica `b` of the node `a`.
+const REPLICA: &str = "[[node]]\nname = 'b'\nreplica_of = 'a'\n[server]\nrepl-diskless-sync-delay = 0\nreplica-read-only = false\n";
+
+/// Runs a scenario with the node `a` and these further lines on the servers. `./stand-in` is a shell script with this text.
+fn run(more: &str, servers: &[&str], stand_in: &str) -> Value {
+    let folder = project(more);
+    let script = folder.path().join("stand-in");
+    std::fs::write(
+        &script,
+        format!("#!/bin/sh\nPATH={}\n{stand_in}", std::env::var("PATH").expect("a PATH")),
+    )
+    .expect("a file");
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("a mode");
+    let mut arguments = vec!["scenario.toml", "--no-replay-check"];
+    arguments.extend(servers.iter().flat_map(|server| ["--server", server]));
+    report(folder.path(), &arguments)
+}
+
+fn send(at_ms: u64, node: &str, command: &str) -> String {
+    let words: Vec<&str> = command.split(' ').collect();
+    format!("[[operator]]\nat = '{at_ms}ms'\ndo = 'send'\nnode = '{node}'\nwords = {words:?}\n")
+}
+
+#[test]
+fn the_lag_of_real_servers_is_the_latency_of_their_link() {
+    if !has(REDIS) {
+        return;
+    }
+    let far = "[[zone]]\nname = 'near'\nmachines = ['a']\n[[zone]]\nname = 'far'\nmachines = ['b']\n\
+               [[route]]\nbetween = ['near', 'far']\nlink.latency = '40ms'\n[[clients]]\n[faults]\nduration = '2s'\n";
+    for servers in [&["redis-server"][..], &["redis-server", "squall"], &["squall", "redis-server"]] {
+        let report = run(&format!("{REPLICA}{far}"), servers, "");
+        for measure in ["lag-p50", "lag-p99", "peak-lag"] {
+            let seconds = report["measures"][measure].as_f64().unwrap_or_default();
+            assert!((seconds - 0.040).abs() < 0.000_5, "{measure} is {seconds} s with {servers:?}");
+        }
+    }
+}
+
+#[test]
+fn a_write_lags_while_its_real_replica_is_disconnected() {
+    if !has(REDIS) {
+        return;
+    }
+    // The replica cannot log in from before the write at 1 s until 3 s, and tries again each second.
+    let orders = [
+        send(400, "b", "CONFIG SET masterauth wrong"),
+        send(500, "a", "CLIENT KILL TYPE replica"),
+        send(1_000, "a", "SET key value"),
+        send(3_000, "b", "CONFIG SET masterauth "),
+    ];
+    let report =
+        run(&format!("{REPLICA}{}[faults]\nduration = '5s'", orders.concat()), &["redis-server"], "");
+    let seconds = report["measures"]["lag-p99"].as_f64().unwrap_or_default();
+    assert!((2.0..3.1).contains(&seconds), "{seconds} s");
+}
+
+#[test]
+fn replicas_are_compared_in_what_a_digest_leaves_out() {
+    if !has(REDIS) {
+        return;
+    }
+    let data = [
+        "XADD jobs 1-1 f v",
+        "XGROUP CREATE jobs workers 0",
+        "XCLAIM jobs workers ada 0 1-1 FORCE RETRYCOUNT 1",
+        "SET text value EX 1000",
+        "ZADD ranks 0.1 member",
+        "HSET hash one 1 two 2",
+        "SADD set x y z",
+    ];
+    let data: String = data.iter().map(|command| send(100, "a", command)).collect();
+    let failures = |servers: &[&str], change: &str| {
+        let scenario = format!("{REPLICA}{data}{}[faults]\nduration = '1s'", send(500, "b", change));
+        let report = run(&scenario, servers, "");
+        assert_eq!(report["unfinished_orders"], Value::Array(Vec::new()));
+        assert_eq!(report["measures"]["diverging-nodes"], u64::from(report["passed"] == false));
+        report["failures"].to_string()
+    };
+    let mixed = ["redis-server", "squall"];
+    assert_eq!(failures(&mixed, "PING"), "[]");
+    for (servers, change, difference) in [
+        (
+            &mixed[..1],
+            "XACK jobs workers 1-1",
+            "pending entries of group workers of `jobs` is [1-1] at a, and [] at b",
+        ),
+        (&mixed[..1], "EXPIRE text 2000", "the time of expiry of `text`"),
+        (&mixed[..], "SREM set y", "the value of `set` is [x, y, z] at a, and [x, z] at b"),
+    ] {
+        let failures = failures(servers, change);
+        assert!(failures.contains(difference), "{failures}");
+    }
+}
+
+#[test]
+fn an_old_redis_gets_no_setting_that_it_does_not_know() {
+    let as_redis_6 = "[ $1 = --version ] && echo 'Redis server v=6.2.5' && exit\n\
+                      grep enable-debug-command $1 && exit 1\n\
+                      exec redis-server $1 --enable-debug-command yes";
+    if has(REDIS) {
+        let report = run("[faults]\nduration = '1s'", &["./stand-in"], as_redis_6);
+        assert_eq!(report["passed"], true, "{}", report["failures"]);
+    }
+}
+
+#[test]
+fn a_server_that_cannot_restart_shows_its_last_lines() {
+    let starts_once = "[ $1 = --version ] && exec redis-server $1\n\
+                       [ -e started ] && echo 'corrupted cluster config file' && exit 1\n\
+                       : > started; exec redis-server $1";
+    if has(REDIS) {
+        let crash =
+            "[[fault]]\nat = '1s'\nfor = '1s'\nfault = 'crash'\nnode = 'a'\n[recovery]\nwithin = '3s'";
+        let failure = run(crash, &["./stand-in"], starts_once)["failures"][0].to_string();
+        assert!(
+            failure.contains("(exit status: 1) after these lines: corrupted cluster config file"),
+            "{failure}"
+        );
+    }
+}
