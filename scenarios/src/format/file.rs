@@ -42,6 +42,10 @@ pub struct Scenario {
     /// The threads of a program share one stream of entropy, as in earlier versions. Set it to repeat a seed that was
     /// found with one of those. Their pages and saved runs imply it.
     pub shared_entropy: Option<bool>,
+    /// Harm fails the run: doubled writes, two holders of a lock, lost or stranded jobs, and an outage that never ends.
+    /// An `[[expect]]` of such a measure sets another bound for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.
@@ -288,6 +292,9 @@ pub struct FaultPhase {
     /// With programs in the simulator, the seed delays all faults and orders together by up to this time after the first
     /// command. Default: one second.
     pub jitter: Option<Span>,
+    /// In the simulator, times count from the moment at which a node has executed this command of the programs, counted
+    /// from 1, and its reply is still on the way. A fault at `"0s"` falls between the two. It replaces `jitter`.
+    pub at_command: Option<u64>,
     /// Times count from the start of the programs instead of their first command. This tests how they connect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_start: bool,
@@ -295,7 +302,13 @@ pub struct FaultPhase {
 
 impl Default for FaultPhase {
     fn default() -> FaultPhase {
-        FaultPhase { duration: open_end(), permanent: false, jitter: None, from_start: false }
+        FaultPhase {
+            duration: open_end(),
+            permanent: false,
+            jitter: None,
+            at_command: None,
+            from_start: false,
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
-use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads};
+use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads, TransactionReport};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::definition::machines_called;
@@ -29,6 +29,8 @@ pub struct Measures {
     pub(crate) lost_between: Option<(Nanos, Nanos)>,
     pub(crate) outage: Option<Outage>,
     pub(crate) lag: Lag,
+    /// `None` unless a measure has needed the checker of transactions.
+    pub(crate) transactions: Option<TransactionReport>,
     /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
     pub(crate) reads_after_writes: Vec<(Nanos, bool)>,
     pub(crate) divergences: Vec<Divergence>,
@@ -47,9 +49,11 @@ impl Measures {
         let is_wanted = |measure: &&Measure| {
             let is_known = !measure.needs_final_state || record.final_data.is_some();
             let is_of_programs = measure.covers_programs && !record.programs.is_empty();
-            is_known && (measure.must_be_zero.is_some() || is_of_programs || is_wanted(measure.name))
+            let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
+            is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
         };
-        let applicable = MEASURES.iter().filter(|measure| measure.subject.is_in(scenario));
+        let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
+        let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
         let wanted = || MEASURES.iter().filter(is_wanted);
         let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
@@ -82,6 +86,7 @@ impl Measures {
                 .get()
                 .map_or(Vec::new(), |reads| reads_after_writes(record, reads)),
             outage: run.results.outage.into_inner().flatten(),
+            transactions: run.results.transactions.into_inner(),
             lag: run.results.lag.into_inner().unwrap_or_default(),
         }
     }

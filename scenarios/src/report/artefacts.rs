@@ -27,6 +27,8 @@ pub struct FinishedRun {
     pub failures: Vec<String>,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
+    /// The run has tested nothing, and `failures` says why.
+    pub tested_nothing: bool,
     /// The command that repeats the run, if `squall run` and the seed are not enough.
     pub replay: Option<String>,
 }
@@ -84,6 +86,11 @@ pub fn write_page(path: &Path, report: &Report, scenario: &str) -> io::Result<()
     std::fs::write(path, to_page(report, scenario).expect("the data of the page was requested"))
 }
 
+/// Writes the history in Jepsen's format.
+pub fn write_history(path: &Path, report: &Report) -> io::Result<()> {
+    std::fs::write(path, report.history.as_ref().expect("the history was requested"))
+}
+
 /// Makes sure before a run that its result can be written: creates the folder, and tries the file.
 pub fn prepare_output(path: &Path) -> Result<(), String> {
     let attempt = || {
@@ -120,7 +127,7 @@ pub fn junit(runs: &[FinishedRun]) -> String {
         seed: run.seed,
         seconds: run.seconds,
         failures: run.failures.clone(),
-        panicked: run.panicked || run.halt.is_some(),
+        panicked: run.panicked || run.halt.is_some() || run.tested_nothing,
         replay: run.replay_command(),
     };
     squall_sim::junit::render(&runs.iter().map(case).collect::<Vec<_>>())

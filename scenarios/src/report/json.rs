@@ -37,6 +37,7 @@ impl Report {
             "passed": self.passed(),
             "failures": self.failures.iter().map(|failure| failure.text.as_str()).collect::<Vec<_>>(),
             "proofs": self.failures.iter().map(Failure::first_of_proof).collect::<Vec<_>>(),
+            "not_tested": self.untested,
             "measures": measures,
             "probes": probes,
             "marks": probes,
@@ -51,7 +52,13 @@ impl Report {
             report["measures"]["lost-window"] = Value::Null;
         }
         if let Some(bound) = self.measures.lag.peak_at_most {
+            report["lag"]["lower_bounds"] = json!(true);
+            report["lag"]["peak_at_least"] = Amount::Time(self.measures.lag.peak).to_json();
             report["lag"]["peak_at_most"] = Amount::Time(bound).to_json();
+            report["lag"]["peak_bytes_at_least"] = json!(self.measures.lag.peak_bytes);
+        }
+        if let Some(transactions) = &self.transactions {
+            report["transactions"] = transactions.to_json();
         }
         if !self.measures.excuses.is_empty() {
             report["excuses"] = self.measures.excuses.to_json();
@@ -92,6 +99,9 @@ impl Report {
                 HaltKind::NotModelled => "not-modelled",
                 HaltKind::RealNetwork => "real-network",
             });
+        }
+        if let Some(reason) = self.nothing_tested {
+            report["inconclusive"] = json!(reason.name());
         }
         match &self.replayed {
             Some(Replayed::Same) => report["replayed"] = json!({ "same": true }),

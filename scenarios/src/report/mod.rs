@@ -2,8 +2,10 @@
 //! not depend on the computer that made it; only [`WallTime`] does.
 
 pub mod artefacts;
+pub mod coverage;
 pub(crate) mod html_report;
 pub(crate) mod inputs;
+pub mod jepsen;
 mod json;
 mod programs;
 pub mod recording;
@@ -11,6 +13,8 @@ pub mod seed_figures;
 mod story;
 mod summary;
 pub(crate) mod text_table;
+mod transactions;
+mod untested;
 pub mod variant_table;
 
 use std::collections::BTreeMap;
@@ -24,13 +28,18 @@ use squall_sim::{Fault, OpId, Run, Span};
 
 use crate::format::file::{Bound, Compatible, Expectation, Scenario};
 use crate::format::programs::shell_word;
-use crate::measures::amount::{Amount, Seconds};
+use crate::measures::amount::{Amount, Seconds, Unit};
+use crate::measures::harm::{Harm, list_harm};
+use crate::measures::lag::Lag;
 use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
 use crate::nodes::binary::ServerProgram;
-use crate::run::program::ProgramRun;
+use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::replay::Replayed;
 use crate::run::run_record::{FaultKind, RunRecord};
+use coverage::Coverage;
 use summary::LagTable;
+use transactions::TransactionFindings;
+pub use untested::NothingTested;
 
 /// Programs that need all operations can read the data of the HTML report.
 const PROOF_SHOWN_MAX: usize = 20;
@@ -55,8 +64,11 @@ pub struct Report {
     pub measures: Measures,
     /// The coverage probes that any node has reached.
     pub probes: Probes,
+    pub coverage: Coverage,
     /// Violated invariants and expectations.
     pub failures: Vec<Failure>,
+    /// The harm that no expectation bounds. In a strict scenario, each entry is among the failures, too.
+    pub harm: Vec<Harm>,
     pub operations: u64,
     pub events: u64,
     pub simulated: Nanos,
@@ -68,10 +80,18 @@ pub struct Report {
     pub unjudged_probes: Vec<String>,
     /// The data of the HTML report, if requested.
     pub(crate) page_data: Option<Value>,
+    /// The history in Jepsen's format, if requested.
+    pub history: Option<String>,
     /// The user's programs.
     pub programs: Vec<ProgramRun>,
     /// Why a guest has ended the run. It is then inconclusive, and this is its only failure.
     pub halt: Option<Halt>,
+    /// Why the run has tested nothing. It is then inconclusive too, and its only failure says so.
+    pub nothing_tested: Option<NothingTested>,
+    /// The parts of the set-up about which the run says nothing.
+    pub untested: Vec<String>,
+    /// The run was aborted before its faults, so it has a cause, but no results.
+    pub(crate) never_began: bool,
     /// The result of playing a run with guests again.
     pub replayed: Option<Replayed>,
     /// Hashes of what the guests have read; only with the data of the HTML report.
@@ -86,6 +106,9 @@ pub struct Report {
     pub(crate) compatible: Option<Compatible>,
     has_nodes: bool,
     lag: Option<LagTable>,
+    /// The scenario has expectations about lag, and only samples of it exist.
+    has_open_lag_expectations: bool,
+    transactions: Option<TransactionFindings>,
     /// Why the run says nothing about a program of the user's.
     missed_fault: Option<String>,
     /// Orders that no node accepted, and those behind them.
@@ -124,7 +147,8 @@ impl Report {
         let missed_faults = missed_faults(scenario, seed, record);
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
-        failures.extend(record.programs.iter().filter_map(ProgramRun::failure).map(Failure::without_proof));
+        failures.extend(program_failures(scenario, record));
+        let causes = failures.len();
         failures.extend(
             scenario.lack_of_program().filter(|_| record.programs.is_empty()).map(Failure::without_proof),
         );
@@ -134,20 +158,43 @@ impl Report {
         failures
             .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
         failures.extend(invariant_violations(&measures));
+        failures.extend(record.replica_differences.iter().map(|found| {
+            Failure::without_proof(format!(
+                "{} differs from its primary {}: {}",
+                found.replica, found.primary, found.text
+            ))
+        }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
             failures.extend(unreached_probes(scenario, record.probes));
         }
-        failures.extend(unmet_expectations(
-            scenario,
-            &measures,
-            if has_probes { &[] } else { &LAG_MEASURES[..] },
-        ));
+        failures.extend(unmet_expectations(scenario, &measures));
+        if record.never_began() {
+            failures.truncate(causes);
+        }
+        let mut harm = list_harm(scenario, &measures);
         let halt = record.guests.halt.clone();
         if let Some(halt) = &halt {
+            harm.clear();
             failures = vec![Failure::without_proof(halt.text.clone())];
         }
+        // An outage that is there from the start is no finding: it is the reason why nothing was tested.
+        let has_findings = !failures.is_empty() || harm.iter().any(|it| it.measure != "unended-outages");
+        let mut nothing_tested = None;
+        if !has_findings && let Some((reason, text)) = untested::nothing_tested(scenario, record) {
+            nothing_tested = Some(reason);
+            harm.clear();
+            failures.push(Failure::without_proof(text));
+        }
+        if scenario.strict {
+            failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        }
+        let untested = if record.never_began() {
+            Vec::new()
+        } else {
+            untested::untested_parts(scenario, record, &measures)
+        };
         for failure in &mut failures {
             failure.faults = record.faults_around(&failure.proof);
         }
@@ -162,9 +209,18 @@ impl Report {
             },
             compatible: Some(scenario.compatible.unwrap_or_default()),
             seed,
+            has_open_lag_expectations: measures.lag.is_sampled()
+                && LAG_MEASURES.iter().any(|name| scenario.expects(name)),
+            transactions: measures
+                .transactions
+                .as_ref()
+                .and_then(|found| TransactionFindings::new(record, found)),
+            history: None,
             measures,
             probes: record.probes,
+            coverage: Coverage::of(record),
             failures,
+            harm,
             operations: record.history.len() as u64,
             events: run.events,
             simulated: run.simulated,
@@ -176,6 +232,9 @@ impl Report {
             server: None,
             unjudged_probes: if has_probes { Vec::new() } else { scenario.covers.clone() },
             halt,
+            nothing_tested,
+            untested,
+            never_began: record.never_began(),
             replayed: None,
             inputs: None,
             guest_servers: guest_servers(scenario, record),
@@ -191,10 +250,15 @@ impl Report {
         self.failures.is_empty()
     }
 
+    /// Whether the run has neither passed nor failed: a guest has ended it, or it has tested nothing.
+    pub fn is_inconclusive(&self) -> bool {
+        self.halt.is_some() || self.nothing_tested.is_some()
+    }
+
     /// Whether the run passed, and the harm that it did, also where the scenario allows it.
     pub fn verdict(&self) -> String {
-        if let Some(halt) = &self.halt {
-            return format!("INCONCLUSIVE: {}", halt.text);
+        if let Some(reason) = self.failures.first().filter(|_| self.is_inconclusive()) {
+            return format!("INCONCLUSIVE: {}", reason.text);
         }
         let verdict = match &self.missed_fault {
             Some(reason) => format!("FAILED: {reason}"),
@@ -277,11 +341,19 @@ impl WallTime {
 }
 
 fn with_hint(program: &ProgramRun, scenario: &Scenario, record: &RunRecord) -> ProgramRun {
-    let is_untested =
-        program.offline_since.zip(record.first_fault()).is_some_and(|(since, fault)| since < fault)
-            && !scenario.is_setup(&program.machine);
-    let doubt = "it had no connection of its own during or after the faults, so they may not have tested it";
-    ProgramRun { hint: program.hint.or(is_untested.then_some(doubt)), ..program.clone() }
+    let doubt = untested::was_offline(scenario, record, program).then_some(untested::OFFLINE);
+    ProgramRun { hint: program.hint.or(doubt), ..program.clone() }
+}
+
+/// An abort stops the programs that still run. That is no failure of theirs, unless others were waiting for their end.
+fn program_failures(scenario: &Scenario, record: &RunRecord) -> Vec<Failure> {
+    let was_cut_short = |program: &ProgramRun| {
+        record.abort_reason.is_some()
+            && program.end == ProgramEnd::stopped()
+            && !scenario.is_setup(&program.machine)
+    };
+    let programs = record.programs.iter().filter(|program| !was_cut_short(program));
+    programs.filter_map(ProgramRun::failure).map(Failure::without_proof).collect()
 }
 
 fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {
@@ -368,15 +440,35 @@ fn unreached_probes(scenario: &Scenario, probes: Probes) -> Vec<Failure> {
         .collect()
 }
 
-fn unmet_expectations(scenario: &Scenario, measures: &Measures, unjudged: &[&str]) -> Vec<Failure> {
+/// The failure of an expectation about lag, if the bounds that samples give are enough to refute it.
+fn refuted_by_samples(lag: &Lag, measure: &str, [at_least, at_most]: [Option<u64>; 2]) -> Option<String> {
+    let (unit, lower, upper) = match measure {
+        "peak-lag" => (Unit::Time, lag.peak.0, lag.peak_at_most.map(|bound| bound.0)),
+        "peak-lag-bytes" => (Unit::Bytes, lag.peak_bytes, None),
+        _ => return None,
+    };
+    if let Some(limit) = at_most.filter(|limit| lower > *limit) {
+        return Some(format!(
+            "{measure} is {} or more; at most {} expected",
+            unit.amount(lower),
+            unit.amount(limit)
+        ));
+    }
+    let (upper, limit) = upper.zip(at_least).filter(|(upper, limit)| upper < limit)?;
+    Some(format!("{measure} is {} or less; at least {} expected", unit.amount(upper), unit.amount(limit)))
+}
+
+fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<Failure> {
     let mut unmet = Vec::new();
     for expectation in scenario.expectations.iter().map(toml::Spanned::get_ref) {
         let Expectation { measure, program, at_least, at_most } = expectation;
-        if unjudged.contains(&measure.as_str()) {
-            continue;
-        }
         let known = measure_by_name(measure).expect("the scenario has been checked");
         let bound = |bound: &Bound| bound.number_in(known.unit).expect("the scenario has been checked");
+        if measures.lag.is_sampled() && LAG_MEASURES.contains(&measure.as_str()) {
+            let limits = [at_least, at_most].map(|limit| limit.as_ref().map(bound));
+            unmet.extend(refuted_by_samples(&measures.lag, measure, limits).map(Failure::without_proof));
+            continue;
+        }
         let (amount, proof) = measures.bounded_by(scenario, expectation);
         let whose = program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
         let least = at_least.as_ref().map(bound).filter(|least| amount.number().is_none_or(|is| is < *least));

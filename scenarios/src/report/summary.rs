@@ -5,6 +5,7 @@ use std::fmt::{self, Write};
 use squall_clock::Nanos;
 
 use super::Report;
+use super::transactions::TransactionFindings;
 use crate::format::file::{Compatible, Observe};
 use crate::measures::Measures;
 use crate::measures::amount::{Amount, Seconds};
@@ -31,6 +32,8 @@ const COUNTED: &[(&str, &[(&str, &str)])] = &[
 #[derive(Clone, Debug)]
 pub(super) struct LagTable {
     node: String,
+    /// The figures are lower bounds.
+    is_sampled: bool,
     /// Seconds since the beginning, bytes, milliseconds.
     rows: Vec<(u64, u64, u64)>,
 }
@@ -40,7 +43,7 @@ impl LagTable {
     pub(super) fn new(measures: &Measures, observe: &Observe) -> Option<LagTable> {
         let node = observe.lag_of.clone()?;
         let rows = lag_rows(measures, &node, observe.lag_step.0);
-        Some(LagTable { node, rows })
+        Some(LagTable { node, is_sampled: measures.lag.is_sampled(), rows })
     }
 }
 
@@ -64,14 +67,18 @@ impl fmt::Display for Report {
         if let Some(table) = &self.lag {
             write!(f, "{table}")?;
         }
+        if let Some(transactions) = &self.transactions {
+            write!(f, "{transactions}")?;
+        }
         self.write_anomalies(f)?;
         // Only the story names faults that the seed has drawn.
+        let failures = if self.is_inconclusive() { &[] } else { &self.failures[..] };
         let has_story =
-            !self.story.is_empty() && (!self.passed() || self.options.contains("--random-faults"));
-        if has_story || !self.failures.is_empty() {
+            !self.story.is_empty() && (!failures.is_empty() || self.options.contains("--random-faults"));
+        if has_story || !failures.is_empty() {
             writeln!(f)?;
         }
-        for failure in &self.failures {
+        for failure in failures {
             writeln!(f, "  failed     {}", failure.text)?;
         }
         if has_story {
@@ -118,7 +125,9 @@ impl Report {
         let of_replicas = match self.measures.lag.peak_at_most.map(Amount::Time) {
             _ if self.measures.lag.over_time.is_empty() => None,
             Some(bound) => {
-                Some(format!("peak between {peak} and {bound}, {bytes} or more, by samples every {every}"))
+                let least = Amount::Time(self.measures.lag.peak);
+                let bytes = Amount::Bytes(self.measures.lag.peak_bytes);
+                Some(format!("peak between {least} and {bound}, {bytes} or more, by samples every {every}"))
             }
             None if median == Amount::Never => Some("no write has reached a replica".to_owned()),
             None => Some(format!("p50 {median}, p99 {p99}, peak {peak} and {bytes}")),
@@ -172,14 +181,18 @@ impl Report {
 
     fn rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
-        let mut rows = Vec::new();
+        let mut rows: Vec<_> = self.untested.iter().map(|part| ("not tested", part.clone())).collect();
         let is_own = self.compatible == Some(Compatible::Squall) && self.guest_servers.is_none();
         let hint = if is_own { "; compatible = \"redis\" gives Redis's" } else { "" };
         rows.extend(self.servers().map(|servers| ("servers", format!("{servers}{hint}"))));
         rows.extend(self.program_rows());
+        if self.never_began {
+            return rows;
+        }
         if self.operations > 0 || self.programs.is_empty() {
             rows.extend(self.workload_rows());
         }
+        rows.extend(self.transactions.as_ref().map(TransactionFindings::summary_row));
         rows.extend(self.latency_row());
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));
@@ -223,6 +236,12 @@ impl Report {
                 format!("whether a node reached {probes}, which real processes do not report"),
             ));
         }
+        if self.has_open_lag_expectations {
+            rows.push((
+                "not judged",
+                "expectations about lag, unless the bounds of the samples refute them".to_owned(),
+            ));
+        }
         if self.server.is_some() {
             rows.push(("duration", format!("{} with real processes on loopback", Seconds(self.simulated))));
             return rows;
@@ -235,7 +254,8 @@ impl Report {
 
 impl fmt::Display for LagTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "\n  lag of {}:  at s     bytes behind    ms behind", self.node)?;
+        let note = if self.is_sampled { " (lower bounds, by samples)" } else { "" };
+        writeln!(f, "\n  lag of {}:  at s     bytes behind    ms behind{note}", self.node)?;
         for (second, bytes, millis) in &self.rows {
             writeln!(f, "  {:>16} {bytes:>16} {millis:>12}", second)?;
         }

@@ -16,12 +16,14 @@ use crate::nodes::sampler::Samples;
 use crate::nodes::state_history::StateHistory;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
-use crate::report::{Detail, Report};
+use crate::report::{Detail, Report, jepsen};
 use crate::run::breakpoint::Breakpoint;
+use crate::run::cancellation::Cancellation;
 use crate::run::replay::{KeptTrace, ReplayCheck};
 use crate::run::run_record::{GuestRecord, RunRecord};
 use crate::run::runner::Runner;
 use crate::run::trace_clock::with_scenario_clock;
+use crate::run::worker_pool::StopSignal;
 use crate::tls::server_config;
 
 #[derive(Default)]
@@ -30,6 +32,8 @@ pub struct RunOptions {
     pub trace: Option<TraceSink>,
     /// Whether to collect the data of the HTML report.
     pub html_report: bool,
+    /// Whether to export the history in Jepsen's format.
+    pub history: bool,
     /// Receives the simulated time of the run, in nanoseconds.
     pub progress: Option<Arc<AtomicU64>>,
     /// Only with [`Detail::Full`], the run writes a trace.
@@ -37,6 +41,8 @@ pub struct RunOptions {
     pub replay_check: ReplayCheck,
     /// Ends the run early, and opens its machines to the user. The record is then empty.
     pub breakpoint: Option<Breakpoint>,
+    /// Ends the run early when it is requested. The run then returns an error.
+    pub cancel: Option<StopSignal>,
 }
 
 impl RunOptions {
@@ -48,16 +54,18 @@ impl RunOptions {
 
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
 pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
-    let RunOptions { seed, html_report, detail, replay_check, .. } = options;
+    let RunOptions { seed, html_report, history, detail, replay_check, .. } = options;
     let keep = |next| {
         KeptTrace::new(next).map_err(|error| RunFailure { message: format!("a temporary file: {error}") })
     };
     options.trace = options.trace.map(with_scenario_clock);
     let kept = scenario.has_guests().then(|| keep(options.trace.take())).transpose()?;
     options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
+    let cancel = options.cancel.clone();
     let run = record(scenario, options)?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
     report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    report.history = history.then(|| jepsen::history(scenario, &run.outcome));
     let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
     let files = run.outcome.guests.inputs.files.iter();
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
@@ -65,7 +73,13 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
         let again = keep(None)?;
         record(
             scenario,
-            RunOptions { seed, detail, trace: Some(Box::new(again.clone())), ..RunOptions::default() },
+            RunOptions {
+                seed,
+                detail,
+                trace: Some(Box::new(again.clone())),
+                cancel,
+                ..RunOptions::default()
+            },
         )?;
         report.replayed = Some(kept.compare(&again, &run.outcome));
     }
@@ -74,18 +88,19 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
 
 /// Runs `scenario` in a simulated world, without judging it. The trace has the world's clock.
 pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
-    let RunOptions { seed, trace, html_report, progress, detail, breakpoint, .. } = options;
+    let RunOptions { seed, trace, html_report, progress, detail, breakpoint, cancel, .. } = options;
+    let cancel = cancel.unwrap_or_default();
+    let signal = cancel.clone();
     let untraced = trace.is_none() && detail != Detail::Full;
     let world =
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
     let script = scenario.clone();
     let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
     let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
-    let times_lag = times_lag && scenario.real_servers().is_empty();
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
     let setup =
         refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));
-    run(seed, world, async move |world: World| {
+    let ended = run(seed, world, async move |world: World| {
         let guests = match setup.map(|setup| Guests::new(&world, &script, setup?)).transpose() {
             Ok(guests) => guests,
             Err(halt) => {
@@ -105,10 +120,18 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
             breakpoint.interrupt(runner.run(), &world, &script, guests.as_ref()).await;
             return RunRecord::default();
         }
-        let mut record = runner.run().await;
+        let cancellation = Cancellation::new(signal);
+        runner.cancellation = cancellation.clone();
+        let Some(mut record) = cancellation.guard(&world, runner.run()).await else {
+            return RunRecord::default();
+        };
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         record
-    })
+    });
+    if cancel.is_requested() {
+        return Err(RunFailure { message: "the run was cancelled".to_owned() });
+    }
+    ended
 }
 
 /// Why the nodes cannot run in the simulator as they are configured.
