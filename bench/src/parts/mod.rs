@@ -19,7 +19,8 @@ mod scripts;
 mod search;
 mod series_and_filters;
 mod shards;
-pub mod sites;
+pub mod site_expiry;
+mod sites;
 mod snapshot;
 mod soak;
 mod tails;
@@ -86,6 +87,8 @@ pub enum Part {
     Sites,
     /// Merging concurrent writes of one key after a partition
     Merges,
+    /// Keys that expire together at two sites, beside a primary with a replica. --requests is their number
+    SiteExpiry,
     /// CPU time of scripts, of the commands that they call, and of cjson and cmsgpack
     Scripts,
     /// Queries, indexes and JSON documents. The peer needs the modules for them, as Redis Stack has
@@ -128,7 +131,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
-            Part::Merges => 1,
+            Part::Merges | Part::SiteExpiry => 1,
             Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
@@ -162,6 +165,7 @@ impl Part {
         match self {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
+            Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
             Part::Shards => shards::columns(comparison),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
@@ -198,6 +202,7 @@ impl Part {
             Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
+            Part::SiteExpiry => site_expiry::measure(comparison),
             Part::Merges => sites::measure_merges(comparison),
             Part::SeriesAndFilters => series_and_filters::measure(comparison),
         }

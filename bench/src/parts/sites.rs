@@ -37,12 +37,17 @@ pub struct Sites {
 
 impl Sites {
     pub fn start(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
+        Sites::start_with(comparison, &LOG)
+    }
+
+    /// Starts both with these arguments, and otherwise with default settings.
+    pub fn start_with(comparison: &Comparison<'_>, arguments: &[&str]) -> Result<Sites, Failure> {
         let ports = [(); 3].map(|()| free_port());
         let start = |at: usize| {
             let (name, peer) = (at.to_string(), format!("{}=127.0.0.1:{}", 1 - at, ports[1 - at]));
             comparison.start_squall_at(
                 ports[at],
-                &[&LOG[..], &["--site-id", &name, "--site-peers", &peer]].concat(),
+                &[arguments, &["--appendonly", "yes", "--site-id", &name, "--site-peers", &peer]].concat(),
             )
         };
         let servers = [start(0)?, start(1)?];
@@ -64,7 +69,7 @@ impl Sites {
     }
 
     /// A link closes a moment after its address has changed. Writes of that moment would merge outside the measurement.
-    fn partition(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
+    pub fn partition(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
         self.set_connected(false)?;
         self.ports[..2].iter().try_for_each(|port| {
             let mut client = Client::connect(*port)?;
