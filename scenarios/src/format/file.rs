@@ -72,6 +72,10 @@ pub struct Scenario {
     /// A site, which takes writes at the same time as the others.
     #[serde(default, rename = "site", skip_serializing_if = "Vec::is_empty")]
     pub sites: Vec<SiteSpec>,
+    /// The time that a simulated node takes for each key or element that it writes, merges or expires, such as `"100us"`.
+    /// A node that falls behind is paused until it has caught up. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change_cost: Option<Span>,
     /// The link settings between all machines.
     #[serde(default)]
     pub links: LinkSettings,

@@ -20,6 +20,7 @@ pub mod proxy_swarm;
 pub mod query_swarm;
 pub mod sentinel_swarm;
 pub mod shard_swarm;
+mod site_expiry;
 pub mod site_swarm;
 pub mod swarm;
 mod templates;

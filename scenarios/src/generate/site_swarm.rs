@@ -12,8 +12,8 @@ use squall_sim::{
 };
 
 use super::group_swarm::breaks_promise;
-use super::lasting;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
+use super::{lasting, site_expiry};
 use crate::format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
 use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use crate::format::site_spec::SiteSpec;
@@ -58,6 +58,10 @@ enum Story {
     },
     /// It is away while the edits of the first site fill the limit of all others.
     ManyEdits,
+    /// No site is away. Thousands of keys or fields expire together, and each change takes time.
+    MassExpiry,
+    /// It is away while the first site, with a `maxmemory`, takes more small sessions than the limit has expiries for.
+    ManySessions,
 }
 
 impl Story {
@@ -70,6 +74,8 @@ impl Story {
                 | Story::AllLogsFull
                 | Story::ManyKeys { .. }
                 | Story::ManyEdits
+                | Story::MassExpiry
+                | Story::ManySessions
                 | Story::Caches
                 | Story::LongAbsence
                 | Story::LargeValues
@@ -81,7 +87,13 @@ impl Story {
         use Story::{AllLogsFull, Backup, ManyEdits, ManyKeys, Sentinels, TwoPrimaries};
         matches!(
             self,
-            TwoPrimaries | Sentinels | Backup | AllLogsFull | ManyEdits | ManyKeys { at_first: true, .. }
+            TwoPrimaries
+                | Sentinels
+                | Backup
+                | AllLogsFull
+                | ManyEdits
+                | ManyKeys { at_first: true, .. }
+                | Story::ManySessions
         )
     }
 }
@@ -167,10 +179,17 @@ pub fn draw(seed: u64) -> Scenario {
     zeros.extend((!may_copy).then_some("site-copies"));
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();
     if matches!(story, Story::None | Story::FullLog) && !shape.has_clusters {
-        lasting::vary(seed, scenario)
-    } else {
-        scenario
+        scenario = lasting::vary(seed, scenario);
     }
+    if story == Story::MassExpiry {
+        site_expiry::expire_many_together(course, &mut scenario);
+    } else if story == Story::ManySessions {
+        site_expiry::fill_with_sessions(&mut scenario);
+    }
+    if story != Story::OneWrite {
+        site_expiry::reuse_names(seed, &mut scenario, shape.has_proxy);
+    }
+    scenario
 }
 
 fn draw_story(family: &mut ChaCha8Rng, seed: u64) -> Story {
@@ -200,6 +219,8 @@ fn draw_story(family: &mut ChaCha8Rng, seed: u64) -> Story {
         0 => AllLogsFull,
         1..4 => *pick(operation, &limits),
         4 => ManyEdits,
+        5 => Story::MassExpiry,
+        6 => Story::ManySessions,
         _ => story,
     }
 }
@@ -330,7 +351,7 @@ fn sentinels_of(site: &SiteSpec) -> SentinelGroup {
     }
 }
 
-fn configure(scenario: &mut Scenario, nodes: &[String], lines: &[(&str, &str)]) {
+pub(super) fn configure(scenario: &mut Scenario, nodes: &[String], lines: &[(&str, &str)]) {
     for spec in scenario.nodes.iter_mut().filter(|spec| nodes.contains(&spec.get_ref().name)) {
         let lines =
             lines.iter().map(|(name, value)| ((*name).to_owned(), Setting::Text((*value).to_owned())));
@@ -380,7 +401,9 @@ fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, shape: Shape) ->
     // Keys whose time does not come would rightly fill the memory.
     let stops_expiry =
         |fault: &Fault| matches!(fault, Fault::ClockJump { node, .. } if sites[0].nodes.contains(node));
-    faults.retain(|step| story != Story::LongAbsence || !stops_expiry(&step.fault));
+    faults.retain(|step| {
+        !matches!(story, Story::LongAbsence | Story::ManySessions) || !stops_expiry(&step.fault)
+    });
     faults
 }
 
@@ -397,7 +420,7 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     };
     let line = |name: &str, value: &str| BTreeMap::from([(name.to_owned(), Setting::Text(value.to_owned()))]);
     let (mut faults, mut orders, mut config) = (Vec::new(), Vec::new(), None);
-    if story != Story::None && others.len() > 1 {
+    if !matches!(story, Story::None | Story::MassExpiry) && others.len() > 1 {
         // The first site misses the last one's last writes, and then the second one, which has them, is away.
         faults.push(step(at - before, before, cut(&last.nodes, &others[0].nodes)));
         faults.extend(
@@ -407,14 +430,18 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         );
     }
     match story {
-        Story::None | Story::OneWrite | Story::Caches | Story::LargeValues => {}
+        Story::None | Story::OneWrite | Story::Caches | Story::LargeValues | Story::MassExpiry => {}
         Story::Sentinels => {
             // It may return before, during or after the failover.
             faults.push(step(at - 1_500, 500 + after, Fault::Crash { node }));
             let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
             faults.extend(chance(rng, 0.6).then_some(again));
         }
-        Story::LongAbsence | Story::AllLogsFull | Story::ManyKeys { .. } | Story::ManyEdits => {
+        Story::LongAbsence
+        | Story::AllLogsFull
+        | Story::ManyKeys { .. }
+        | Story::ManyEdits
+        | Story::ManySessions => {
             faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
             orders = overflow(story, &scenario.sites);
         }

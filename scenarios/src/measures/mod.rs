@@ -562,6 +562,11 @@ pub const MEASURES: &[Measure] = &[
     })
     .of(Subject::Sites)
     .in_bytes(),
+    measure("site-memory", "the most that the log and the versions of a node took together", |run| {
+        Amount::Bytes(run.most_of_sites(|site| site.log_bytes + site.version_bytes))
+    })
+    .of(Subject::Sites)
+    .in_bytes(),
     measure(
         "diverging-nodes",
         "pairs of nodes with different data at one offset of one replication ID",

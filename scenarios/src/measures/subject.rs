@@ -41,8 +41,9 @@ impl Subject {
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
     pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
-    pub(crate) const PROMISES: Subject =
-        Subject::Work(|kind| matches!(kind, WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions));
+    pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
+        matches!(kind, WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions | WorkKind::Namesakes)
+    });
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
     pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);

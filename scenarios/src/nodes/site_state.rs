@@ -8,6 +8,7 @@ pub struct SiteState {
     pub writes: String,
     pub versions: u64,
     pub log_bytes: u64,
+    pub version_bytes: u64,
     pub conflicts: u64,
     /// Datasets of other sites that have replaced one that it had.
     pub copies: u64,
@@ -29,6 +30,7 @@ impl SiteState {
                 "site_writes_id" => value.clone_into(&mut state.writes),
                 "site_versions" => state.versions = number(),
                 "site_log_bytes" => state.log_bytes = number(),
+                "site_version_bytes" => state.version_bytes = number(),
                 "site_conflicts" => state.conflicts = number(),
                 "site_copies" => state.copies = number(),
                 "site_has_evicted" => state.has_evicted = number() > 0,

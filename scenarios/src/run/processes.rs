@@ -20,7 +20,7 @@ use crate::nodes::binary::InstalledServers;
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::exits::LastLines;
-use crate::nodes::invariants;
+use crate::nodes::{change_cost, invariants};
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::tls::{ServerHost, TlsPorts};
@@ -51,6 +51,7 @@ struct ServerProcess {
     probes: ReachedProbes,
     has_cluster_sites: bool,
     has_programs: bool,
+    change_cost: Option<Nanos>,
     nodes: RefCell<Vec<Rc<ObservedNode>>>,
     last_warnings: Rc<LastLines>,
 }
@@ -195,6 +196,7 @@ pub(crate) fn server_program(
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     let (has_programs, has_shards) = (!scenario.programs.is_empty(), scenario.has_shards());
+    let change_cost = scenario.change_cost.map(|cost| cost.0);
     Rc::new(move |host: SimHost| {
         let (config, with_tls) = (config.clone(), ServerHost::new(&host, &tls));
         let process = Rc::new(ServerProcess {
@@ -203,6 +205,7 @@ pub(crate) fn server_program(
             probes: reached.clone(),
             has_cluster_sites,
             has_programs,
+            change_cost,
             nodes: RefCell::default(),
             last_warnings: Rc::default(),
         });
@@ -267,9 +270,13 @@ impl ServerProcess {
         let (observer, world) =
             (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
         let check = invariants::observer(&samples.invariants, host);
+        let charge = self.change_cost.map(|cost| change_cost::observer(cost, host));
         let held_states = samples.held_states.as_ref().map(|history| RefCell::new(history.observer(host)));
         running.observe(move |server, now| {
             check(server);
+            if let Some(charge) = &charge {
+                charge(server);
+            }
             if let Some(observer) = observer.upgrade() {
                 observer.observe(server, world.now(), has_logged.take());
             }

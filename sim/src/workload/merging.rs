@@ -122,26 +122,37 @@ if is_new then call('HSET', own, 'body', ('x'):rep(ARGV[3])) call('PEXPIRE', own
 
 /// Visits the sessions of all sites, also expired ones, or opens one. The first letter of a name is the type, and a counter
 /// that never expires has the number of visits. A session that was made persistent has to have them all.
+///
+/// The types `n` and `d` are a counter and a document that each visit creates with NX if they are missing. The type `f` is a
+/// field with a time of its own. That is only ever made persistent, since of a field's concurrent times the newest counts.
 const SESSION: &str = r#"local function k(name) return KEYS[1] .. ':' .. name end
 local call, id, lease = redis.call, ARGV[1], tonumber(ARGV[2])
 local types = {
   s = {{'INCR'}, {'GET'}}, h = {{'HINCRBY', 'n', 1}, {'HGET', 'n'}}, z = {{'ZINCRBY', 1, 'n'}, {'ZSCORE', 'n'}},
   l = {{'RPUSH', id}, {'LLEN'}}, j = {{'JSON.MERGE', '$', '{"' .. id .. '":1}'}, {'JSON.OBJLEN'}},
+  n = {{'INCR'}, {'GET'}, {'SET', 0, 'NX'}}, f = {{'HINCRBY', 'n', 1}, {'HGET', 'n'}},
+  d = {{'JSON.NUMINCRBY', '$.n', 1}, {'JSON.GET', 'n'}, {'JSON.SET', '$', '{"n":0}', 'NX'}},
 }
 local function run(name, which)
   local words = types[name:sub(1, 1)][which]
-  return call(words[1], k(name), unpack(words, 2))
+  return words and call(words[1], k(name), unpack(words, 2))
 end
-local function visit(name) run(name, 1) call('INCR', k(name .. ':visits')) end
+local function visit(name) run(name, 3) run(name, 1) call('INCR', k(name .. ':visits')) end
+local function timed(command, name, ...)
+  if name:sub(1, 1) ~= 'f' then return call(command, k(name), ...) end
+  local words = {...}
+  for _, word in ipairs{'FIELDS', 1, 'n'} do words[#words + 1] = word end
+  return call('H' .. command, k(name), unpack(words))[1]
+end
 for _, name in ipairs(call('HVALS', k'open')) do
-  local left = call('PTTL', k(name))
+  local left = timed('PTTL', name)
   if left < 0 or left > lease / 3 then visit(name)
-  elseif ARGV[3] == 'keep' then call('PERSIST', k(name)) call('SADD', k'kept', name)
+  elseif ARGV[3] == 'keep' or name:sub(1, 1) == 'f' then timed('PERSIST', name) call('SADD', k'kept', name)
   else call('PEXPIRE', k(name), lease) end
 end
 if ARGV[3] == 'open' then
   local name = ARGV[4] .. id
-  visit(name) call('PEXPIRE', k(name), lease) call('HSET', k'open', id % 3, name)
+  visit(name) timed('PEXPIRE', name, lease) call('HSET', k'open', id % 3, name)
 end
 local lost = {}
 for _, name in ipairs(call('SRANDMEMBER', k'kept', 6)) do
@@ -152,7 +163,7 @@ for _, name in ipairs(call('SRANDMEMBER', k'kept', 6)) do
 end
 if #lost > 0 then return table.concat(lost, '; ') end"#;
 
-fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+pub(super) fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[below(rng, choices.len() as u64) as usize]
 }
 
@@ -187,7 +198,16 @@ pub(super) fn session(rng: &mut ChaCha8Rng, workload: &WorkSpec, key: &str, id: 
     let [id, lease] = [id, workload.lease.0.as_millis()].map(|number| number.to_string());
     let step = pick(rng, &["open", "prolong", "keep", "keep", "keep", "keep"]);
     let script = SESSION.replace("$LOST", LOST_PROLONGED_KEY);
-    words(&["EVAL", &script, "1", &tagged(key), &id, &lease, step, pick(rng, &["s", "h", "z", "l", "j"])])
+    words(&[
+        "EVAL",
+        &script,
+        "1",
+        &tagged(key),
+        &id,
+        &lease,
+        step,
+        pick(rng, &["s", "h", "z", "l", "j", "n", "d", "f"]),
+    ])
 }
 
 /// Whether an error only says that another client has changed the key.
@@ -199,6 +219,6 @@ pub(super) fn is_lost_race(error: &str) -> bool {
 }
 
 /// Keys that begin with this are in the slot of `key`.
-fn tagged(key: &str) -> String {
+pub(super) fn tagged(key: &str) -> String {
     if key.contains('{') { key.to_owned() } else { format!("{{{key}}}") }
 }

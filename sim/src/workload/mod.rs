@@ -11,6 +11,7 @@ mod keys;
 mod list_append;
 mod merging;
 mod mixed_commands;
+mod namesakes;
 mod queries;
 mod released;
 mod replies;
@@ -200,6 +201,8 @@ pub enum WorkKind {
     Queries,
     /// MULTI and EXEC with appends to lists and reads of them.
     ListAppend,
+    /// Scripts that use names again after they have expired, and check that only the new elements stay.
+    Namesakes,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -378,6 +381,7 @@ impl WorkKind {
         WorkKind::Transactions,
         WorkKind::Scripts,
         WorkKind::ListAppend,
+        WorkKind::Namesakes,
         WorkKind::Appends,
         WorkKind::Lists,
         WorkKind::Sets,
@@ -464,6 +468,10 @@ impl WorkKind {
                 "sessions",
                 "scripts write keys before and after their `lease` ends, and prolong some just in time: those keep every write",
             ),
+            WorkKind::Namesakes => (
+                "namesakes",
+                "scripts write keys and fields that expire after a `lease`, and use their names again: old elements stay gone, new ones stay",
+            ),
             WorkKind::Queries => (
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
@@ -513,6 +521,7 @@ impl WorkKind {
             | WorkKind::Promises
             | WorkKind::Caches
             | WorkKind::Sessions
+            | WorkKind::Namesakes
             | WorkKind::Queries
             | WorkKind::MixedCommands => Action::Change,
             WorkKind::Queues if reads => Action::Pop,
@@ -563,6 +572,7 @@ impl WorkKind {
             WorkKind::Promises => "promise",
             WorkKind::Caches => "cache",
             WorkKind::Sessions => "session",
+            WorkKind::Namesakes => "namesake",
             WorkKind::Queries => "query",
             WorkKind::ListAppend => "txn",
         }

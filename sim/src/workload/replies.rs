@@ -15,9 +15,11 @@ pub(super) struct TakenElement {
 
 pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcome {
     match (kind, action, reply) {
-        (WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions, _, Value::Bulk(broken)) => {
-            Outcome::Refused(broken.escape_ascii().to_string())
-        }
+        (
+            WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions | WorkKind::Namesakes,
+            _,
+            Value::Bulk(broken),
+        ) => Outcome::Refused(broken.escape_ascii().to_string()),
         (_, Action::Change, _) => Outcome::Done(Answer::Acknowledged),
         (_, Action::Write | Action::Acquire | Action::Publish, Value::Simple(ok)) if ok == "OK" => {
             Outcome::Done(Answer::Acknowledged)
