@@ -105,7 +105,8 @@ fn harm_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
 
 #[test]
 fn the_end_of_the_time_ends_a_seed_that_would_take_hours() {
-    let endless = "faults.duration = '86400s'\nfault = [{ at = '1s', for = '1s', fault = 'pause', node = 'b' }]";
+    let endless =
+        "faults.duration = '86400s'\nfault = [{ at = '1s', for = '1s', fault = 'pause', node = 'b' }]";
     let folder = project(&[PAIR, "clients = [{ count = 20 }]", endless]);
     let mut options = vec![vec!["--for", "500ms"]];
     if has("redis-server --version") {
