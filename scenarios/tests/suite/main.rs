@@ -25,6 +25,7 @@ mod importing;
 mod inspectors;
 mod lasting_faults;
 mod linux;
+mod loads;
 mod node_states;
 mod old_words;
 mod operators;
