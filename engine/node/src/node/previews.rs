@@ -29,10 +29,6 @@ impl Preview {
         Preview::new("shared parameters", |node| node.engine.shared.has_parameters()),
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
         Preview::new("shards", |node| node.config().shards != Some(1)).known_to_lose_data(),
-        Preview::new("expiry between sites", |node| {
-            is_site(node) && any_database(node, |db| db.held_kinds().expiry_times)
-        })
-        .known_to_lose_data(),
         Preview::new("reconciliation of sites", |node| {
             // Another site may take such writes.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)

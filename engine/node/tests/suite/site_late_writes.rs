@@ -110,6 +110,8 @@ impl Story {
         });
         self.mesh.isolate(C);
         if event == Event::FullSync {
+            // Sites whose connections were reset are waited for at first.
+            self.mesh.run(seconds(4));
             say(&mut self.mesh, C, "CONFIG SET site-log-max-size 100kb");
             repeat(&mut self.mesh, C, 200, "'SET', 'filler', string.rep('x', 1000)");
         }

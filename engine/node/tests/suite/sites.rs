@@ -266,6 +266,8 @@ fn a_site_that_the_log_does_not_reach_keeps_its_writes() {
     let fill = |mesh: &mut Mesh, at| say(mesh, at, &["INCR n"; 500].join("; "));
     [A, B].into_iter().for_each(|at| drop(say(mesh, at, "CONFIG SET site-log-max-size 16kb")));
     mesh.isolate(A);
+    // A site whose connections were reset is waited for at first.
+    mesh.run(seconds(4));
     say(mesh, B, "INCR n");
     fill(mesh, A);
     assert!(mesh.info(A, "site_log_bytes").parse::<u64>().unwrap() <= 16 << 10);

@@ -32,7 +32,6 @@ cases! {
     shared_parameters: "shared parameters",
     partial_mesh: "the partial mesh",
     shards: "shards",
-    expiry_between_sites: "expiry between sites",
     reconciliation: "reconciliation of sites",
     module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
@@ -178,10 +177,6 @@ fn check_write_between_sites(name: &str, write: &[&str]) {
 
     let loader = Server::start_in(&data, Program::Squall, &options(&receiver_options));
     assert_eq!(previews_at_exit(loader), [name]);
-}
-
-fn expiry_between_sites(name: &str) {
-    check_write_between_sites(name, &["SET", "key", "value", "EX", "1000"]);
 }
 
 fn module_types_between_sites(name: &str) {
