@@ -103,6 +103,8 @@ pub trait Tap {
     fn sent(&self, bytes: &[u8]);
     /// No bytes mean the end: the peer has closed the connection, or it has failed.
     fn received(&self, bytes: &[u8]);
+    /// Precedes each arrival. `backlog` grows with the earlier bytes that the guest has not read, and is zero without any.
+    fn arriving(&self, _backlog: usize) {}
 }
 
 /// Why a run cannot go on. It has neither passed nor failed.

@@ -78,9 +78,10 @@ impl Excuse {
             Excuse::UnevenData => {
                 ("uneven-data", "slots moved beyond the limit while datasets differed in size")
             }
-            Excuse::StandbyConsumer => {
-                ("standby-consumer", "silent consumers that wait for a lock while another program listens")
-            }
+            Excuse::StandbyConsumer => (
+                "standby-consumer",
+                "consumers and loops that stopped while another program took their place",
+            ),
             Excuse::RottenStore => {
                 ("rotten-store", "restores that were refused as damaged after an object had rotted")
             }

@@ -1,6 +1,7 @@
 //! The system calls that have no safe wrapper: ptrace, another process's memory, clone, real-time signals.
 
 use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::ptr::null_mut;
 
 use libc::{c_long, c_void, user_regs_struct};
@@ -147,6 +148,14 @@ pub(super) fn cpu_time_of(process: Tid) -> u64 {
         }
     }
     time[0] * 1_000_000_000 + time[1]
+}
+
+/// The memory of what was sent into a Unix socket, and what its peer has not read yet.
+pub(super) fn unread_by_peer(socket: &OwnedFd) -> usize {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the request writes one integer.
+    unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    usize::try_from(bytes).unwrap_or(0)
 }
 
 /// Gives this thread a copy of the table of file descriptors.

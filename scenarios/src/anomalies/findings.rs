@@ -16,6 +16,12 @@ pub(crate) struct Findings {
     /// The gravest kinds first.
     pub(crate) anomalies: Vec<Anomaly>,
     pub(crate) excuses: Excuses,
+    /// A measure depends on the same seed without faults, which the record lacks.
+    pub(crate) needs_comparison: bool,
+    /// That run would show whether some harm needs no fault.
+    pub(crate) has_harm_to_compare: bool,
+    /// The measures whose harm also occurs without faults, each with the sentence that says so.
+    pub(crate) needs_no_fault: BTreeMap<&'static str, &'static str>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -94,6 +100,14 @@ impl Findings {
         let mut told = BTreeSet::new();
         anomaly.steps.retain(|step| told.insert((step.at, step.operation.ok_or_else(|| step.text.clone()))));
         self.anomalies.push(anomaly);
+    }
+
+    /// What follows from the steps of an anomaly, and what helps.
+    pub(crate) fn conclusion(&self, anomaly: &Anomaly) -> String {
+        match self.needs_no_fault.get(anomaly.measure) {
+            Some(remark) => format!("{remark} {}", anomaly.conclusion),
+            None => anomaly.conclusion.to_owned(),
+        }
     }
 
     /// The value for the chosen machines together; `None` if it is zero.

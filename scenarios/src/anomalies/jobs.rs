@@ -42,13 +42,19 @@ struct Namesakes {
     all: Vec<usize>,
 }
 
-pub(super) fn check(calls: &Calls<'_>, retries: &BTreeSet<OpId>, findings: &mut Findings) {
+/// `stranded` has the claims that are already known to be harm.
+pub(super) fn check(
+    calls: &Calls<'_>,
+    retries: &BTreeSet<OpId>,
+    stranded: &BTreeSet<OpId>,
+    findings: &mut Findings,
+) {
     let mut lives = lives(calls, &queues(calls, findings), retries);
     if calls.evicting_node().is_some() {
         find_evicted(calls, &mut lives);
     }
     name_other_consumers(calls, findings);
-    name_unfinished(calls, &lives, findings);
+    name_unfinished(calls, &lives, stranded, findings);
     let (mut history, mut data, mut by_put) = (Vec::new(), FinalData::default(), BTreeMap::new());
     for life in &lives {
         let (put, is_acknowledged) = (life.puts[0], life.puts.iter().any(|put| put.is_confirmed));
@@ -132,22 +138,13 @@ fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
 
 /// Ways of consuming that can lose entries, and in which no job is followed.
 fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
-    let (mut unseen, mut readers, mut doubts) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
+    let mut unseen = BTreeSet::new();
+    let mut doubts = Vec::new();
     for call in &calls.all {
         let is_unseen = call.answered.is_none() && call.result().is_some();
         let place = (call.program, call.connection, call.keys.first());
         match call.name {
             "lrange" | "zrange" | "zrangebyscore" | "smembers" if is_unseen => _ = unseen.insert(place),
-            "xread" => {
-                let before = readers.insert((call.program, &call.keys), call.connection);
-                if before.is_some_and(|it| it != call.connection) && call.option("$").is_some() {
-                    doubts.push((
-                        call.program,
-                        "XREAD",
-                        "began at `$` on a new connection, and may have skipped entries",
-                    ));
-                }
-            }
             name if is_unseen && call.has_written && (name == "spop" || unseen.remove(&place)) => {
                 doubts.push((
                     call.program,
@@ -164,9 +161,15 @@ fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
 }
 
 /// Jobs that may never be done, although the server has handed them out.
-fn name_unfinished(calls: &Calls<'_>, lives: &[Life<'_, '_>], findings: &mut Findings) {
+fn name_unfinished(
+    calls: &Calls<'_>,
+    lives: &[Life<'_, '_>],
+    judged: &BTreeSet<OpId>,
+    findings: &mut Findings,
+) {
     let stranded = lives.iter().filter(|life| life.deliveries.is_empty()).filter_map(|life| life.stranded);
-    for (program, claims) in grouped(stranded, |call| call.program) {
+    for (program, claims) in grouped(stranded.filter(|call| !judged.contains(&call.id)), |call| call.program)
+    {
         findings.not_judged(
             program,
             claims.len(),
@@ -181,8 +184,12 @@ fn name_unfinished(calls: &Calls<'_>, lives: &[Life<'_, '_>], findings: &mut Fin
                 .iter()
                 .rfind(|it| it.program == program && it.sent <= crash && !it.polled_queues().is_empty())
         };
-        let at_work: BTreeSet<OpId> =
-            calls.crashes(program).filter_map(last_poll).map(|call| call.id).collect();
+        let at_work: BTreeSet<OpId> = calls
+            .crashes(program)
+            .filter_map(last_poll)
+            .map(|call| call.id)
+            .filter(|id| !judged.contains(id))
+            .collect();
         let count = lives
             .iter()
             .filter(|life| life.deliveries.last().is_some_and(|it| at_work.contains(&it.id)))
@@ -255,7 +262,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
         // A script can also make up the names of its queues.
         let takes_jobs =
             scripts.iter().any(|call| calls.script(call).is_some_and(|script| script.takes_jobs));
-        let why = "that a script changes, for lost or repeated jobs and for consumers that poll by a script";
+        let why = "that a script changes, for lost or repeated jobs";
         findings.not_judged(program, count.max(takes_jobs.into()), "queue", why);
     }
     let is_unseen = |call: &&Call<'_>| {

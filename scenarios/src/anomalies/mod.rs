@@ -6,10 +6,14 @@ mod findings;
 mod jobs;
 mod lineage;
 mod locks;
+mod lost_updates;
 mod outages;
 mod reads;
 mod retries;
 mod silence;
+mod skipped_entries;
+mod stranded;
+mod without_faults;
 mod writes;
 
 use std::collections::BTreeMap;
@@ -18,8 +22,18 @@ use crate::format::file::Scenario;
 use crate::run::run_record::RunRecord;
 use calls::{Calls, grouped};
 pub(crate) use findings::{Anomaly, Findings};
+pub(crate) use without_faults::scenario_without_faults;
 
 pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
+    let mut findings = check(scenario, record);
+    findings.has_harm_to_compare = without_faults::has_harm_to_compare(record, &findings);
+    let calm = record.without_faults.as_deref().filter(|_| findings.has_harm_to_compare);
+    let calm_findings = calm.map(|calm| check(scenario, calm));
+    without_faults::explain_harm(record, calm_findings.as_ref(), &mut findings);
+    findings
+}
+
+fn check(scenario: &Scenario, record: &RunRecord) -> Findings {
     let mut findings = Findings::of(record);
     if record.programs.is_empty() || record.never_began() {
         return findings;
@@ -28,7 +42,10 @@ pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
     silence::check(&calls, &mut findings);
     locks::check(&calls, &mut findings);
     let retries = retries::check(&calls, &mut findings);
-    jobs::check(&calls, &retries, &mut findings);
+    let stranded = stranded::check(&calls, &mut findings);
+    jobs::check(&calls, &retries, &stranded, &mut findings);
+    skipped_entries::check(&calls, &mut findings);
+    lost_updates::check(&calls, &mut findings);
     writes::check(&calls, &mut findings);
     reads::check(&calls, &mut findings);
     outages::check(&calls, &mut findings);

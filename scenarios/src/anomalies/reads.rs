@@ -17,7 +17,7 @@ const CONCLUSION: &str = "The write was acknowledged before the read began, but 
     did not have it. A replica lags, and a failover or restart can lose writes.";
 
 /// A key, the field of a hash, and its value.
-type Cell<'a> = (&'a Bytes, Option<&'a Bytes>, Option<Bytes>);
+pub(super) type Cell<'a> = (&'a Bytes, Option<&'a Bytes>, Option<Bytes>);
 /// When a write was over at the latest, and its number in the history.
 type Candidate = Option<(Mono, u64)>;
 
@@ -209,7 +209,7 @@ fn value_of(reply: &Value) -> Option<Bytes> {
 }
 
 /// The values that a write leaves, if they are known.
-fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
+pub(super) fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
     let words = &call.command.words;
     let (key, rest) = words[1..].split_first()?;
     Some(match call.name {
@@ -233,7 +233,7 @@ fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
 }
 
 /// The values that a read has returned, if it reads registers.
-fn returned<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
+pub(super) fn returned<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
     let (words, reply) = (&call.command.words, call.command.result()?);
     let (key, fields) = words[1..].split_first()?;
     Some(match call.name {

@@ -1,17 +1,21 @@
-//! Consumers and subscribers that are alive, but have not listened since a fault.
+//! Consumers, subscribers and periodic work that a fault has ended, although their program is alive. What the same seed
+//! does without faults decides whether an activity was meant to go on.
 
-use squall_clock::{Mono, Nanos};
-use squall_resp::Value;
+use squall_clock::Nanos;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step};
+use super::without_faults::{Activities, is_too_long_for_a_pause};
 use crate::excuses::Excuse;
 use crate::measures::amount::Seconds;
-use crate::traffic::consumers::{Consumer, consumers, patience};
+use crate::run::program::ProgramRun;
+use crate::traffic::activity::{Activity, Role, SLACK, patience};
 use crate::traffic::shown;
 
 const DEAD_CONNECTION: &str = "The program still waits on a connection that leads nowhere. A read \
     timeout, a PING or TCP keepalive would tell it.";
+const UNREAD: &str = "The program has a subscription, but does not read its messages. Its output may show \
+    an error that ended the loop or thread.";
 const REFUSED: &str = "The program tried to listen again, and did not get past that failure.";
 const GIVEN_UP: &str = "The program is alive, but never asked again. Its output may show an error that \
     ended the loop or thread.";
@@ -19,156 +23,204 @@ const BUSY: &str = "The program met an error after its last job, and never asked
     this long, raise `within` of [recovery].";
 /// A program that ends by itself gets this long to listen again, or as long as the trouble lasted, for its backoff.
 const GRACE_MIN: Nanos = Nanos::from_secs(10);
-const SLACK: Nanos = Nanos::from_secs(2);
+
+/// What became of an activity that has stopped.
+enum Judgement {
+    /// Nothing suggests that a fault has ended it.
+    Harmless,
+    /// The run is too short to tell, or could not be compared.
+    Doubtful,
+    /// Another program does the work in its place.
+    HandedOver,
+    /// It goes on without faults. A routine that polls a queue has become a worker here.
+    EndedByFault(Activity),
+}
+
+struct Comparison<'c, 'a> {
+    calls: &'c Calls<'a>,
+    with_faults: Activities<'a>,
+    without_faults: Option<Activities<'a>>,
+}
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
-    let (record, orders) = (calls.record, calls.record.completed_orders.iter().map(|order| order.at));
-    let Some(trouble) = orders.chain(record.first_fault()).min() else { return };
-    let calm = calls.calm();
+    let record = calls.record;
+    let Some(trouble) = record.first_trouble() else { return };
+    let comparison = Comparison {
+        calls,
+        with_faults: Activities::of(calls.scenario, record),
+        without_faults: record.without_faults.as_deref().map(|calm| Activities::of(calls.scenario, calm)),
+    };
     for (number, program) in record.programs.iter().enumerate() {
-        let is_held_up = record
-            .injected_faults
-            .iter()
-            .any(|it| it.until.is_none() && it.machines == [program.machine.as_str()]);
-        let (mut silent, mut doubtful) = (Vec::new(), Vec::new());
-        for consumer in consumers(&program.traffic, calls.scenario, program.ended) {
-            let expected_by = consumer.listened_until + consumer.longest_pause + SLACK;
-            if expected_by < trouble || expected_by + consumer.longest_pause >= program.ended {
+        let mut ended = Vec::new();
+        let mut doubtful = Vec::new();
+        for activity in comparison.with_faults.of_program(number) {
+            let has_stopped = activity.expected_by() + activity.longest_pause < program.ended;
+            if !has_stopped || !activity.may_have_been_ended(trouble) {
                 continue;
             }
-            if is_standby(calls, number, &consumer) {
-                findings.excuses.grant(Excuse::StandbyConsumer, 1);
-                continue;
-            }
-            let silence = program.ended.since(calm.max(consumer.listened_until));
-            let is_long = silence >= patience(calls.scenario);
-            let has_failed = consumer.was_cut_off || consumer.failed_attempt.is_some();
-            let is_suspect = has_failed || has_stopped_in_trouble(calls, number, &consumer, expected_by);
-            let had_time = is_long || silence >= GRACE_MIN.max(calm.since(consumer.listened_until));
-            let is_proven =
-                has_failed && is_long || is_suspect && had_time && missed(calls, &consumer).next().is_some();
-            let is_busy =
-                program.is_background && !program.traffic.commands[consumer.command].jobs_taken().is_empty();
-            if is_proven && record.recovered.is_some() && !is_held_up {
-                silent.push(consumer);
-            } else if is_suspect || is_busy && missed(calls, &consumer).next().is_some() {
-                doubtful.push(consumer);
+            match comparison.judge(number, activity, findings) {
+                Judgement::Harmless => {}
+                Judgement::Doubtful => doubtful.push(as_consumer(activity, activity)),
+                Judgement::HandedOver => findings.excuses.grant(Excuse::StandbyConsumer, 1),
+                Judgement::EndedByFault(activity) => ended.push(activity),
             }
         }
-        for group in grouped(silent, |consumer| consumer.is_subscriber).values() {
-            findings.count(number, "silent-consumers", 1);
-            findings.report(explain(calls, number, group, calm));
+        // The routines of a consumer's loop end with it, and say nothing more.
+        if ended.iter().any(|activity| activity.role != Role::Routine) {
+            ended.retain(|activity| activity.role != Role::Routine);
         }
-        for group in grouped(doubtful, |consumer| consumer.is_subscriber).values() {
+        for group in grouped(ended, |activity| activity.role).values() {
+            let anomaly = explain(calls, number, group);
+            findings.count(number, anomaly.measure, 1);
+            findings.report(anomaly);
+        }
+        for (role, group) in grouped(doubtful, |activity| activity.role) {
             let why = format!(
                 "of {} stopped at {}; run it longer, with work for it, to see whether for good",
-                names(group),
-                calls.time(group[0].listened_until)
+                names(&group),
+                calls.time(group[0].until)
             );
-            findings.not_judged(
-                number,
-                1,
-                if group[0].is_subscriber { "subscriber" } else { "consumer" },
-                &why,
-            );
+            let noun = if role == Role::Subscriber { "subscriber" } else { "consumer" };
+            findings.not_judged(number, 1, noun, &why);
         }
     }
 }
 
-/// Whether it competes for a lock in vain, while another program listens in its place.
-fn is_standby(calls: &Calls<'_>, number: usize, consumer: &Consumer) -> bool {
-    let later = || calls.all.iter().rev().take_while(|call| call.sent > consumer.listened_until);
-    let is_bid = |call: &Call<'_>| call.name == "setnx" || call.name == "set" && call.option("NX").is_some();
-    let mut bids =
-        later().filter(|call| call.program == number && is_bid(call)).filter_map(|call| call.result());
-    let listens = |call: &Call<'_>| {
-        call.polled_queues().contains(&consumer.name)
-            || call.name.ends_with("subscribe") && call.words.contains(&consumer.name)
-    };
-    matches!(bids.next(), Some(Value::Null | Value::Integer(0)))
-        && later().any(|call| call.program != number && listens(call))
-}
+impl Comparison<'_, '_> {
+    fn judge(&self, number: usize, activity: &Activity, findings: &mut Findings) -> Judgement {
+        let record = self.calls.record;
+        let program = &record.programs[number];
+        let as_consumer = as_consumer(activity, activity);
+        let is_consumer = as_consumer.role != Role::Routine;
+        if !is_consumer && is_still_trying(program, activity) {
+            return Judgement::Harmless;
+        }
+        let is_suspect = is_consumer && activity.has_failed();
+        let undecided = if is_suspect { Judgement::Doubtful } else { Judgement::Harmless };
 
-/// Its last request went well. It may be done, or busy with a job, unless there is a sign of the opposite.
-fn has_stopped_in_trouble(calls: &Calls<'_>, number: usize, consumer: &Consumer, expected_by: Mono) -> bool {
-    let (program, stop) = (&calls.record.programs[number], consumer.listened_until);
-    let (traffic, last) = (&program.traffic, &program.traffic.commands[consumer.command]);
-    let link = &traffic.connections[last.connection];
-    if consumer.is_subscriber || last.answered.is_none() {
-        let mut active = calls
-            .record
-            .injected_faults
-            .iter()
-            .filter(|it| it.from <= stop && it.until.is_none_or(|end| stop <= end));
-        return program.is_background
-            && active.any(|it| it.machines.contains(&link.peer) || it.machines.contains(&program.machine));
+        let calm = self.calls.calm();
+        let silence = program.ended.since(calm.max(activity.until));
+        let has_missed_work = silence >= GRACE_MIN.max(calm.since(activity.until))
+            && missed(self.calls, &as_consumer).next().is_some();
+        let had_time = silence >= patience(self.calls.scenario) || has_missed_work;
+        let mut lasting_faults = record.injected_faults.iter().filter(|fault| fault.until.is_none());
+        let is_held_up = lasting_faults.any(|fault| fault.machines == [program.machine.as_str()]);
+        if is_held_up || record.recovered.is_none() || !had_time && !is_suspect {
+            return undecided;
+        }
+
+        let Some(without_faults) = &self.without_faults else {
+            findings.needs_comparison = true;
+            return undecided;
+        };
+        let Some((undisturbed, lasts)) = without_faults.counterpart(&program.machine, activity) else {
+            return undecided;
+        };
+        if !lasts {
+            return Judgement::Harmless;
+        }
+        let has_taken_over = |machine: &str| {
+            self.with_faults.goes_on(machine, activity) && !without_faults.goes_on(machine, activity)
+        };
+        if record.programs.iter().any(|other| has_taken_over(&other.machine)) {
+            return Judgement::HandedOver;
+        }
+        if had_time && is_too_long_for_a_pause(silence, undisturbed) {
+            Judgement::EndedByFault(self::as_consumer(activity, undisturbed))
+        } else {
+            undecided
+        }
     }
-    let mut soon = traffic.commands[consumer.command..].iter().take_while(|it| it.sent <= expected_by);
-    program.is_background && last.reply == Some(Value::Null)
-        || link.broken.is_some_and(|at| at <= expected_by) && last.jobs_taken().is_empty()
-        || soon.any(|it| {
-            it.answered.is_none() && it.blocks_for.is_none() || it.error().is_some() && !it.is_routine_error()
-        })
-        || traffic.failed_dials.iter().any(|dial| (stop..=expected_by).contains(&dial.begun))
 }
 
-/// The messages or jobs that came for it later.
-fn missed<'c, 'a>(calls: &'c Calls<'a>, consumer: &'c Consumer) -> impl Iterator<Item = &'c Call<'a>> {
-    let later = &calls.all[calls.all.partition_point(|call| call.sent <= consumer.listened_until)..];
+/// Whether a routine still waits for its last reply, or for a connection. It has not ended then, but has an outage.
+fn is_still_trying(program: &ProgramRun, routine: &Activity) -> bool {
+    let traffic = &program.traffic;
+    let last = &traffic.commands[routine.command];
+    let waits = last.answered.is_none() && traffic.abandoned(last).is_none_or(|at| at >= program.ended);
+    let halfway = routine.until + Nanos(program.ended.since(routine.until).0 / 2);
+    waits || traffic.failed_dials.last().is_some_and(|dial| dial.begun > halfway)
+}
+
+/// A routine that polls a queue in either run is a worker of that queue.
+fn as_consumer(activity: &Activity, undisturbed: &Activity) -> Activity {
+    match activity.polled_queue.as_ref().or(undisturbed.polled_queue.as_ref()) {
+        Some(queue) => Activity { role: Role::Worker, name: queue.clone(), ..activity.clone() },
+        None => activity.clone(),
+    }
+}
+
+/// The messages or jobs that came for the activity after it had stopped.
+fn missed<'c, 'a>(calls: &'c Calls<'a>, activity: &'c Activity) -> impl Iterator<Item = &'c Call<'a>> {
+    let later = &calls.all[calls.all.partition_point(|call| call.sent <= activity.until)..];
     let fits = |channel: &[u8]| {
-        consumer.name.strip_suffix(b"*").map_or(channel == consumer.name, |start| channel.starts_with(start))
+        activity.name.strip_suffix(b"*").map_or(channel == activity.name, |start| channel.starts_with(start))
     };
-    later.iter().filter(move |call| match consumer.is_subscriber {
-        true => {
+    later.iter().filter(move |call| match activity.role {
+        Role::Subscriber => {
             call.name.ends_with("publish")
                 && call.is_acknowledged()
                 && call.words.get(1).is_some_and(|channel| fits(channel))
         }
-        false => call.jobs_put().iter().any(|job| job.queue == consumer.name),
+        Role::Worker => call.jobs_put().iter().any(|job| job.queue == activity.name),
+        Role::Routine => false,
     })
 }
 
-fn names(group: &[Consumer]) -> String {
+fn names(group: &[Activity]) -> String {
     let more = if group.len() > 1 { format!(" and {} more", group.len() - 1) } else { String::new() };
     format!("`{}`{more}", shown(&group[0].name))
 }
 
-fn explain(calls: &Calls<'_>, number: usize, group: &[Consumer], calm: Mono) -> Anomaly {
-    let (program, consumer) = (&calls.record.programs[number], &group[0]);
-    let (machine, stop) = (&program.machine, consumer.listened_until);
-    let last = &program.traffic.commands[consumer.command];
+fn explain(calls: &Calls<'_>, number: usize, group: &[Activity]) -> Anomaly {
+    let program = &calls.record.programs[number];
+    let machine = &program.machine;
+    let activity = &group[0];
+    let stop = activity.until;
+    let calm = calls.calm();
+    let last = &program.traffic.commands[activity.command];
     let link = &program.traffic.connections[last.connection];
-    let is_unaware = consumer.was_cut_off
-        && link.broken.is_none()
-        && link.closed.is_none_or(|at| at + SLACK >= program.ended);
-    let mut steps = vec![calls.step_at(number, consumer.command, "the last time that it listens")];
+    let verb = if activity.role == Role::Routine { "do this" } else { "listen" };
+    let remark =
+        if activity.role == Role::Routine { "the last time" } else { "the last time that it listens" };
+
+    let mut steps = vec![calls.step_at(number, activity.command, remark)];
     steps.extend(calls.cause(link.broken.unwrap_or(stop).min(stop + SLACK), &[&link.peer, machine]));
     steps.extend(
         link.broken.map(|at| Step::event(at, machine, format!("loses its connection to {}", link.peer))),
     );
-    steps.extend(consumer.failed_attempt.map(|position| calls.step_at(number, position, "its last attempt")));
-    let remark = format!("one of {} that {machine} does not get", missed(calls, consumer).count());
+    steps.extend(activity.failed_attempt.map(|position| calls.step_at(number, position, "its last attempt")));
+    let remark = format!("one of {} that {machine} does not get", missed(calls, activity).count());
     let example =
-        missed(calls, consumer).find(|call| call.sent > calm).or_else(|| missed(calls, consumer).next());
+        missed(calls, activity).find(|call| call.sent > calm).or_else(|| missed(calls, activity).next());
     steps.extend(example.map(|call| calls.step(call, &remark)));
     let end = format!(
-        "still does not listen, {} after the last fault or failover",
+        "still does not {verb}, {} after the last fault or failover; without faults it goes on",
         Seconds(program.ended.since(calm))
     );
     steps.push(Step::event(program.ended, machine, end));
-    let what =
-        if consumer.is_subscriber { "has had no subscription to" } else { "has not listened for jobs of" };
+
+    let is_open = link.broken.is_none() && link.closed.is_none_or(|at| at + SLACK >= program.ended);
+    let is_waiting = activity.role == Role::Subscriber || last.answered.is_none();
+    let conclusion = match activity.failed_attempt {
+        Some(_) => REFUSED,
+        None if link.unread_since(program.ended).is_some() => UNREAD,
+        None if activity.was_cut_off && is_open && is_waiting => DEAD_CONNECTION,
+        None if !last.jobs_taken().is_empty() => BUSY,
+        None => GIVEN_UP,
+    };
+    let (measure, what) = match activity.role {
+        Role::Worker => ("silent-consumers", "fell silent: it has not listened for jobs of"),
+        Role::Subscriber if conclusion == UNREAD => ("silent-consumers", "fell silent: it has not read"),
+        Role::Subscriber => ("silent-consumers", "fell silent: it has had no subscription to"),
+        Role::Routine => ("stopped-loops", "stopped its periodic work: it has not sent"),
+    };
     Anomaly {
-        measure: "silent-consumers",
+        measure,
         program: number,
-        title: format!("{machine} fell silent: it {what} {} since {}", names(group), calls.time(stop)),
+        title: format!("{machine} {what} {} since {}", names(group), calls.time(stop)),
         operations: steps.iter().filter_map(|step| step.operation).collect(),
         steps,
-        conclusion: match consumer.failed_attempt {
-            Some(_) => REFUSED,
-            None if is_unaware => DEAD_CONNECTION,
-            None if !last.jobs_taken().is_empty() => BUSY,
-            None => GIVEN_UP,
-        },
+        conclusion,
     }
 }

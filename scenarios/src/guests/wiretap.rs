@@ -120,6 +120,10 @@ impl Tap for Connection {
         }
     }
 
+    fn arriving(&self, backlog: usize) {
+        self.log.iter().for_each(|log| log.arriving(self.wiretap.0.world.now(), backlog));
+    }
+
     fn received(&self, bytes: &[u8]) {
         self.log.iter().for_each(|log| log.answered(self.wiretap.0.world.now(), bytes));
     }

@@ -41,7 +41,10 @@ impl Amount {
     /// With words in the plural: `2 writes lost`, `1 write lost`.
     pub(crate) fn of(self, what: &str) -> String {
         match self {
-            Amount::Count(1) => format!("1 {}", format!("{what} ").replacen("s ", " ", 1).trim_end()),
+            Amount::Count(1) => {
+                let singular = format!("{what} ").replacen("ies ", "ys ", 1).replacen("s ", " ", 1);
+                format!("1 {}", singular.trim_end())
+            }
             Amount::Count(count) => format!("{count} {what}"),
             _ => format!("an unknown number of {what}"),
         }

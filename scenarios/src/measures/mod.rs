@@ -352,6 +352,20 @@ pub const MEASURES: &[Measure] = &[
     )
     .harm("consumers silent"),
     of_programs(
+        "stopped-loops",
+        "programs whose other periodic work ended at a fault, and goes on without faults",
+    )
+    .harm("loops stopped")
+    .finding(),
+    of_programs("stranded-jobs", "jobs that programs claimed, but neither finished nor got again")
+        .harm("jobs stranded")
+        .finding(),
+    of_programs("skipped-entries", "entries of streams that programs missed by reading from `$` again")
+        .harm("entries skipped")
+        .finding(),
+    of_programs("lost-updates", "writes of programs that overwrote an update which they had not read")
+        .harm("updates lost"),
+    of_programs(
         "unended-outages",
         "programs whose last attempts still failed, seconds after all faults and failovers",
     )

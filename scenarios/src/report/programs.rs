@@ -12,11 +12,12 @@ use crate::format::programs::last_line;
 use crate::run::program::ProgramEnd;
 
 /// The figures of a program: the measure, its words, and whether it is harm.
-const FIGURES: [(&str, &str, bool); 15] = [
+const FIGURES: [(&str, &str, bool); 19] = [
     ("acknowledged-writes", "writes acknowledged", false),
     ("lost-writes", "lost", true),
     ("doubled-writes", "doubled", true),
     ("possibly-doubled-writes", "possibly doubled", false),
+    ("lost-updates", "updates lost", true),
     ("reads", "reads", false),
     ("stale-reads", "stale", true),
     ("acknowledged-jobs", "jobs queued", false),
@@ -24,10 +25,13 @@ const FIGURES: [(&str, &str, bool); 15] = [
     ("missing-deliveries", "jobs lost", true),
     ("repeated-deliveries", "popped twice", true),
     ("repeated-claims", "claimed twice", true),
+    ("stranded-jobs", "jobs stranded", true),
+    ("skipped-entries", "entries skipped", true),
     ("acquired-locks", "locks taken", false),
     ("mutual-exclusion-violations", "held twice", true),
     ("failed-connections", "failed connections", false),
     ("silent-consumers", "consumers silent", true),
+    ("stopped-loops", "loops stopped", true),
 ];
 /// The summary tells the steps of this many anomalies, each of another kind.
 const EXPLAINED_MAX: usize = 3;
@@ -98,7 +102,7 @@ impl Report {
             for step in &anomaly.steps {
                 writeln!(f, "  {:>17.3} s  {}: {}", self.seconds(step.at), step.who, step.text)?;
             }
-            writeln!(f, "             {}", anomaly.conclusion)?;
+            writeln!(f, "             {}", self.measures.findings.conclusion(anomaly))?;
         }
         Ok(())
     }
@@ -115,7 +119,8 @@ impl Report {
                 "program": self.programs[anomaly.program].machine,
                 "title": anomaly.title,
                 "steps": steps.collect::<Value>(),
-                "conclusion": anomaly.conclusion,
+                "conclusion": self.measures.findings.conclusion(anomaly),
+                "needs_no_fault": self.measures.findings.needs_no_fault.contains_key(anomaly.measure),
             })
         });
         anomalies.collect()

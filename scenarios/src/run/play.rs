@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use squall_clock::Nanos;
 use squall_driver::tls_settings;
 use squall_guest::{Halt, HaltKind};
 use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
 
+use crate::anomalies::{self, scenario_without_faults};
 use crate::backups::Backups;
 use crate::format::file::Scenario;
 use crate::guests::{GuestSetup, Guests};
@@ -62,8 +64,15 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     let kept = scenario.has_guests().then(|| keep(options.trace.take())).transpose()?;
     options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
     let cancel = options.cancel.clone();
-    let run = record(scenario, options)?;
+    let mut run = simulate(scenario, options, None)?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
+    let findings = &report.measures.findings;
+    // Only a full report explains harm, so other runs pay for the comparison only if their verdict depends on it.
+    if findings.needs_comparison || detail == Detail::Full && findings.has_harm_to_compare {
+        let calm = RunOptions { cancel: cancel.clone(), ..RunOptions::verdict(seed) };
+        add_run_without_faults(scenario, calm, &mut run.outcome)?;
+        report = Report::new(name, scenario, seed, &run, detail);
+    }
     report.page_data = html_report.then(|| page_data(scenario, &run, &report));
     report.history = history.then(|| jepsen::history(scenario, &run.outcome));
     let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
@@ -71,15 +80,11 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
     if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && !report.passed() {
         let again = keep(None)?;
-        record(
+        let trace: TraceSink = Box::new(again.clone());
+        simulate(
             scenario,
-            RunOptions {
-                seed,
-                detail,
-                trace: Some(Box::new(again.clone())),
-                cancel,
-                ..RunOptions::default()
-            },
+            RunOptions { seed, detail, trace: Some(trace), cancel, ..RunOptions::default() },
+            None,
         )?;
         report.replayed = Some(kept.compare(&again, &run.outcome));
     }
@@ -87,7 +92,41 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
 }
 
 /// Runs `scenario` in a simulated world, without judging it. The trace has the world's clock.
+/// The record includes the run without faults if a measure depends on it.
 pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
+    let calm = RunOptions { cancel: options.cancel.clone(), ..RunOptions::verdict(options.seed) };
+    let mut run = simulate(scenario, options, None)?;
+    if anomalies::find(scenario, &run.outcome).needs_comparison {
+        add_run_without_faults(scenario, calm, &mut run.outcome)?;
+    }
+    Ok(run)
+}
+
+/// Plays the same seed without faults and orders, for as long as the recorded run has lasted.
+fn add_run_without_faults(
+    scenario: &Scenario,
+    options: RunOptions,
+    record: &mut RunRecord,
+) -> Result<(), RunFailure> {
+    if record.guests.halt.is_some() {
+        return Ok(());
+    }
+    let length = record.stopped.since(record.begin);
+    let calm = simulate(&scenario_without_faults(scenario), options, Some(length))
+        .map_err(|failure| RunFailure { message: format!("in the same seed without faults: {failure}") })?
+        .outcome;
+    // A run that ended early does not show what was meant to go on.
+    if calm.guests.halt.is_none() && !calm.never_began() {
+        record.without_faults = Some(Box::new(calm));
+    }
+    Ok(())
+}
+
+fn simulate(
+    scenario: &Scenario,
+    options: RunOptions,
+    lasts_at_least: Option<Nanos>,
+) -> Result<Run<RunRecord>, RunFailure> {
     let RunOptions { seed, trace, html_report, progress, detail, breakpoint, cancel, .. } = options;
     let cancel = cancel.unwrap_or_default();
     let signal = cancel.clone();
@@ -116,6 +155,7 @@ pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>
         let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests.clone());
         runner.backups = samples.held_states.as_ref().map(|history| Backups::new(&world, &script, history));
         runner.times_recovery = times_recovery;
+        runner.lasts_at_least = lasts_at_least;
         if let Some(breakpoint) = breakpoint {
             breakpoint.interrupt(runner.run(), &world, &script, guests.as_ref()).await;
             return RunRecord::default();

@@ -15,7 +15,8 @@ use crate::format::programs::{PROGRAM, exec_option, last_line};
 use crate::measures::amount::{Amount, Seconds};
 use crate::measures::statistics::quantile;
 use crate::run::cause::cause;
-use crate::traffic::consumers::{consumers, patience};
+use crate::traffic::activity::{Activity, SLACK, patience};
+use crate::traffic::claims::{open_claims, redelivery_time};
 use crate::traffic::{Command, SharedTraffic, Traffic};
 
 /// Begins a line of a program's output in the trace.
@@ -45,20 +46,40 @@ pub(crate) trait Guest {
     fn result(&self) -> ProgramRun;
 }
 
-/// Lets the run go on while a service has stopped listening to a queue or channel, or lacks its last reply. It may only be
-/// backing off, or waiting for its timeout.
-pub(crate) async fn await_services(world: &impl Testbed, scenario: &Scenario, guests: &[Rc<dyn Guest>]) {
+/// Lets the run go on while a service lacks its last reply, or has not resumed an activity since the faults began at
+/// `trouble`. It may only be backing off, or waiting for its timeout. The run also waits for claimed jobs to be finished.
+pub(crate) async fn await_services(
+    world: &impl Testbed,
+    scenario: &Scenario,
+    guests: &[Rc<dyn Guest>],
+    trouble: Option<Mono>,
+) {
     let since = world.now();
-    let is_awaited = |guest: &Rc<dyn Guest>| {
-        let traffic = guest.traffic();
-        let has_stopped =
-            || consumers(&traffic.borrow(), scenario, world.now()).iter().any(|it| it.listened_until < since);
-        guest.is_background()
-            && !guest.has_ended()
-            && (traffic.borrow().lacks_last_reply(world.now()) || has_stopped())
+    let is_running_service = |guest: &&Rc<dyn Guest>| guest.is_background() && !guest.has_ended();
+    let has_stopped = |activity: &Activity| {
+        activity.until < since && trouble.is_some_and(|trouble| activity.may_have_been_ended(trouble))
     };
-    while world.now() <= since + patience(scenario) && guests.iter().any(is_awaited) {
-        world.sleep(CONSUMERS_POLL_INTERVAL.max(Nanos(world.now().since(since).0 / 4))).await;
+    let is_behind = |guest: &Rc<dyn Guest>| {
+        let traffic = guest.traffic();
+        let traffic = traffic.borrow();
+        traffic.lacks_last_reply(world.now())
+            || traffic.activities(scenario, world.now()).iter().any(has_stopped)
+    };
+    let has_open_claims = || {
+        let shared: Vec<SharedTraffic> = guests.iter().map(|guest| guest.traffic()).collect();
+        let borrowed: Vec<_> = shared.iter().map(|traffic| traffic.borrow()).collect();
+        let traffic: Vec<&Traffic> = borrowed.iter().map(|traffic| &**traffic).collect();
+        open_claims(&traffic).iter().any(|claim| claim.at + SLACK < since)
+    };
+    while guests.iter().any(|guest| is_running_service(&guest)) {
+        let waited = world.now().since(since);
+        let awaits_service =
+            waited <= patience(scenario) && guests.iter().filter(is_running_service).any(is_behind);
+        let may_await_claims = trouble.is_some() && waited <= redelivery_time(scenario);
+        if !(awaits_service || may_await_claims && has_open_claims()) {
+            return;
+        }
+        world.sleep(CONSUMERS_POLL_INTERVAL.max(Nanos(waited.0 / 4))).await;
     }
 }
 

@@ -94,6 +94,8 @@ pub struct RunRecord {
     pub backups: BackupVerdict,
     /// Why the run ended early.
     pub(crate) abort_reason: Option<String>,
+    /// The same seed without faults and orders, if the checkers of programs have asked for it.
+    pub(crate) without_faults: Option<Box<RunRecord>>,
 }
 
 /// What the check of `[[backup]]` has found.

@@ -78,6 +78,8 @@ pub struct Runner<W: Testbed> {
     pub(crate) times_recovery: bool,
     /// The watcher of the recovery has to look after it.
     pub(crate) cancellation: Cancellation,
+    /// A run without faults goes on for as long as the run that is compared with it.
+    pub(crate) lasts_at_least: Option<Nanos>,
     /// Programs of the user's beside the clients.
     pub(crate) guests: Vec<Rc<dyn Guest>>,
     /// The real programs and servers of a simulated world.
@@ -173,6 +175,7 @@ impl<W: Testbed> Runner<W> {
             orders: Rc::default(),
             times_recovery: true,
             cancellation: Cancellation::default(),
+            lasts_at_least: None,
             guests: Vec::new(),
             traced: None,
             real_servers: Vec::new(),
@@ -288,13 +291,16 @@ impl<W: Testbed> Runner<W> {
         let agreed = self.times_recovery.then(|| self.watch_recovery());
         self.backups.iter().for_each(|backups| backups.start(record.begin));
         record.phase_end = self.inject_faults().await;
+        if let Some(length) = self.lasts_at_least {
+            self.world.sleep_until(record.begin + length).await;
+        }
         record.recovered = self.await_recovery(record.phase_end).await;
         record.stopped = self.world.now();
         if record.recovered.is_none() {
             return Err(self.explain_failed_recovery().await);
         }
         self.await_guests().await;
-        await_services(&self.world, &self.scenario, &self.guests).await;
+        await_services(&self.world, &self.scenario, &self.guests, self.first_trouble()).await;
         let drain_time = self.scenario.clients.iter().find_map(|group| group.get_ref().work.drain_time());
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
@@ -369,6 +375,13 @@ impl<W: Testbed> Runner<W> {
             self.world.sleep(Nanos(drawn % most.0.max(1))).await;
         }
         Ok(())
+    }
+
+    /// When the first fault began, or the first order was carried out.
+    fn first_trouble(&self) -> Option<Mono> {
+        let faults = [self.faults.injected(), self.permanent_faults.injected()].concat();
+        let first_order = self.orders.borrow().first().map(|order| order.at);
+        faults.iter().map(|fault| fault.from).chain(first_order).min()
     }
 
     fn foreground(&self) -> impl Iterator<Item = &Rc<dyn Guest>> {

@@ -72,6 +72,10 @@ impl Tap for Decrypting {
         }
     }
 
+    fn arriving(&self, backlog: usize) {
+        self.tap.arriving(backlog);
+    }
+
     fn received(&self, bytes: &[u8]) {
         self.received.update(|before| before + bytes.len());
         let mut replies = self.replies.borrow_mut();

@@ -108,6 +108,18 @@ impl ConnectionLog {
         });
     }
 
+    /// More bytes are about to reach the program, which has not read `backlog` of the earlier ones.
+    pub(crate) fn arriving(&self, at: Mono, backlog: usize) {
+        self.note_end(|connection| {
+            let has_read_nothing = backlog > connection.backlog;
+            if !has_read_nothing {
+                connection.first_unread = at;
+            }
+            connection.backlog = backlog;
+            connection.last_arrival = at;
+        });
+    }
+
     /// These bytes have reached the program. None mean that the connection has ended.
     pub fn answered(&self, at: Mono, bytes: &[u8]) {
         if bytes.is_empty() {
@@ -329,7 +341,7 @@ impl Reader {
     fn complete(&mut self, traffic: &mut Traffic, at: Mono, position: usize, mut reply: Value) {
         let command = &mut traffic.commands[position];
         match (command.name, &mut reply) {
-            (_, Value::Error(_)) | ("mget" | "hmget" | "hgetall", _) => {}
+            (_, Value::Error(_)) | ("mget" | "hmget" | "hgetall" | "xread" | "xrange" | "xrevrange", _) => {}
             ("quit", _) => traffic.connections[self.connection].closed = Some(at),
             ("select", _) => self.database = command.number(1).unwrap_or_default() as u32,
             ("reset", _) => (self.database, self.has_pushes, self.subscribed) = Default::default(),

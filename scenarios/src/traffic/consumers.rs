@@ -5,52 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 
+use super::activity::{Activity, DELAY_MAX, REPETITIONS_MIN, Role, shape};
 use super::{Access, Command, Connection, Traffic};
 use crate::format::file::Scenario;
 
-/// A shorter delay is latency.
-const DELAY_MAX: Nanos = Nanos::from_secs(1);
-/// Client libraries back off for about this long.
-const PATIENCE_MIN: Nanos = Nanos::from_secs(30);
-/// Fewer requests that do not block are no loop.
-const POLLS_MIN: usize = 3;
-
-/// A program as the consumer of one queue, or the subscriber of one channel.
-#[derive(Clone, Debug)]
-pub(crate) struct Consumer {
-    pub(crate) name: Bytes,
-    pub(crate) is_subscriber: bool,
-    pub(crate) listened_until: Mono,
-    /// The position of the command with which it listened last.
-    pub(crate) command: usize,
-    /// Whether that ended against the program's will.
-    pub(crate) was_cut_off: bool,
-    /// The position of a later attempt that failed.
-    pub(crate) failed_attempt: Option<usize>,
-    /// The longest time between two requests.
-    pub(crate) longest_pause: Nanos,
-    since: Mono,
-    requests: usize,
-}
-
-/// How long a service may take to listen again after the nodes have recovered.
-pub(crate) fn patience(scenario: &Scenario) -> Nanos {
-    scenario.recovery.within.0.max(PATIENCE_MIN)
-}
-
-/// Those of the program's last process, without what it has given up on purpose.
-pub(crate) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Vec<Consumer> {
-    if traffic.full_since.is_some() || traffic.starts.is_empty() {
-        return Vec::new();
-    }
-    let mut survey = Survey {
-        traffic,
-        scenario,
-        now,
-        found: BTreeMap::new(),
-        passing: BTreeSet::new(),
-        stuck: BTreeMap::new(),
-    };
+/// The queues and channels of the program's last process, without those that it uses only in passing.
+pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Vec<Activity> {
+    let mut survey = Survey { traffic, scenario, now, found: BTreeMap::new(), stuck: BTreeMap::new() };
     for command in traffic.commands.iter().filter(|command| command.answered.is_none()) {
         let is_unread = traffic.connections[command.connection].is_tapped && command.arrived.is_none();
         survey.stuck.entry(command.connection).or_insert(if is_unread {
@@ -74,7 +35,7 @@ pub(crate) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
             _ if unreadable.is_some() => survey.found.retain(|(_, name), _| !command.words.contains(name)),
             Some(subscriptions) => subscriptions.iter().for_each(|subscription| {
                 let end = subscription.revoked.map_or_else(|| survey.end_of(command), |at| (at, true));
-                survey.listens((true, subscription.channel.clone()), position, end);
+                survey.listens((Role::Subscriber, subscription.channel.clone()), position, end);
             }),
             None => survey.add(position, command),
         }
@@ -86,9 +47,7 @@ struct Survey<'a> {
     traffic: &'a Traffic,
     scenario: &'a Scenario,
     now: Mono,
-    found: BTreeMap<(bool, Bytes), Consumer>,
-    /// The shapes of names that the program uses for a while only, as for the reply to one request.
-    passing: BTreeSet<Vec<u8>>,
+    found: BTreeMap<(Role, Bytes), Activity>,
     /// By connection: since when a reply is due.
     stuck: BTreeMap<usize, Option<Mono>>,
 }
@@ -96,33 +55,41 @@ struct Survey<'a> {
 impl Survey<'_> {
     fn add(&mut self, position: usize, command: &Command) {
         match command.name {
-            "reset" => {
-                self.found.retain(|_, it| self.traffic.commands[it.command].connection != command.connection)
-            }
-            "unsubscribe" | "punsubscribe" | "sunsubscribe" if command.words.len() == 1 => {
-                let (commands, family) = (&self.traffic.commands, command.name.replace("un", ""));
-                self.found.retain(|_, it| {
-                    commands[it.command].connection != command.connection
-                        || commands[it.command].name != family
-                });
-            }
-            "unsubscribe" | "punsubscribe" | "sunsubscribe" | "del" | "unlink" => {
-                for name in &command.words[1..] {
-                    let left = self.found.remove(&(command.access == Access::Channel, name.clone()));
-                    self.passing.extend(left.and_then(|_| shape(name)));
-                }
-            }
+            "reset" | "unsubscribe" | "punsubscribe" | "sunsubscribe" => self.leaves(command),
             "subscribe" | "psubscribe" | "ssubscribe" if !command.is_acknowledged() => {
-                command.words[1..].iter().for_each(|name| self.fails(&(true, name.clone()), position));
+                command.words[1..]
+                    .iter()
+                    .for_each(|name| self.fails(&(Role::Subscriber, name.clone()), position));
             }
             _ => command
                 .polled_queues()
                 .into_iter()
-                .for_each(|queue| self.polls((false, queue), position, command)),
+                .for_each(|queue| self.polls((Role::Worker, queue), position, command)),
         }
     }
 
-    fn polls(&mut self, key: (bool, Bytes), position: usize, command: &Command) {
+    /// Ends the subscriptions that the command gives up.
+    fn leaves(&mut self, command: &Command) {
+        let family = command.name.replace("un", "");
+        let channels = &command.words[1..];
+        let leave = |activity: &mut Activity| {
+            let subscribed_by = &self.traffic.commands[activity.command];
+            let is_meant = command.name == "reset" || subscribed_by.name == family;
+            if is_meant && subscribed_by.connection == command.connection && command.sent < activity.until {
+                activity.until = command.sent;
+                activity.was_cut_off = false;
+            }
+        };
+        if channels.is_empty() {
+            self.found.values_mut().filter(|it| it.role == Role::Subscriber).for_each(leave);
+            return;
+        }
+        for channel in channels {
+            self.found.get_mut(&(Role::Subscriber, channel.clone())).into_iter().for_each(leave);
+        }
+    }
+
+    fn polls(&mut self, key: (Role, Bytes), position: usize, command: &Command) {
         match (command.answered, command.error()) {
             (Some(at), None) => self.listens(key, position, (at, false)),
             (Some(at), Some(error))
@@ -139,7 +106,8 @@ impl Survey<'_> {
     fn end_of(&self, command: &Command) -> (Mono, bool) {
         let connection = &self.traffic.connections[command.connection];
         let end = connection.closed.unwrap_or(self.now).min(self.now);
-        let delays = [connection.stalled, self.stuck.get(&command.connection).copied().flatten()];
+        let unread = connection.unread_since(self.now).filter(|_| command.access == Access::Channel);
+        let delays = [connection.stalled, unread, self.stuck.get(&command.connection).copied().flatten()];
         let delays = delays.into_iter().flatten().filter(|since| end.since(*since) > DELAY_MAX);
         let failure =
             delays.chain(connection.broken).chain(connection.peer_closed).filter(|at| *at <= end).min();
@@ -148,12 +116,13 @@ impl Survey<'_> {
         failure.or(is_forsaken.then_some(command.sent)).map_or((end, false), |at| (at, true))
     }
 
-    fn listens(&mut self, key: (bool, Bytes), command: usize, (until, was_cut_off): (Mono, bool)) {
+    fn listens(&mut self, key: (Role, Bytes), command: usize, (until, was_cut_off): (Mono, bool)) {
         let sent = self.traffic.commands[command].sent;
-        let consumer = self.found.entry(key).or_insert_with_key(|(is_subscriber, name)| Consumer {
+        let consumer = self.found.entry(key).or_insert_with_key(|(role, name)| Activity {
             name: name.clone(),
-            is_subscriber: *is_subscriber,
-            listened_until: until,
+            role: *role,
+            polled_queue: None,
+            until,
             command,
             was_cut_off,
             failed_attempt: None,
@@ -163,49 +132,41 @@ impl Survey<'_> {
         });
         consumer.requests += 1;
         if !consumer.was_cut_off && consumer.failed_attempt.is_none() {
-            consumer.longest_pause = consumer.longest_pause.max(sent.since(consumer.listened_until));
+            consumer.longest_pause = consumer.longest_pause.max(sent.since(consumer.until));
         }
-        if until >= consumer.listened_until {
-            (consumer.listened_until, consumer.was_cut_off) = (until, was_cut_off);
+        if until >= consumer.until {
+            (consumer.until, consumer.was_cut_off) = (until, was_cut_off);
             (consumer.command, consumer.failed_attempt) = (command, None);
         } else if was_cut_off {
             consumer.failed_attempt = Some(command);
         }
     }
 
-    fn fails(&mut self, key: &(bool, Bytes), position: usize) {
+    fn fails(&mut self, key: &(Role, Bytes), position: usize) {
         if let Some(consumer) = self.found.get_mut(key) {
             consumer.failed_attempt = Some(position);
         }
     }
 
-    /// A name is also passing if the program turned to another one of its shape when it was done with it.
-    fn lasting(mut self) -> Vec<Consumer> {
+    /// Leaves out the names that the program uses for a while only, as for the reply to one request: it has turned to another
+    /// name of the same shape when it was done with one. Otherwise each such name would prolong the run.
+    fn lasting(self) -> Vec<Activity> {
         let mut newest: BTreeMap<Vec<u8>, Mono> = BTreeMap::new();
-        let shaped = || self.found.values().filter_map(|consumer| Some((shape(&consumer.name)?, consumer)));
-        for (shape, consumer) in shaped() {
-            let since = newest.entry(shape).or_default();
-            *since = consumer.since.max(*since);
+        for activity in self.found.values() {
+            let since = newest.entry(shape(&activity.name)).or_default();
+            *since = activity.since.max(*since);
         }
-        self.passing.extend(
-            shaped()
-                .filter(|(shape, it)| newest[shape] > it.since && newest[shape] >= it.listened_until)
-                .map(|it| it.0),
-        );
-        let is_lasting = |consumer: &Consumer| {
-            let waited = consumer.was_cut_off && self.traffic.commands[consumer.command].blocks_for.is_some();
-            (consumer.is_subscriber || waited || consumer.requests >= POLLS_MIN)
-                && !shape(&consumer.name).is_some_and(|shape| self.passing.contains(&shape))
+        let was_replaced = |activity: &&Activity| {
+            let successor = newest[&shape(&activity.name)];
+            successor > activity.since && successor >= activity.until
+        };
+        let passing: BTreeSet<Vec<u8>> =
+            self.found.values().filter(was_replaced).map(|activity| shape(&activity.name)).collect();
+        let is_lasting = |activity: &Activity| {
+            let waited = activity.was_cut_off && self.traffic.commands[activity.command].blocks_for.is_some();
+            let is_loop = activity.role == Role::Subscriber || waited || activity.requests >= REPETITIONS_MIN;
+            is_loop && !passing.contains(&shape(&activity.name))
         };
         self.found.values().filter(|it| is_lasting(it)).cloned().collect()
     }
-}
-
-/// The name without its numbers and IDs, if it has any.
-fn shape(name: &[u8]) -> Option<Vec<u8>> {
-    let is_id = |part: &&[u8]| part.iter().any(u8::is_ascii_digit) || part.iter().all(u8::is_ascii_hexdigit);
-    let parts = name.split(|byte| !byte.is_ascii_alphanumeric());
-    name.iter()
-        .any(u8::is_ascii_digit)
-        .then(|| parts.filter(|part| !is_id(part)).flatten().copied().collect())
 }

@@ -1,22 +1,30 @@
 //! The record of a program's connections and commands, as they pass the network.
 
+pub(crate) mod activity;
+pub(crate) mod claims;
 mod command;
 pub mod connection_log;
-pub(crate) mod consumers;
+mod consumers;
 pub(crate) mod queues;
+mod routines;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 
+use crate::format::file::Scenario;
+use activity::Activity;
 pub use command::Command;
 pub(crate) use command::{Access, Script, elements, pairs, shown};
 
 /// The memory for one program's record. What comes after that is named as not judged.
 const RECORD_BYTES_MAX: usize = 512 << 20;
+
+/// Messages show that a subscriber does not read only while they keep arriving at least this often.
+const ARRIVALS_APART_MAX: Nanos = Nanos::from_secs(10);
 
 pub(crate) const HTTP: &str = "HTTP";
 
@@ -66,6 +74,20 @@ pub(crate) struct Connection {
     pub(crate) unreadable: Option<&'static str>,
     /// With HTTP: when each response arrived, and its status.
     pub(crate) statuses: Vec<(Mono, u16)>,
+    /// When the first bytes arrived since the program was last seen to read, and when the last ones did.
+    first_unread: Mono,
+    last_arrival: Mono,
+    /// A measure of what the program had not read at that last arrival.
+    backlog: usize,
+}
+
+impl Connection {
+    /// Since when messages have piled up in the program's socket. Reading shows only at the next arrival, so this is `None`
+    /// once nothing arrives any more.
+    pub(crate) fn unread_since(&self, now: Mono) -> Option<Mono> {
+        let is_current = now.since(self.last_arrival) <= ARRIVALS_APART_MAX;
+        (is_current && self.first_unread < self.last_arrival).then_some(self.first_unread)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -89,6 +111,14 @@ pub(crate) struct Subscription {
 }
 
 impl Traffic {
+    /// The activities of the program's last process. They are known only from a complete record of a simulated run.
+    pub(crate) fn activities(&self, scenario: &Scenario, now: Mono) -> Vec<Activity> {
+        if self.full_since.is_some() || self.starts.is_empty() {
+            return Vec::new();
+        }
+        [consumers::consumers(self, scenario, now), routines::routines(self, now)].concat()
+    }
+
     pub(crate) fn dialed(&mut self, begun: Mono, peer: &str, port: u16) {
         if self.reserve(begun, size_of::<Dial>() + peer.len()) {
             self.failed_dials.push(Dial {

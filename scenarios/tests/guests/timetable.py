@@ -1,7 +1,7 @@
 """Sends commands at fixed times, whatever the replies are, so that the truth about its traffic is known.
 
 The variable STEPS has steps such as `500 a GET k`, separated by `;`: milliseconds, a node, and a command.
-`close` and `shutdown` do that to the socket.
+`close` and `shutdown` do that to the socket. After `fragile`, the first failure ends all steps, but not the process.
 `500+100*3` repeats a step, and `#` is then its number. `a:7000` names a port. A `~` stands for a space within a word.
 """
 
@@ -44,10 +44,16 @@ for step in os.environ["STEPS"].split(";"):
 
 send(os.environ["REDIS_HOST"], ["PING"])
 begin = time.monotonic()
+is_fragile = False
 for at, node, words in sorted(steps, key=lambda step: step[0]):
+    if words == ["fragile"]:
+        is_fragile = True
+        continue
     time.sleep(max(0, begin + at / 1000 - time.monotonic()))
     try:
         send(node, words)
     except OSError as error:
         print("error:", error)
+        if is_fragile:
+            time.sleep(10**6)
 time.sleep(1.5)

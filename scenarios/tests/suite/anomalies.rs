@@ -38,6 +38,65 @@ fn silence_fails_a_run_and_other_harm_is_explained() {
 }
 
 #[test]
+fn a_subscriber_that_subscribes_again_but_reads_no_more_is_silent() {
+    let listener = "import socket, time
+def subscribe():
+    connection = socket.create_connection(('a', 6379))
+    connection.sendall(b'SUBSCRIBE news\\r\\n')
+    return connection
+connection = subscribe()
+try:
+    while connection.recv(999): pass
+except OSError: pass
+connection = subscribe()
+time.sleep(999)";
+    let folder = project(&format!(
+        "[[program]]\nname = 'listener'\nrun = 'python3 -S -c \"$CODE\"'\nbackground = true\nenv.CODE = {listener:?}\n\
+         [[program]]\nname = 'publisher'\nrun = 'redis-cli -h a -r -1 -i 1 PUBLISH news x'\nbackground = true\n\
+         [[fault]]\nat = '2s'\nfault = 'reset'\nfrom = ['listener']\nto = ['a']"
+    ));
+    if has("python3 -V && redis-cli --version") {
+        let failures = report(&folder, &["scenario.toml", "--no-replay-check"])["failures"].to_string();
+        assert!(failures.contains("listener fell silent: it has not read `news`"), "{failures}");
+    }
+}
+
+#[test]
+fn harm_that_needs_no_fault_is_explained_without_one() {
+    let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
+    let holder = |name: &str, from: u64, until: u64| {
+        let steps = format!("{from} a SET lock {name} NX PX 500; {until} a DEL lock");
+        format!("[[program]]\nname = '{name}'\nrun = '{run}'\nenv.STEPS = '{steps}'\n")
+    };
+    let reset =
+        "[[fault]]\nat = '500ms'\nfault = 'reset'\nfrom = ['two']\nto = ['a']\n[faults]\njitter = '0s'";
+    let folder = project(&[&holder("one", 100, 2_000), &holder("two", 1_000, 1_200), reset].concat());
+    if has("python3 -V") {
+        let anomaly = &report(&folder, &["scenario.toml", "--no-replay-check"])["anomalies"][0];
+        assert_eq!(anomaly["measure"], "mutual-exclusion-violations");
+        assert!(
+            anomaly["needs_no_fault"] == true && !anomaly["steps"].to_string().contains("reset"),
+            "{anomaly:#}"
+        );
+    }
+}
+
+#[test]
+fn a_run_that_is_aborted_at_its_start_reports_only_the_cause() {
+    let folder = project(&format!(
+        "[[program]]\nname = 'web'\nrun = 'redis-cli -h a INCR n; exit 3'\nbackground = true\nready.port = 80\n\
+         [[program]]\nname = 'test'\nrun = 'sleep 99'\n{}",
+        bound("lost-writes", "at_most = 0")
+    ));
+    if has("redis-cli --version") {
+        let result = report(&folder, &["scenario.toml", "--no-replay-check"]);
+        assert_eq!(result["harms"], json!([]));
+        assert_eq!(result["failures"][0], "the faults never began, because web did not get ready");
+        assert_eq!(result["failures"].as_array().map(Vec::len), Some(2), "{}", result["failures"]);
+    }
+}
+
+#[test]
 fn expectations_bound_all_programs_or_one() {
     let bounds = [
         bound("silent-consumers", "program = 'listener'\nat_most = 1"),

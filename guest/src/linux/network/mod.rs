@@ -387,7 +387,10 @@ impl Link {
                     break;
                 }
                 self.inbound.extend(filled.filled());
-                self.tap.iter().for_each(|tap| tap.received(&self.inbound));
+                if let Some(tap) = &self.tap {
+                    tap.arriving(super::sys::unread_by_peer(ours));
+                    tap.received(&self.inbound);
+                }
             }
             if self.inbound.is_empty() {
                 self.has_received_fin = true;

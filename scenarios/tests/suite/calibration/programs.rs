@@ -3,7 +3,11 @@
 
 use super::{Calibration, lasting, millis};
 
-pub(super) const HARMS: [&str; 12] = [
+pub(super) const HARMS: [&str; 16] = [
+    "stopped-loops",
+    "stranded-jobs",
+    "skipped-entries",
+    "lost-updates",
     "lost-writes",
     "possibly-lost-writes",
     "doubled-writes",
@@ -232,6 +236,65 @@ fn of_silence() -> Vec<Calibration> {
     ]
 }
 
+/// After `fragile`, the first failure ends the steps of the service, as an exception ends a thread.
+fn of_ended_loops() -> Vec<Calibration> {
+    let durable = || restart("crash").line("server.appendonly = 'yes'");
+    let fragile = |steps: &str| {
+        durable().program("50 a ZADD q 1 x; 3500 a PING").service(&format!("0 a fragile; {steps}"))
+    };
+    vec![
+        fragile("100+200*999 a ZRANGEBYSCORE q 0 9; 110 a ZREM q x").exactly("silent-consumers", 1),
+        fragile("100+200*999 a SET beat:# 1").exactly("stopped-loops", 1),
+        fragile("100+200*20 a SET beat:# 1"),
+        fragile("100 a SUBSCRIBE news; 200+200*20 a PING; 4500 a UNSUBSCRIBE"),
+    ]
+}
+
+fn of_unfinished_jobs() -> Vec<Calibration> {
+    let group = "0 a XGROUP CREATE x g 0 MKSTREAM; 100 a XADD x 1-1 n 1";
+    let read = "a XREADGROUP GROUP g c STREAMS x";
+    let fetch = "a EVAL return~redis.call('lpop',KEYS[1],9) 1 q";
+    let deaf_service = |steps: &str| {
+        let cut = lasting(4).alone().fault(1_000, 400, "cut", "from = ['a'], to = ['s']");
+        cut.program(&format!("{group}; 200 a RPUSH q one two; 1450 a XADD x 2-1 n 2")).service(steps)
+    };
+    vec![
+        deaf_service(&format!("1100 {read} >; 1300 a close; 2000 {read} >; 2100 a XACK x g 2-1"))
+            .exactly("stranded-jobs", 1),
+        deaf_service(&format!("1100 {read} >; 1300 a close; 2000 {read} 0; 2100 a XACK x g 1-1")),
+        deaf_service(&format!(
+            "1100 {read} >; 1300 a close; 70000 a XAUTOCLAIM x g c 0 0; 70100 a XACK x g 1-1"
+        )),
+        deaf_service(&format!("500 {read} >; 2000 {read} >; 2100 a XACK x g 2-1"))
+            .exactly("stranded-jobs", 1),
+        deaf_service("1100 a LMOVE q mine LEFT LEFT; 1300 a close").exactly("stranded-jobs", 1),
+        deaf_service(&format!("1100 {fetch}; 1300 a close"))
+            .exactly("stranded-jobs", 1)
+            .exactly("unjudged-traffic", 1),
+        deaf_service("1100 a XREAD BLOCK 100 STREAMS x $; 1300 a close; 2000 a XREAD STREAMS x $")
+            .exactly("skipped-entries", 1),
+        deaf_service("1100 a XREAD BLOCK 100 STREAMS x $; 1300 a close; 2000 a XREAD STREAMS x 1-1"),
+    ]
+}
+
+fn of_updates() -> Vec<Calibration> {
+    let both = |program: &str, service: &str| {
+        lasting(2).alone().program(&format!("0 a MSET n 0 page old; {program}")).service(service)
+    };
+    vec![
+        both("500 a GET n; 700 a SET n 1", "600 a GET n; 900 a SET n 1").exactly("lost-updates", 1),
+        both("700 a INCR n", "600 a GET n; 900 a SET n 5").exactly("lost-updates", 1),
+        both("300 a GET n; 400 a SET n 1", "600 a GET n; 900 a SET n 2"),
+        both(
+            "500 a GET n; 700 a SET n 1",
+            "550 a WATCH n; 600 a GET n; 900 a MULTI; 900 a SET n 1; 900 a EXEC",
+        ),
+        // Two clients fill a cache, or store the same text.
+        both("500 a GET miss; 700 a SET miss 1", "600 a GET miss; 900 a SET miss 2"),
+        both("500 a GET page; 700 a SET page done", "600 a GET page; 900 a SET page done"),
+    ]
+}
+
 fn of_lasting_harm() -> Vec<Calibration> {
     // The script is `return 1`.
     let by_hash = "100+500*14 a EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
@@ -280,15 +343,13 @@ fn of_doubts() -> Vec<Calibration> {
             .service(&format!("500+100*4 a {take} s 9000; 3500 a {take} s 9000; 3600 a DEL order"))
             .exactly("lost-writes", 1)
             .exactly("mutual-exclusion-violations", 1),
-        named(
-            restart("crash")
-                .line("server.appendonly = 'yes'")
-                .program("100 a RPUSH q x y z; 3500 a RPUSH q w")
-                .service("300+200*3 a LPOP q"),
-        ),
+        // The consumer also stops without the fault.
+        restart("crash")
+            .line("server.appendonly = 'yes'")
+            .program("100 a RPUSH q x y z; 3500 a RPUSH q w")
+            .service("300+200*3 a LPOP q"),
         named(lasting(1).alone().program("0 a RPUSH q x; 100 a EVAL return~redis.call('lpop',ARGV[1]) 0 q")),
         named(lasting(1).alone().program("100 a EVAL return~redis.call('set',KEYS[1],1,'NX') 1 order")),
-        named(lasting(1).alone().program("100+200*2 a XREAD STREAMS x $; 200 a close")),
         named(deaf().program("100 a RPUSH q x; 1100 a LRANGE q 0 9; 1100 a LTRIM q 10 -1; 1300 a close")),
         named(
             lasting(3)
@@ -308,6 +369,9 @@ pub(super) fn all() -> Vec<Calibration> {
         of_reads_and_locks(),
         of_jobs(),
         of_silence(),
+        of_ended_loops(),
+        of_unfinished_jobs(),
+        of_updates(),
         of_lasting_harm(),
         of_doubts(),
     ]

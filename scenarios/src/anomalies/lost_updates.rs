@@ -1,0 +1,171 @@
+//! Lost updates: a program reads a string or the field of a hash, another client updates it, and the program then writes a
+//! value that it has computed from the old one.
+//!
+//! The traffic does not show what a value was computed from. So a program counts as updating a value only if it reads the
+//! value before most of its writes, and if those writes follow from the reads by their amounts or by their timing.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use squall_clock::Nanos;
+use squall_suite::patterns::has_lock_name;
+
+use super::calls::{Call, Calls, Key, grouped};
+use super::findings::{Anomaly, Findings, counted};
+use super::reads::{returned, written};
+use crate::traffic::{Access, shown};
+
+const CONCLUSION: &str = "The second write does not know of the first. Let the server do it in one step: \
+    an atomic command such as INCRBY, a script, or WATCH with MULTI.";
+
+/// A string, or the field of a hash.
+type Place<'a> = (Key<'a>, Option<&'a Bytes>);
+/// A program, and the number of its process.
+type Process = (usize, usize);
+
+/// A read or a write of a place, with the value that it returned or left.
+#[derive(Clone)]
+struct Use<'c, 'a> {
+    call: &'c Call<'a>,
+    value: Option<Bytes>,
+}
+
+/// A write, and the read that came before it.
+struct Update<'c, 'a> {
+    read: Use<'c, 'a>,
+    write: Use<'c, 'a>,
+    /// Whether the write is nearer to that read than the read is to the write before it.
+    is_prompt: bool,
+}
+
+pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
+    let mut lost = Vec::new();
+    for uses in uses_by_place(calls).values() {
+        let by_process = grouped(uses, |it| process_of(calls, it.call));
+        let updates: Vec<Update<'_, '_>> = by_process.values().flat_map(|own| updates(own)).collect();
+        // The writes that depend on the value before them, in the order of their execution.
+        let increments =
+            uses.iter().filter(|it| it.call.name.contains("incr") || it.call.name.contains("decr"));
+        let mut dependent: Vec<&Use<'_, '_>> = updates.iter().map(|it| &it.write).chain(increments).collect();
+        dependent.sort_by_key(|it| it.call.replied);
+        for update in &updates {
+            let before = dependent.partition_point(|it| it.call.replied < update.write.call.replied);
+            if let Some(other) = dependent[..before].last().filter(|other| overwrites(update, other)) {
+                lost.push([update.read.call, other.call, update.write.call]);
+            }
+        }
+    }
+    // A write of several fields counts once.
+    lost.sort_by_key(|[.., write]| (write.sent, write.id));
+    lost.dedup_by_key(|[.., write]| write.id);
+    for (program, lost) in grouped(lost, |[.., write]| write.program) {
+        let [read, other, write] = lost[0];
+        findings.count(program, "lost-updates", lost.len());
+        findings.report(Anomaly {
+            measure: "lost-updates",
+            program,
+            title: format!(
+                "{} overwrote {} of `{}` that it had not read",
+                calls.machine(program),
+                counted(lost.len(), "update"),
+                shown(&write.keys[0])
+            ),
+            steps: vec![
+                calls.step(read, "reads the value"),
+                calls.step(other, "updates it"),
+                calls.step(write, "loses that update"),
+            ],
+            conclusion: CONCLUSION,
+            operations: lost.iter().map(|[.., write]| write.id).collect(),
+        });
+    }
+}
+
+fn process_of(calls: &Calls<'_>, call: &Call<'_>) -> Process {
+    (call.program, calls.traffic(call.program).process_at(call.sent))
+}
+
+/// The reads and the lasting writes of each place that is read, in the order in which they were sent.
+fn uses_by_place<'c, 'a>(calls: &'c Calls<'a>) -> BTreeMap<Place<'a>, Vec<Use<'c, 'a>>> {
+    let mut places: BTreeMap<Place<'a>, Vec<Use<'c, 'a>>> = BTreeMap::new();
+    for call in &calls.all {
+        if call.access == Access::Read && call.is_acknowledged() {
+            for (key, field, value) in returned(call).into_iter().flatten() {
+                if !has_lock_name(key) {
+                    places.entry((call.key(key), field)).or_default().push(Use { call, value });
+                }
+            }
+        } else if call.has_written && !call.is_lost() && !places.is_empty() {
+            for (key, field, value) in written(call).into_iter().flatten() {
+                if let Some(uses) = places.get_mut(&(call.key(key), field)) {
+                    uses.push(Use { call, value });
+                }
+            }
+        }
+    }
+    places
+}
+
+/// Whether the command sets a value regardless of the one before.
+fn is_unconditional(call: &Call<'_>) -> bool {
+    match call.name {
+        "set" => ["NX", "IFEQ", "IFDEQ"].iter().all(|condition| call.option(condition).is_none()),
+        name => matches!(name, "setex" | "psetex" | "mset" | "hset" | "hmset"),
+    }
+}
+
+fn number(value: Option<&Bytes>) -> Option<f64> {
+    std::str::from_utf8(value?).ok()?.parse().ok()
+}
+
+/// The updates among one process's uses of a place. There are none if its writes do not seem to depend on its reads.
+fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
+    let mut updates = Vec::new();
+    let mut unused_reads: Vec<&Use<'c, 'a>> = Vec::new();
+    let mut last_write = None;
+    let mut writes = 0;
+    for &current in uses {
+        if current.call.access == Access::Read {
+            unused_reads.push(current);
+            continue;
+        }
+        if !is_unconditional(current.call) {
+            continue;
+        }
+        writes += 1;
+        // A pool of connections may give the write another connection than the read had.
+        let is_known = |read: &&Use<'_, '_>| read.call.answered <= Some(current.call.sent);
+        let is_alike =
+            |read: &&Use<'_, '_>| is_known(read) && read.call.connection == current.call.connection;
+        let position =
+            unused_reads.iter().rposition(is_alike).or_else(|| unused_reads.iter().rposition(is_known));
+        if let Some(position) = position {
+            let read = unused_reads.remove(position);
+            let pause_before = last_write.map_or(Nanos(u64::MAX), |at| read.call.sent.since(at));
+            let pause_after = current.call.sent.since(read.call.answered.unwrap_or(read.call.sent));
+            let is_prompt = pause_after <= pause_before;
+            updates.push(Update { read: read.clone(), write: current.clone(), is_prompt });
+        }
+        last_write = Some(current.call.sent);
+    }
+    // A process that writes only after a miss fills a cache, and one that mostly reads has other reasons for its reads.
+    let hits = updates.iter().filter(|update| update.read.value.is_some()).count();
+    let reads_to_write = hits * 2 >= writes && unused_reads.len() <= updates.len();
+    let amounts = updates.iter().filter_map(|update| {
+        Some((number(update.write.value.as_ref())? - number(update.read.value.as_ref())?).to_bits())
+    });
+    let same_amounts = grouped(amounts, |amount| *amount).values().map(Vec::len).max().unwrap_or(0);
+    let prompt = updates.iter().filter(|update| update.is_prompt).count();
+    if reads_to_write && same_amounts.max(prompt) * 2 > updates.len() { updates } else { Vec::new() }
+}
+
+/// Whether `other` changed the value between the read and the write of the update, at the same primary.
+fn overwrites(update: &Update<'_, '_>, other: &Use<'_, '_>) -> bool {
+    let Update { read, write, .. } = update;
+    let is_between = read.call.replied < other.call.replied;
+    let is_at_one_primary =
+        [read, other].iter().all(|it| it.call.execution.term == write.call.execution.term);
+    // Two equal texts leave what either client wanted. Two equal numbers have counted once instead of twice.
+    let differs = other.value != write.value || number(write.value.as_ref()).is_some();
+    is_between && is_at_one_primary && other.value != read.value && differs
+}

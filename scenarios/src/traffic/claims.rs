@@ -1,0 +1,176 @@
+//! Jobs that a server has handed out and keeps for a consumer, but that no consumer has finished: pending entries of a
+//! consumer group, elements of a list of jobs in progress, and jobs that a script has set aside.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use squall_clock::{Mono, Nanos};
+use squall_resp::Value;
+
+use super::{Access, Command, Traffic, elements};
+use crate::format::file::Scenario;
+
+/// Queues commonly hand a job out again after a minute or so. BullMQ needs up to 90 s.
+const REDELIVERY_MIN: Nanos = Nanos::from_secs(120);
+
+/// A job that has been handed out, and has neither been confirmed nor been handed out again.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenClaim {
+    pub(crate) program: usize,
+    /// The position of the command that claimed the job.
+    pub(crate) command: usize,
+    pub(crate) at: Mono,
+    pub(crate) queue: Bytes,
+    /// The consumer group, if the queue is a stream.
+    pub(crate) group: Option<Bytes>,
+}
+
+/// A command that a server has executed.
+struct Executed<'a> {
+    program: usize,
+    position: usize,
+    at: Mono,
+    command: &'a Command,
+}
+
+impl Executed<'_> {
+    fn claim(&self, queue: Bytes) -> OpenClaim {
+        let group = group_of(self.command).cloned();
+        OpenClaim { program: self.program, command: self.position, at: self.at, queue, group }
+    }
+}
+
+/// How long a queue may take to hand a job out again after the nodes have recovered.
+pub(crate) fn redelivery_time(scenario: &Scenario) -> Nanos {
+    scenario.recovery.within.0.max(REDELIVERY_MIN)
+}
+
+/// The open claims of all programs, in the order in which they were made.
+pub(crate) fn open_claims(programs: &[&Traffic]) -> Vec<OpenClaim> {
+    let may_claim = |command: &Command| {
+        is_move(command)
+            || command.name == "xreadgroup"
+            || command.access == Access::Script && command.answered.is_none()
+    };
+    let is_complete = programs.iter().all(|traffic| traffic.full_since.is_none());
+    if !is_complete || !programs.iter().any(|traffic| traffic.commands.iter().any(may_claim)) {
+        return Vec::new();
+    }
+    let mut executed = Vec::new();
+    for (program, traffic) in programs.iter().enumerate() {
+        for (position, command) in traffic.commands.iter().enumerate() {
+            if let Some(at) = command.replied.filter(|_| command.result().is_some()) {
+                executed.push(Executed { program, position, at, command });
+            }
+        }
+    }
+    executed.sort_by_key(|it| it.at);
+    let mut claims = claims_of_commands(programs, &executed);
+    claims.extend(claims_of_scripts(programs, &executed));
+    claims.sort_by_key(|claim| claim.at);
+    claims
+}
+
+fn is_write(command: &Command) -> bool {
+    matches!(command.access, Access::Write | Access::Script)
+}
+
+/// Whether the command moves a job to another list.
+fn is_move(command: &Command) -> bool {
+    matches!(command.name, "lmove" | "blmove" | "rpoplpush" | "brpoplpush")
+        && command.keys.first() != command.keys.last()
+}
+
+fn group_of(command: &Command) -> Option<&Bytes> {
+    let has_group = matches!(command.name, "xreadgroup" | "xclaim" | "xautoclaim" | "xack" | "xackdel");
+    command.words.get(2).filter(|_| has_group)
+}
+
+/// The claims by commands whose meaning is known. A later write that names the job settles its claim, as XACK and LREM do.
+fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<OpenClaim> {
+    // A consumer that never confirms a job is done with it once it has got it.
+    let confirmations = executed.iter().filter(|it| matches!(it.command.name, "xack" | "xackdel" | "lrem"));
+    let confirmed_places: BTreeSet<_> =
+        confirmations.map(|it| (it.command.keys.first(), group_of(it.command))).collect();
+    let mut open: BTreeMap<Bytes, Vec<OpenClaim>> = BTreeMap::new();
+    for event in executed.iter().filter(|it| is_write(it.command)) {
+        let command = event.command;
+        let group = group_of(command);
+        let taken = command.jobs_taken();
+        let named = command.words.iter().skip(2).filter(|_| command.polled_queues().is_empty());
+        for name in named.chain(taken.iter().map(|job| &job.name)) {
+            if let Some(claims) = open.get_mut(name) {
+                claims.retain(|claim| group.is_some() && claim.group.as_ref() != group);
+                if claims.is_empty() {
+                    open.remove(name);
+                }
+            }
+        }
+        if matches!(command.name, "del" | "unlink" | "ltrim" | "xgroup|destroy") {
+            let is_cleared = |claim: &OpenClaim| {
+                let claimed_by = &programs[claim.program].commands[claim.command];
+                claimed_by.keys.last().is_some_and(|place| command.keys.contains(place))
+            };
+            open.values_mut().for_each(|claims| claims.retain(|claim| !is_cleared(claim)));
+        }
+        let is_rotation = matches!(&command.keys[..], [from, to] if from == to);
+        if command.pops() || is_rotation {
+            continue;
+        }
+        for job in taken {
+            let place = if is_move(command) { command.keys.last() } else { Some(&job.queue) };
+            let awaits_confirmation =
+                confirmed_places.contains(&(place, group)) && command.option("NOACK").is_none();
+            if command.answered.is_none() || awaits_confirmation {
+                open.entry(job.name).or_default().push(event.claim(job.queue));
+            }
+        }
+    }
+    open.into_values().flatten().collect()
+}
+
+/// The claims by other scripts, as Dramatiq's, whose reply never arrived. A job is a value in that reply which one earlier
+/// write has stored. It is settled when any later command carries one of its values.
+fn claims_of_scripts(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<OpenClaim> {
+    let takes_jobs = |command: &Command| {
+        let mut known = programs.iter().filter_map(|traffic| traffic.scripts.get(command.words.get(1)?));
+        command.is_foreign_script() && known.any(|script| script.takes_jobs)
+    };
+    let mut claims = Vec::new();
+    for (number, event) in executed.iter().enumerate() {
+        let command = event.command;
+        if command.answered.is_some() || !takes_jobs(command) {
+            continue;
+        }
+        // The values of the reply, by the fingerprint of the write that stored them.
+        let mut jobs: BTreeMap<u64, Vec<&Bytes>> = BTreeMap::new();
+        for value in command.result().map(texts).unwrap_or_default() {
+            let earlier = executed[..number].iter().map(|it| it.command);
+            let stores = earlier.filter(|it| is_write(it) && it.words.contains(value));
+            let stores: BTreeSet<u64> = stores.map(|it| it.fingerprint).collect();
+            if let Some(&store) =
+                stores.first().filter(|_| stores.len() == 1 && !command.words.contains(value))
+            {
+                jobs.entry(store).or_default().push(value);
+            }
+        }
+        for values in jobs.values() {
+            let carries_the_job = |later: &Executed<'_>| {
+                let replied = later.command.result().map(texts).unwrap_or_default();
+                values.iter().any(|value| replied.contains(value) || later.command.words.contains(value))
+            };
+            if !executed[number + 1..].iter().any(carries_the_job) {
+                claims.push(event.claim(command.keys.first().cloned().unwrap_or_default()));
+            }
+        }
+    }
+    claims
+}
+
+/// All strings in a reply, at any depth.
+pub(crate) fn texts(reply: &Value) -> Vec<&Bytes> {
+    match reply {
+        Value::Bulk(text) => vec![text],
+        _ => elements(reply).iter().flat_map(texts).collect(),
+    }
+}
