@@ -6,6 +6,7 @@
 use std::fmt::Write;
 
 use squall_driver::{CONFIG_READER, Config};
+use squall_resp::{Args, split_line};
 use squall_sim::WorkKind;
 use toml::Spanned;
 
@@ -30,14 +31,29 @@ fn login_line() -> String {
     format!("user {LOGIN} on >{LOGIN} ~* &* +@all\n")
 }
 
-/// A word of redis.conf.
+/// A word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
 pub(crate) fn config_word(text: &str) -> String {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'".contains(&byte));
-    if is_plain && !text.is_empty() {
-        text.to_owned()
-    } else {
-        format!("\"{}\"", text.as_bytes().escape_ascii())
+    let is_plain = |letter: char| !letter.is_whitespace() && !letter.is_control() && !"\"'".contains(letter);
+    if text.chars().all(is_plain) && !text.is_empty() {
+        return text.to_owned();
     }
+    let mut quoted = String::from('"');
+    for letter in text.chars() {
+        if letter.is_control() || "\"\\".contains(letter) {
+            quoted.push_str(&letter.to_string().as_bytes().escape_ascii().to_string());
+        } else {
+            quoted.push(letter);
+        }
+    }
+    quoted + "\""
+}
+
+/// The words of a line of redis.conf, as the server reads them. `None` if a quote is open, or a word is not UTF-8.
+pub(crate) fn config_words(line: &str) -> Option<Vec<String>> {
+    let mut text = Vec::new();
+    let mut ranges = Vec::new();
+    split_line(line.as_bytes(), &mut text, &mut ranges).ok()?;
+    Args::from_ranges(&text, &ranges).iter().map(|word| String::from_utf8(word.to_vec()).ok()).collect()
 }
 
 impl Scenario {
@@ -55,7 +71,8 @@ impl Scenario {
     /// The value that counts, unless it is empty.
     pub(crate) fn directive(&self, node: &str, directive: &str) -> Option<String> {
         let last = self.directives(node, directive).pop()?;
-        Some(last.trim_matches(['"', '\'']).to_owned()).filter(|value| !value.is_empty())
+        let value = config_words(&last).map_or(last, |words| words.join(" "));
+        Some(value).filter(|value| !value.is_empty())
     }
 
     fn is_on(&self, node: &str, directive: &str) -> bool {

@@ -8,7 +8,7 @@ use toml::Spanned;
 
 use super::variables::expand;
 use super::{Service, Stack, base_name, read_text};
-use crate::format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word};
+use crate::format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word, config_words};
 use crate::format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, Setting};
 use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use crate::programs::url_login;
@@ -284,10 +284,9 @@ impl Lines {
 
     fn read(&mut self, text: &str) {
         for line in text.lines().filter(|line| !line.trim_start().starts_with('#')) {
-            // Within a line, `#` begins the hash of a password.
-            let words = if line.contains(['"', '\'']) { shlex::split(line) } else { None };
-            let mut words =
-                words.unwrap_or_else(|| line.split_whitespace().map(str::to_owned).collect()).into_iter();
+            // A line that cannot be read keeps no arguments. So it is not valid, and is named as not carried over.
+            let only_directive = || line.split_whitespace().take(1).map(str::to_owned).collect();
+            let mut words = config_words(line).unwrap_or_else(only_directive).into_iter();
             self.0.extend(words.next().map(|directive| (directive.to_lowercase(), words.collect())));
         }
     }
