@@ -6,11 +6,13 @@ const Redis = require("ioredis");
 const { setTimeout: sleep } = require("timers/promises");
 
 const fix = { reconnectOnError: (error) => error.message.startsWith("READONLY") };
-const redis = new Redis(process.env.REDIS_URL, process.argv.includes("--fixed") ? fix : {});
+const redis = new Redis(process.env.REDIS_URL, { socketTimeout: 2000, ...(process.argv.includes("--fixed") ? fix : {}) });
+redis.on("error", () => {});
 
 (async () => {
   let last;
-  for (let step = 0; step < 50; step++) {
+  // The last write is repeated for a while, in case a failover is just under way.
+  for (let step = 0; step < 50 || (last instanceof Error && step < 100); step++) {
     last = await redis.incr("count").catch((error) => error);
     await sleep(200);
   }

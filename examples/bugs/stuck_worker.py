@@ -30,15 +30,23 @@ def work() -> None:
             worker.brpop(["jobs"])
         except redis.RedisError as error:
             print("worker:", error)
+            worker.connection_pool.disconnect()
             time.sleep(0.5)
 
 
 threading.Thread(target=work, daemon=True).start()
-producer = redis.Redis.from_url(URL, socket_timeout=1)
+producer = redis.Redis.from_url(URL, socket_timeout=1, retry_on_error=[redis.ReadOnlyError])
 for job in range(20):
     with contextlib.suppress(redis.RedisError):
         producer.lpush("jobs", job)
     time.sleep(1)
 
-if waiting := producer.llen("jobs"):
-    sys.exit(f"{waiting} jobs wait, and the worker takes none")
+# The worker may still be connecting after a late fault.
+waiting = None
+for _ in range(20):
+    with contextlib.suppress(redis.RedisError):
+        waiting = producer.llen("jobs")
+    if waiting == 0:
+        sys.exit()
+    time.sleep(1)
+sys.exit(f"{waiting} jobs wait, and the worker takes none")
