@@ -1,7 +1,7 @@
 //! Scenarios for Squall's servers. This crate is internal; its interface is the `squall` command.
 //!
 //! - [`format`]: scenario files; [`catalog`], [`generate`]: built-in scenarios, and scenarios generated from a seed;
-//! - [`import`]: a scenario from a compose file or a Procfile;
+//! - [`import`]: a scenario from a compose file or a Procfile; `load`: HTTP requests for its programs;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
 //! - `backups`: backups and restores in a simulated world, and their check;
@@ -21,6 +21,7 @@ pub mod generate;
 mod guests;
 pub mod hunt;
 pub mod import;
+mod load;
 pub mod measures;
 pub mod nodes;
 pub mod planted;

@@ -41,6 +41,7 @@ impl Scenario {
         scenario.add_cluster_nodes();
         scenario.form_sites();
         scenario.name_clients();
+        scenario.complete_loads();
         Checker { file, text, scenario: &scenario }.check_programs()?;
         scenario.expand_names(&intervals);
         scenario.place_programs();

@@ -21,7 +21,11 @@ pub struct ProgramSpec {
     #[serde(default = "default_name")]
     pub name: String,
     /// A command for the shell. It starts in the current folder, once all replicas are in sync.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub run: String,
+    /// In place of `run`: a service that sends HTTP requests to another program, one after the other and again and again.
+    /// It needs curl.
+    pub load: Option<LoadSpec>,
     /// The number of copies, each on a machine of its own.
     #[serde(default = "one")]
     pub count: u32,
@@ -49,6 +53,45 @@ pub struct ProgramSpec {
     /// In the simulator, a thread that computes this long without a system call ends the run as stuck.
     #[serde(default = "stuck_after")]
     pub stuck_after: Span,
+}
+
+/// HTTP requests for a program, such as `{ to = "web:8000", file = "openapi.yaml" }`.
+#[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, expecting = "a table such as { to = \"web:8000\", file = \"openapi.yaml\" }")]
+#[non_exhaustive]
+pub struct LoadSpec {
+    /// The program that gets the requests, and its port: `web:8000`.
+    pub to: String,
+    /// A list of requests, a HAR file, or an OpenAPI description. The path starts at the current folder.
+    pub file: Option<String>,
+    /// The list itself: `["GET /cart", 'POST /orders {"item": 7}']`. Default: `GET /`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<String>,
+    /// If the requests go to several hosts: the one whose requests are sent.
+    pub host: Option<String>,
+    /// Headers of every request, such as `Authorization`. They replace those of the file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// The pause before each request.
+    #[serde(default = "half_a_second")]
+    pub every: Span,
+}
+
+impl LoadSpec {
+    pub(crate) fn new(to: String, file: Option<String>) -> LoadSpec {
+        LoadSpec {
+            to,
+            file,
+            requests: Vec::new(),
+            host: None,
+            headers: BTreeMap::new(),
+            every: half_a_second(),
+        }
+    }
+}
+
+fn half_a_second() -> Span {
+    Span::from_millis(500)
 }
 
 /// When a program is ready, such as `{ port = 8000 }`. All given conditions have to hold.
@@ -100,6 +143,7 @@ impl ProgramSpec {
         let (name, run) = (name.to_owned(), run.to_owned());
         ProgramSpec {
             run,
+            load: None,
             name,
             count: 1,
             zone,
@@ -110,6 +154,15 @@ impl ProgramSpec {
             ready: None,
             user: None,
             stuck_after: stuck_after(),
+        }
+    }
+
+    /// What stands for the program in messages: its command, or what its load does.
+    pub fn description(&self) -> String {
+        match &self.load {
+            Some(LoadSpec { to, file: Some(file), .. }) => format!("the requests of {file} to {to}"),
+            Some(LoadSpec { to, .. }) => format!("requests to {to}"),
+            None => self.run.clone(),
         }
     }
 

@@ -4,7 +4,7 @@ use squall_sim::is_role;
 use toml::Spanned;
 
 use crate::format::file::{Order, Scenario, Zone};
-use crate::format::programs::{Additions, OWN_SERVER, PROGRAM, ProgramSpec, Readiness};
+use crate::format::programs::{Additions, LoadSpec, OWN_SERVER, PROGRAM, ProgramSpec, Readiness};
 use crate::measures::measure_by_name;
 
 const PROGRAMS_MAX: u32 = 100;
@@ -68,7 +68,10 @@ impl Scenario {
     pub(crate) fn program_fault(&self, spec: &ProgramSpec) -> Option<String> {
         let is_variable = |name: &String| !name.is_empty() && !name.contains(['=', '\0']);
         Some(match spec {
-            _ if spec.run.trim().is_empty() || spec.run.contains('\0') => {
+            _ if spec.load.is_some() && !spec.run.is_empty() => {
+                "load takes the place of run; give one".to_owned()
+            }
+            _ if spec.load.is_none() && spec.run.trim().is_empty() || spec.run.contains('\0') => {
                 "run has to be a command".to_owned()
             }
             _ if !(1..=PROGRAMS_MAX).contains(&spec.count) => {
@@ -87,8 +90,48 @@ impl Scenario {
                 let known = if known.is_empty() { "no [[zone]]".to_owned() } else { known.join(", ") };
                 format!("zone `{zone}` does not exist; the scenario has {known}")
             }
-            _ => return self.start_order_fault(spec),
+            _ => return self.start_order_fault(spec).or_else(|| self.load_fault(spec.load.as_ref()?)),
         })
+    }
+
+    /// The program that a load's `to` names, by its own name, by one of its machines, or by a name of `[hosts]`.
+    fn receiver_of(&self, load: &LoadSpec) -> Option<&ProgramSpec> {
+        let host = load.to.rsplit_once(':').map_or(load.to.as_str(), |(host, _)| host);
+        let machine = self.hosts.get(host).map_or(host, String::as_str);
+        self.program_machines().find(|(name, _)| name == machine).map(|(_, spec)| spec)
+    }
+
+    /// A load is a service, and starts when the program that gets it is ready.
+    pub(crate) fn complete_loads(&mut self) {
+        for number in 0..self.programs.len() {
+            let Some(load) = &self.programs[number].get_ref().load else { continue };
+            let receiver = self.receiver_of(load).map(|receiver| receiver.name.clone());
+            let spec = self.programs[number].get_mut();
+            spec.background = true;
+            if spec.after.is_empty() {
+                spec.after.extend(receiver);
+            }
+        }
+    }
+
+    /// Why a `load` is invalid. Its file is read only when a run begins.
+    fn load_fault(&self, load: &LoadSpec) -> Option<String> {
+        let to = &load.to;
+        if to.contains('/') || to.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
+            return Some(format!(
+                "load goes to `{to}`; write `to` as a program and its port, such as web:8000"
+            ));
+        }
+        if self.receiver_of(load).is_none() {
+            let others = self.program_machines().filter(|(_, spec)| spec.load.is_none());
+            let known: Vec<String> = others.map(|(name, _)| name).collect();
+            return Some(format!(
+                "load goes to `{to}`, which is no program's machine; those are: {}",
+                known.join(", ")
+            ));
+        }
+        (load.every.0.0 == 0)
+            .then(|| "load needs a pause in `every`, or no simulated time would pass".to_owned())
     }
 
     fn start_order_fault(&self, spec: &ProgramSpec) -> Option<String> {
@@ -157,6 +200,7 @@ impl Scenario {
             let same = self.programs.iter_mut().map(Spanned::get_mut).find(|spec| spec.name == PROGRAM);
             if let (None, Some(spec)) = (zone, same) {
                 spec.run.clone_from(command);
+                spec.load = None;
                 continue;
             }
             let name = match zone {

@@ -12,6 +12,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::Path;
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
@@ -22,7 +23,8 @@ use squall_net::Host;
 use squall_sim::{MachineId, SimHost, World};
 
 use crate::format::file::Scenario;
-use crate::nodes::binary::{InstalledServers, ServerProgram};
+use crate::load;
+use crate::nodes::binary::{InstalledServers, ServerProgram, find_on_path};
 use crate::run::run_record::GuestRecord;
 use crate::tls::TlsPorts;
 
@@ -37,7 +39,11 @@ pub(crate) struct GuestSetup {
     inherited: BTreeMap<String, String>,
     /// By machine.
     servers: BTreeMap<String, ServerProgram>,
+    loads: LoadFiles,
 }
+
+/// The script and the other files of each program with `load`, by the program's name.
+type LoadFiles = BTreeMap<String, Vec<(String, Vec<u8>)>>;
 
 /// The guests of one run.
 #[derive(Clone)]
@@ -48,6 +54,7 @@ struct Shared {
     scenario: Scenario,
     inherited: BTreeMap<String, String>,
     installed: InstalledServers,
+    loads: LoadFiles,
     tracer: Tracer,
     tls: TlsPorts,
     record: RefCell<GuestRecord>,
@@ -77,19 +84,34 @@ impl GuestSetup {
         }
         let folder =
             std::env::current_dir().map_err(|error| cannot_run(format!("the current folder: {error}")))?;
+        let loads = load_files(scenario, &folder).map_err(cannot_run)?;
         let options = TracerOptions { hidden: project::results_in(&folder), project: folder, notes_inputs };
         Ok(GuestSetup {
             options,
             watchdog: Watchdog::start(),
             inherited: project::inherited_variables(),
             servers,
+            loads,
         })
     }
 }
 
+fn load_files(scenario: &Scenario, project: &Path) -> Result<LoadFiles, String> {
+    let mut files = LoadFiles::new();
+    for program in scenario.programs.iter().map(toml::Spanned::get_ref) {
+        let Some(spec) = &program.load else { continue };
+        let name = &program.name;
+        find_on_path("curl")
+            .ok_or(format!("the load of `{name}` needs curl, which is not on this computer"))?;
+        let requests = load::read(spec).map_err(|error| format!("the load of `{name}`: {error}"))?;
+        files.insert(name.clone(), load::script::files(&requests, spec, project));
+    }
+    Ok(files)
+}
+
 impl Guests {
     pub(crate) fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
-        let GuestSetup { options, watchdog, inherited, servers } = setup;
+        let GuestSetup { options, watchdog, inherited, servers, loads } = setup;
         let tracer = Tracer::new(options, watchdog)?;
         let installed = InstalledServers::default();
         servers.iter().for_each(|(machine, server)| installed.install(machine, server.clone()));
@@ -101,6 +123,7 @@ impl Guests {
             scenario,
             inherited,
             installed,
+            loads,
             tracer,
             record,
             tls: TlsPorts::default(),

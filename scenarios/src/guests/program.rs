@@ -129,13 +129,13 @@ impl SimulatedProgram {
         let command = Command {
             arguments: self.0.supervision.start(spec),
             environment: variables.into_iter().collect(),
-            has_own_folder: false,
+            has_own_folder: spec.load.is_some(),
             shares_entropy: guests.0.scenario.shared_entropy == Some(true),
-            files: Vec::new(),
+            files: guests.0.loads.get(&spec.name).cloned().unwrap_or_default(),
             stuck_after: spec.stuck_after.0,
         };
         self.0.wiretap.started();
-        let who = format!("the program `{}`", last_line(&spec.run));
+        let who = format!("the program `{}`", last_line(&spec.description()));
         let status = guests.run(&host, &who, &command, Rc::new(self.clone())).await;
         if spec.restart {
             self.0.supervision.exited(self.world().now());
@@ -278,7 +278,7 @@ impl Guest for SimulatedProgram {
         ProgramRun {
             machine: self.name(),
             zone: self.0.spec.zone.clone(),
-            command: Some(self.0.spec.run.clone()),
+            command: Some(self.0.spec.description()),
             is_background: self.is_background(),
             end,
             ended,

@@ -6,6 +6,7 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::{MachineId, World};
 
 use crate::format::programs::{ProgramSpec, last_line, shell_word};
+use crate::load;
 
 /// What the loop around `ready.run` prints at last.
 const PROBE_PASSED: &str = "squall: the readiness probe has passed";
@@ -27,7 +28,8 @@ impl Supervision {
     pub(super) fn start(&self, spec: &ProgramSpec) -> Vec<String> {
         self.has_printed.set(false);
         self.has_passed_probe.set(false);
-        let mut script = spec.run.clone();
+        let mut script =
+            if spec.load.is_some() { load::script::COMMAND.to_owned() } else { spec.run.clone() };
         if let Some(probe) = spec.ready.as_ref().and_then(|ready| ready.run.as_deref()).map(shell_word) {
             // The loop is an orphan, so that the program has no child which it did not start.
             let attempts = format!("until sleep 0.5; /bin/sh -c {probe} >/dev/null 2>&1; do :; done");

@@ -9,6 +9,7 @@ mod postgres;
 mod procfile;
 mod programs;
 mod redis;
+mod requests;
 mod variables;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use toml::Spanned;
 
 use crate::format::file::Scenario;
 use crate::format::programs::ProgramSpec;
-use crate::nodes::binary::find_on_path;
+pub use requests::LoadOptions;
 
 /// What `squall new` looks for, in this order.
 pub const STACK_FILES: [&str; 5] =
@@ -78,7 +79,7 @@ pub fn is_stack_file(path: &Path) -> bool {
 }
 
 /// Reads one Procfile, or compose files of which each overrides those before it.
-pub fn import(files: &[PathBuf]) -> Result<Imported, String> {
+pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String> {
     let mut stack = Stack::default();
     let services = match files {
         [file] if is_procfile(file) => procfile::read(file, &mut stack)?,
@@ -94,7 +95,7 @@ pub fn import(files: &[PathBuf]) -> Result<Imported, String> {
     stack.replace_addresses(&services);
     stack.name_hosts(&services);
     stack.order_programs();
-    stack.add_load(&services);
+    requests::add_load(&mut stack, &services, load)?;
     let Stack { mut scenario, notes, .. } = stack;
     let line = |(text, subjects): (String, Vec<String>)| {
         format!("{}: {text}", subjects.join(", ")).replace(char::is_control, " ")
@@ -287,36 +288,5 @@ impl Stack {
                 }
             }
         }
-    }
-
-    /// A stack without requests shows little.
-    fn add_load(&mut self, services: &[Service]) {
-        if services
-            .iter()
-            .any(|service| programs::is_test(&service.name) && self.program(&service.name).is_some())
-        {
-            return;
-        }
-        let mut own = services.iter().filter(|service| {
-            service.is_own && self.program(&service.name).is_some_and(|spec| spec.user.is_none())
-        });
-        let web = own
-            .find_map(|service| Some((&service.name, service.port?)))
-            .filter(|_| find_on_path("curl").is_some());
-        let Some((name, port)) = web.filter(|_| self.program("load").is_none()) else {
-            return self.note("load", "nothing sends requests from outside; `--exec COMMAND` adds a client");
-        };
-        // Frameworks refuse host names that they do not know.
-        let curl = "curl -fsS -m 5 -H 'Host: localhost' -o /dev/null";
-        let run = format!("while sleep 0.5; do {curl} http://{name}:{port}/; done");
-        self.add_program(ProgramSpec {
-            background: true,
-            after: vec![name.clone()],
-            ..ProgramSpec::new("load", &run, None)
-        });
-        self.note(
-            "load",
-            format!("added; it asks {name} for `/` twice a second. Give it requests that do real work"),
-        );
     }
 }

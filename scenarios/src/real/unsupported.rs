@@ -33,6 +33,11 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
     let simulated = [
         (scenario.upgrades().next().is_some(), "upgrade", "all servers are the one of --server"),
+        (
+            scenario.programs.iter().any(|spec| spec.get_ref().load.is_some()),
+            "load",
+            "programs have no machines of their own",
+        ),
         (scenario.nodes.is_empty(), "a scenario without nodes", "only connections to nodes pass the proxies"),
         (
             needs_machines || !scenario.hosts.is_empty(),

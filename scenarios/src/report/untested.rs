@@ -160,7 +160,7 @@ pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<
     if requests.first_result.is_some() {
         text.push_str(&format!(" (the load got {})", requests.describe()));
     }
-    text.push_str("; give the programs work that uses it, with `requests` or --exec");
+    text.push_str("; give the programs work that uses it, with a `load` or --exec");
     Some((NothingTested::NoTraffic, text))
 }
 

@@ -104,6 +104,31 @@ services:
 }
 
 #[test]
+fn values_of_redis_keep_their_letters_and_escapes() {
+    let compose = r#"
+services:
+  plain: { image: redis, command: redis-server --requirepass pässword }
+  quoted: { image: redis, command: [redis-server, --requirepass, "ü \"a\\b\"\t"] }
+  filed: { image: redis, command: redis-server /r.conf, volumes: [./r.conf:/r.conf] }
+"#;
+    let (scenario, said) = import(&[("compose.yaml", compose), ("r.conf", r#"requirepass "p\xc3\xa4ss""#)]);
+    let passwords = [0, 1, 2].map(|node| &scenario["node"][node]["config"]["requirepass"]);
+    assert_eq!(passwords, ["pässword", r#""ü \"a\\b\"\t""#, "päss"], "{said}");
+}
+
+#[test]
+fn a_description_of_requests_beside_the_stack_becomes_its_load() {
+    let (scenario, said) = import(&[("Procfile", "web: sleep $PORT"), ("requests.http", "GET /a\nGET /b")]);
+    if !said.contains("nothing sends requests") {
+        assert_eq!(
+            scenario["program"][1]["load"],
+            json!({ "to": "web:5000", "file": "requests.http" }),
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn fixed_addresses_and_ports_of_a_cluster_are_replaced() {
     let node = |n| {
         let command = format!("redis-server --cluster-enabled yes --port 700{n}");

@@ -26,6 +26,7 @@ mod importing;
 mod inspectors;
 mod lasting_faults;
 mod linux;
+mod loads;
 mod node_states;
 mod old_words;
 mod operators;

@@ -261,7 +261,12 @@ fn print_warnings(source: &Source) {
     if let Some(found) = source.file() {
         // The commands of a page are not in plain sight.
         for program in found.scenario.programs.iter().filter(|_| found.recording.is_some()) {
-            eprintln!("{}: runs `{}`", found.name, program.get_ref().run.escape_debug());
+            let spec = program.get_ref();
+            // A list of requests may have commands of curl.
+            let requests = spec.load.iter().flat_map(|load| load.requests.clone());
+            for command in [spec.description()].into_iter().chain(requests) {
+                eprintln!("{}: runs `{}`", found.name, command.escape_debug());
+            }
         }
         let is_own = found.name.contains(['/', '.']);
         for warning in found.scenario.warnings(&found.text).iter().filter(|_| is_own) {

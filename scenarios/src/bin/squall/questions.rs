@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum, value_parser};
 use squall_scenarios::format::starter::{Answers, Servers, Setup, Trouble, Work};
-use squall_scenarios::import::{Imported, STACK_FILES, import, is_stack_file};
+use squall_scenarios::import::{Imported, LoadOptions, STACK_FILES, import, is_stack_file};
 use squall_scenarios::report::artefacts::prepare_output;
 
 use crate::{EXIT_INVALID, exit_with_error, print_text};
@@ -21,6 +21,16 @@ pub struct StarterArguments {
     /// the current folder, unless one of the options below is given.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["setup", "servers", "replicas", "places", "workload", "fault"])]
     from: Vec<PathBuf>,
+    /// Send the stack the requests of this list, HAR file or OpenAPI description. Default: requests.http, openapi.yaml or
+    /// the like in the current folder, or else `GET /`.
+    #[arg(long, value_name = "FILE")]
+    load: Option<String>,
+    /// The service that gets them. Default: the first of your own that publishes a port.
+    #[arg(long, value_name = "SERVICE[:PORT]")]
+    load_to: Option<String>,
+    /// If the file has requests to several hosts: the one that stands for that service.
+    #[arg(long, value_name = "HOST", requires = "load")]
+    load_host: Option<String>,
     /// What replaces a primary that fails.
     #[arg(long)]
     setup: Option<Setup>,
@@ -46,7 +56,7 @@ pub struct StarterArguments {
 
 const EXAMPLES: &str = "Examples:
   squall new stack.toml --from compose.yaml
-  squall new --from Procfile
+  squall new --from Procfile --load openapi.yaml
   squall new jobs.toml
   squall new locks.toml --setup cluster --workload fenced-locks --yes";
 
@@ -75,8 +85,13 @@ impl StarterArguments {
             written.map_err(|error| format!("{name}: {error}"))
         };
         let stack = self.stack_files();
+        let load =
+            LoadOptions { file: self.load.clone(), to: self.load_to.clone(), host: self.load_host.clone() };
+        if stack.is_empty() && (load.file.is_some() || load.to.is_some()) {
+            return Err("a load needs a stack; name a compose file or a Procfile with --from".to_owned());
+        }
         if let Some(first) = stack.first() {
-            let Imported { text, notes } = import(&stack)?;
+            let Imported { text, notes } = import(&stack, &load)?;
             write(text)?;
             let notes: String = notes.iter().flat_map(|note| ["  - ", note, "\n"]).collect();
             print_text(&format!("Wrote {name} from {}. What differs:\n{notes}", first.display()));

@@ -1,0 +1,98 @@
+//! Adds the program `load` to a stack, because a stack without requests shows little.
+
+use std::path::Path;
+
+use super::{Service, Stack, programs};
+use crate::format::programs::{LoadSpec, ProgramSpec};
+use crate::load;
+use crate::nodes::binary::find_on_path;
+
+/// The name of the program.
+const LOAD: &str = "load";
+/// Where projects keep a description of their requests.
+const USUAL_FILES: [&str; 7] = [
+    "requests.http",
+    "openapi.yaml",
+    "openapi.yml",
+    "openapi.json",
+    "swagger.yaml",
+    "swagger.yml",
+    "swagger.json",
+];
+
+/// What the user has said about the load.
+#[derive(Default)]
+pub struct LoadOptions {
+    /// A list of requests, a HAR file or an OpenAPI description.
+    pub file: Option<String>,
+    /// The service that gets the requests, with or without its port.
+    pub to: Option<String>,
+    /// The host whose requests are taken from the file.
+    pub host: Option<String>,
+}
+
+pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOptions) -> Result<(), String> {
+    let is_asked_for = options.file.is_some() || options.to.is_some();
+    let has_test = services.iter().any(|it| programs::is_test(&it.name) && stack.program(&it.name).is_some());
+    if has_test && !is_asked_for {
+        return Ok(());
+    }
+    let to = match receiver(stack, services, options.to.as_deref()) {
+        Ok(to) => to,
+        Err(reason) if is_asked_for => return Err(format!("the load cannot be added: {reason}")),
+        Err(_) => {
+            stack.note(LOAD, "nothing sends requests from outside; `--exec COMMAND` adds a client");
+            return Ok(());
+        }
+    };
+    let usual_file = USUAL_FILES.into_iter().find(|name| Path::new(name).is_file()).map(str::to_owned);
+    let mut spec = LoadSpec::new(to.clone(), options.file.clone().or(usual_file));
+    spec.host.clone_from(&options.host);
+    match (load::read(&spec), &spec.file) {
+        (Ok(found), Some(file)) => {
+            let count = found.requests.len();
+            stack.note(
+                LOAD,
+                format!("added; it sends the requests of {file} ({count}) to {to}, two a second"),
+            );
+            found.notes.iter().for_each(|note| stack.note(file, note));
+        }
+        (Err(error), _) if options.file.is_some() => {
+            return Err(error.replace("in `host`", "with --load-host"));
+        }
+        (result, _) => {
+            result.err().iter().for_each(|error| stack.note(LOAD, format!("not used: {error}")));
+            spec.file = None;
+            spec.requests = vec!["GET /".to_owned()];
+            let advice = "Give it `requests` that do real work, or a `file` of HAR or OpenAPI";
+            stack.note(LOAD, format!("added; it asks {to} for `/` twice a second. {advice}"));
+        }
+    }
+    stack.add_program(ProgramSpec { load: Some(spec), ..ProgramSpec::new(LOAD, "", None) });
+    stack.scenario.complete_loads();
+    Ok(())
+}
+
+/// The service that gets the load, with its port. By default it is the first one of the user's own that publishes a port.
+fn receiver(stack: &Stack, services: &[Service], wanted: Option<&str>) -> Result<String, String> {
+    if stack.program(LOAD).is_some() {
+        return Err(format!("the stack has a service called `{LOAD}` already"));
+    }
+    find_on_path("curl").ok_or("it needs curl, which is not on this computer")?;
+    let mut programs =
+        services.iter().filter(|it| stack.program(&it.name).is_some_and(|spec| spec.user.is_none()));
+    let Some(wanted) = wanted else {
+        let first = programs.filter(|it| it.is_own).find_map(|it| Some(format!("{}:{}", it.name, it.port?)));
+        return first
+            .ok_or("no service of your own publishes a port; name one with --load-to web:8000".to_owned());
+    };
+    let name = wanted.split_once(':').map_or(wanted, |(name, _)| name);
+    let service =
+        programs.find(|it| it.name == name).ok_or(format!("`{name}` is no service that runs here"))?;
+    if name != wanted {
+        return Ok(wanted.to_owned());
+    }
+    let port =
+        service.port.ok_or(format!("`{name}` publishes no port; name it, as in --load-to {name}:8000"))?;
+    Ok(format!("{name}:{port}"))
+}
