@@ -22,7 +22,6 @@ use crate::format::file::Scenario;
 use crate::run::run_record::RunRecord;
 use calls::{Calls, grouped};
 pub(crate) use findings::{Anomaly, Findings};
-pub(crate) use without_faults::scenario_without_faults;
 
 pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
     let mut findings = check(scenario, record);

@@ -28,16 +28,6 @@ pub(super) fn has_harm_to_compare(record: &RunRecord, findings: &Findings) -> bo
     record.first_trouble().is_some() && measures.any(|measure| POSSIBLE_WITHOUT_FAULTS.contains(&measure))
 }
 
-/// The scenario without its faults and orders. Its phases keep their lengths, because programs can read those.
-pub(crate) fn scenario_without_faults(scenario: &Scenario) -> Scenario {
-    let mut calm = scenario.clone();
-    calm.faults.clear();
-    calm.random_faults = None;
-    calm.operator.clear();
-    calm.backups.clear();
-    calm
-}
-
 /// Marks the harm that needs no fault. Where the run had faults, the example is taken from the run without them, since
 /// the run's own example may owe something to a fault.
 pub(super) fn explain_harm(record: &RunRecord, calm: Option<&Findings>, findings: &mut Findings) {

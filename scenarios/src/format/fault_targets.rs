@@ -91,6 +91,16 @@ impl Scenario {
         FaultPlan { steps }
     }
 
+    /// The scenario without its faults, orders and backups. Its phases keep their lengths, because programs can read those.
+    pub(crate) fn without_faults(&self) -> Scenario {
+        let mut calm = self.clone();
+        calm.faults.clear();
+        calm.random_faults = None;
+        calm.operator.clear();
+        calm.backups.clear();
+        calm
+    }
+
     /// The random faults of this seed. A zone gets only those of the network.
     pub fn random_plan(&self, seed: u64) -> FaultPlan {
         let Some(RandomFaults { steps, nodes }) = &self.random_faults else { return FaultPlan::default() };

@@ -58,6 +58,7 @@ pub struct ProgramSpec {
 /// HTTP requests for a program, such as `{ to = "web:8000", file = "openapi.yaml" }`.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, expecting = "a table such as { to = \"web:8000\", file = \"openapi.yaml\" }")]
+#[schemars(rename = "Load")]
 #[non_exhaustive]
 pub struct LoadSpec {
     /// The program that gets the requests, and its port: `web:8000`.

@@ -112,7 +112,7 @@ fn qualify_references(value: &mut Value, path: &Path, referred: &mut Vec<PathBuf
             if let Some(Value::String(reference)) = fields.get_mut("$ref")
                 && !reference.contains("://")
             {
-                let (file, pointer) = reference.split_once('#').unwrap_or((reference, ""));
+                let (file, pointer) = reference.split_once('#').unwrap_or((reference.as_str(), ""));
                 let target =
                     if file.is_empty() { path.to_owned() } else { canonical(&path.with_file_name(file)) };
                 *reference = format!("{}#{pointer}", target.display());

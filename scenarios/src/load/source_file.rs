@@ -8,7 +8,7 @@ use serde_json::Value;
 pub(super) fn read_text(path: &Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
     let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+        let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().copied().map(unit).collect();
         String::from_utf16(&units).ok()
     };
     let text = match bytes[..] {

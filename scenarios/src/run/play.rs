@@ -8,7 +8,7 @@ use squall_driver::tls_settings;
 use squall_guest::{Halt, HaltKind};
 use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
 
-use crate::anomalies::{self, scenario_without_faults};
+use crate::anomalies;
 use crate::backups::Backups;
 use crate::format::file::Scenario;
 use crate::guests::{GuestSetup, Guests};
@@ -112,7 +112,7 @@ fn add_run_without_faults(
         return Ok(());
     }
     let length = record.stopped.since(record.begin);
-    let calm = simulate(&scenario_without_faults(scenario), options, Some(length))
+    let calm = simulate(&scenario.without_faults(), options, Some(length))
         .map_err(|failure| RunFailure { message: format!("in the same seed without faults: {failure}") })?
         .outcome;
     // A run that ended early does not show what was meant to go on.

@@ -53,11 +53,7 @@ impl Rehearsal {
         if scenario.programs.is_empty() && scenario.clients.is_empty() {
             return Rehearsal::default();
         }
-        let mut calm = scenario.clone();
-        calm.faults.clear();
-        calm.random_faults = None;
-        calm.operator.clear();
-        calm.backups.clear();
+        let mut calm = scenario.without_faults();
         calm.fault_phase.jitter = Some(Span::default());
         calm.fault_phase.at_command = None;
         calm.fault_phase.duration = if has_test(scenario) {

@@ -145,8 +145,8 @@ fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
         ("{\"log\": ", "not valid JSON"),
         ("{}", "neither HAR"),
         ("# nothing", "it has no requests"),
-        (&nowhere, "POST /a: $ref `#/none` leads nowhere"),
-        (&circle, "circle"),
+        (nowhere.as_str(), "POST /a: $ref `#/none` leads nowhere"),
+        (circle.as_str(), "circle"),
     ] {
         let run = squall(stack(200, "file = 'f'", &[("f", content)]), &["run", "scenario.toml"]);
         let said = text(&run);
