@@ -17,7 +17,9 @@ CHARGES = 50
 CHARGE_ONCE = "if redis.call('SADD', KEYS[2], ARGV[1]) == 1 then redis.call('INCR', KEYS[1]) end"
 
 retry = Retry(ConstantBackoff(0.5), 120)
-client = redis.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=1, retry=retry, retry_on_error=[redis.ReadOnlyError])
+client = redis.Redis.from_url(
+    os.environ["REDIS_URL"], socket_timeout=1, retry=retry, retry_on_error=[redis.ReadOnlyError]
+)
 for charge in range(CHARGES):
     if FIXED:
         client.eval(CHARGE_ONCE, 2, "charged", "charges", str(charge))

@@ -163,7 +163,9 @@ impl Survey<'_> {
         let passing: BTreeSet<Vec<u8>> =
             self.found.values().filter(was_replaced).map(|activity| shape(&activity.name)).collect();
         let is_lasting = |activity: &Activity| {
-            let waited = activity.was_cut_off && self.traffic.commands[activity.command].blocks_for.is_some();
+            // One request that blocks is enough if the program has not ended it.
+            let is_unended = activity.was_cut_off || activity.until >= self.now;
+            let waited = is_unended && self.traffic.commands[activity.command].blocks_for.is_some();
             let is_loop = activity.role == Role::Subscriber || waited || activity.requests >= REPETITIONS_MIN;
             is_loop && !passing.contains(&shape(&activity.name))
         };

@@ -1,4 +1,4 @@
-"""A web server that prints each request as JSON. It counts requests in Redis, unless STATUS names another status than 200."""
+"""A web server that prints each request as JSON. It counts them in Redis, unless STATUS names another than 200."""
 
 import json
 import os

@@ -148,7 +148,8 @@ fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
         (nowhere.as_str(), "POST /a: $ref `#/none` leads nowhere"),
         (circle.as_str(), "circle"),
     ] {
-        let run = squall(stack(200, "file = 'f'", &[("f", content)]), &["run", "scenario.toml"]);
+        let folder = stack(200, "file = 'f'", &[("f", content)]);
+        let run = squall(&folder, &["run", "scenario.toml"]);
         let said = text(&run);
         assert!(
             run.status.code() == Some(2) && (said.contains(cause) || said.contains("needs curl")),
