@@ -12,6 +12,8 @@ const redis = new Redis({
   // Don't call `disconnect(true)` for that: while the client is connecting, it ends the client for good.
   socketTimeout: 500,
   maxRetriesPerRequest: 1,
+  // After a planned failover, the connection may stay with the old primary.
+  reconnectOnError: (error) => error.message.startsWith("READONLY"),
 });
 redis.on("error", () => {});
 
@@ -29,6 +31,6 @@ const work = async () => {
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   console.log(`${served} requests served, ${failed} failed`);
-  process.exit(failed && end - last < 1000 ? 0 : 1);
+  process.exit(end - last < 1000 ? 0 : 1);
 };
 work();

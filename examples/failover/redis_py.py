@@ -24,4 +24,4 @@ while time.monotonic() < end:
     time.sleep(0.02)
 
 print(f"{served} requests served, {failed} failed")
-sys.exit(0 if failed and end - last < 1 else "the client was not served again")
+sys.exit(0 if end - last < 1 else "the client was not served again")
