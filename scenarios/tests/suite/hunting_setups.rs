@@ -34,7 +34,7 @@ fn read(path: impl AsRef<Path>) -> String {
 #[test]
 fn every_setup_with_a_replica_fails_over_under_traffic_in_half_of_its_seeds_and_recovers() {
     let slow_sentinels = "sentinel = [{ config = { down-after-milliseconds = 30000 } }]";
-    let setups: [&[&str]; 8] = [
+    let setups: [&[&str]; 9] = [
         &[PAIR],
         &[PAIR, "endpoint = {}", "compatible = 'redis'"],
         &["node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }, { name = 'c', replica_of = 'b' }]"],
@@ -43,6 +43,9 @@ fn every_setup_with_a_replica_fails_over_under_traffic_in_half_of_its_seeds_and_
         &["cluster = { primaries = 3, replicas = 1, formed = 'by-itself' }"],
         &["node = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]", "group = true"],
         &["site = [{ name = 'east', nodes = ['e1', 'e2'] }, { name = 'west', nodes = ['w1', 'w2'] }]"],
+        &[
+            "site = [{ name = 'x', shards = 2, nodes = ['x1', 'x2', 'x3', 'x4'] }, { name = 'y', shards = 1, nodes = ['y1'] }]",
+        ],
     ];
     for setup in setups {
         let (status, summary) = hunt(&project(&[setup, &[CLIENT]].concat()), &["--seeds", "1..6"]);

@@ -129,14 +129,7 @@ fn hand_over(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
 }
 
 fn hand_over_by_operator(plan: &mut Plan<'_>, set: &ReplicaSet, primary: &str, successor: &str) {
-    if plan.setup.has_shards() {
-        // A server with `shards` refuses FAILOVER.
-        plan.add_order(Order::Await { node: successor.to_owned(), until: Condition::Linked });
-        plan.add_order(Order::Promote { node: successor.to_owned() });
-        plan.add_order(Order::Replicate { node: primary.to_owned(), of: successor.to_owned() });
-    } else {
-        plan.add_order(Order::HandOver { node: successor.to_owned(), of: primary.to_owned() });
-    }
+    plan.add_order(Order::HandOver { node: successor.to_owned(), of: primary.to_owned() });
     redirect_replicas(plan, set, successor);
 }
 

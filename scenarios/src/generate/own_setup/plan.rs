@@ -110,10 +110,11 @@ impl<'a> Plan<'a> {
         self.traffic_ends.is_none_or(|end| self.now + length <= end * 2 / 3)
     }
 
-    /// Adds a fault that begins now.
+    /// Adds a fault that begins now. One that is over at once, such as a reset, lasts for zero milliseconds.
     pub(super) fn add_fault(&mut self, fault: Fault, lasting: u64) {
         let at = Span::from_millis(self.now);
-        self.faults.push(FaultStep { at, lasting: Some(Span::from_millis(lasting)), fault });
+        let lasting = (lasting > 0).then(|| Span::from_millis(lasting));
+        self.faults.push(FaultStep { at, lasting, fault });
     }
 
     /// Adds an order that is given now, or as soon as the earlier ones have been carried out.

@@ -31,12 +31,17 @@ pub(super) fn move_slots(plan: &mut Plan<'_>) {
     let limit = if first < middle { middle - 1 } else { *shard.slots.end() };
     let last = limit.min(first + plan.between(0, SLOTS_MAX - 1) as u16);
     let (target, _) = **pick(&mut plan.rng, &targets);
-    plan.add_order(Order::Reshard { from: source.primary(), to: target.primary(), slots: [first, last] });
+    if shard.site.is_empty() {
+        plan.add_order(Order::Reshard { from: source.primary(), to: target.primary(), slots: [first, last] });
+    } else {
+        // Sites refuse to move a slot key by key.
+        let command = format!("CLUSTER MIGRATION IMPORT {first} {last}");
+        let words = command.split(' ').map(str::to_owned).collect();
+        plan.add_order(Order::SendOnce { node: target.primary(), words });
+    }
 
-    // A move between roles goes on after a failover, so the next episode may interrupt it. One between names cannot.
-    if source.primary_role.is_none() {
-        plan.now += MOVE_MS;
-    } else if plan.has_time_for(MOVE_MS) {
+    // Half of the time, the next episode interrupts the move.
+    if plan.has_time_for(MOVE_MS) {
         let pause = if plan.chance(0.5) { 20 } else { MOVE_MS };
         plan.now += plan.between(0, pause);
     }
