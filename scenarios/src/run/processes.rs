@@ -20,9 +20,9 @@ use crate::nodes::binary::InstalledServers;
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::exits::LastLines;
-use crate::nodes::{change_cost, invariants};
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
+use crate::nodes::{change_cost, invariants};
 use crate::tls::{ServerHost, TlsPorts};
 
 /// Counts the running clients, and tells them to stop.

@@ -288,6 +288,7 @@ impl<S: Store> Merge<'_, S> {
             let head = self.hold_time();
             if !self.versions.has_other_kind(Kind::Hash) && head.is_none_or(|(shown, _)| shown == Kind::Hash)
             {
+                self.versions.summary = None;
                 self.versions.survivors = None;
                 self.versions.elements.remove(&place);
                 self.versions.elements.extend(element.map(|element| (place, element)));

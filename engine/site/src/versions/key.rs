@@ -45,7 +45,7 @@ pub(super) struct KeyVersions {
     /// About what the contents of its values take, and what its edits take.
     pub held_bytes: usize,
     pub edit_bytes: usize,
-    /// Only while there are several kinds, and not always then.
+    /// Only while there are several kinds, or while edits of a kind that is gone arrive, and not always then.
     pub summary: Option<Box<KindSummary>>,
     pub survivors: Option<Box<Survivors>>,
     /// While it has a tentative expiry.
@@ -394,6 +394,7 @@ impl<S: Store> Merge<'_, S> {
                     self.change_among_kinds(kind, element, change);
                     *self.conflicts += u64::from(self.versions.has_several_kinds());
                 } else {
+                    self.versions.summary = None;
                     self.change_element(kind, element, change, true);
                 }
             }
@@ -489,8 +490,11 @@ impl<S: Store> Merge<'_, S> {
 
     /// Takes the whole key out of the store and puts it back only if another kind may have to be shown.
     fn change_among_kinds(&mut self, kind: Kind, name: &[u8], change: Change<'_>) {
+        let is_edit = matches!(change, Change::Edit { .. });
+        let may_use_summary = is_edit || self.versions.has_several_kinds();
+        let summary = self.versions.summary.take();
         let summary =
-            self.versions.summary.take().filter(|it| !it.may_know_other_kinds(kind, self.author.knew));
+            summary.filter(|it| may_use_summary && !it.may_know_other_kinds(kind, self.author.knew));
         if summary.is_none() {
             self.take_out(Some(kind));
             if matches!(change, Change::Step { .. }) && !self.versions.has_other_kind(kind) {
@@ -498,9 +502,7 @@ impl<S: Store> Merge<'_, S> {
                 return self.change_element(kind, name, change, true);
             }
         }
-        if matches!(change, Change::Edit { .. })
-            && let Some(summary) = summary
-        {
+        if is_edit && let Some(summary) = summary {
             self.change_element(kind, name, change, kind == summary.newest.1);
             self.versions.summary = Some(summary);
             return;
@@ -512,7 +514,9 @@ impl<S: Store> Merge<'_, S> {
             }
             self.take_out(Some(kind));
         }
-        self.put_back();
+        // More edits of values that are gone may follow, such as the times of a thousand fields after the hash has become a
+        // set. Each would rebuild the key, unless a summary shows that its author had seen nothing of the set.
+        self.put_back_summarizing(is_edit);
     }
 
     /// Shows the change of one element. False, and nothing is done, unless the kind that is shown stays the same.
@@ -596,6 +600,11 @@ impl<S: Store> Merge<'_, S> {
 
     /// Shows the elements of the kind of the newest value.
     pub fn put_back(&mut self) {
+        self.put_back_summarizing(false);
+    }
+
+    /// With `always`, the key gets a summary even if it has only one kind.
+    fn put_back_summarizing(&mut self, always: bool) {
         let elements = &mut self.versions.elements;
         let mains = elements.iter().filter_map(|((kind, name), it)| Some((it.main()?.version, *kind, name)));
         let Some((version, newest, name)) = mains.max() else { return };
@@ -603,7 +612,7 @@ impl<S: Store> Merge<'_, S> {
         for ((_, name), element) in elements.iter_mut().filter(|((kind, _), _)| *kind == newest) {
             element.show(&mut Stored { store: self.store, key: self.key, kind: newest, name });
         }
-        if self.versions.has_several_kinds() {
+        if always || self.versions.has_several_kinds() {
             for ((kind, _), element) in &self.versions.elements {
                 element.values.iter().for_each(|value| summary.add_value(*kind, value.version));
             }
