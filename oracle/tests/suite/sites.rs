@@ -520,6 +520,35 @@ fn a_final_expiry_of_an_older_protocol_is_counted_where_the_key_was_prolonged() 
     assert!(String::from_utf8_lossy(&losses.commands).contains(":0:expired:k"));
 }
 
+#[test]
+fn a_key_outlasts_the_expiry_of_a_namesake_that_has_merged_before_the_upgrade() {
+    let sites = (0..2).map(|at| Site::new(at, &[], Vec::new())).collect();
+    let (units, data_by_writes, story) = Default::default();
+    let mut all = Sites { sites, units, data_by_writes, story, is_rough: false };
+    let apply = |site: &mut Site, record: &Record| {
+        site.primary.write_site_record(SlotRange::all(), record).expect("it fits");
+        site.primary.resolve_contests(SlotRange::all(), &VersionVector::default()).expect("they fit");
+    };
+    let last_unit = |all: &Sites| Record::Batch(all.units.last().expect("a site has written").0.clone());
+    for at in 0..2 {
+        all.turn(at, |site| apply(site, &Record::Upgrade(Protocol::Fifth)));
+    }
+    all.turn(0, |site| {
+        ["INCRBY n 100", "PEXPIRE n 1"].into_iter().for_each(|it| drop(site.ask(&parse_command(it))))
+    });
+    let old = last_unit(&all);
+    all.sites.iter_mut().for_each(|site| site.primary.data.now.unix_us += 5_000);
+    all.turn(1, |site| assert_eq!(site.ask(&parse_command("INCR n")), ":1\r\n"));
+    let new = last_unit(&all);
+    all.turn(1, |site| apply(site, &old));
+    all.turn(1, Site::upgrade);
+    // By the old rules, the first site expires its key before it merges the namesake.
+    all.turn(0, |site| apply(site, &new));
+    let expiry = last_unit(&all);
+    all.turn(1, |site| apply(site, &expiry));
+    assert_eq!(all.sites[1].ask(&parse_command("GET n")), "$1\r\n1\r\n");
+}
+
 /// The meaning of writes that commute is what one server makes of them all. Replies are compared as sets of lines.
 fn compare_with_one_server(
     cases: &[(&[&'static str], &str)],

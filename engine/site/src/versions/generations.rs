@@ -22,7 +22,7 @@ use squall_base::allocation::{allocation_bytes, box_bytes};
 
 use super::Author;
 use super::key::KeyVersions;
-use super::times::{BEGUN, Time};
+use super::times::{BEGUN, Time, all_origins};
 use crate::codec::{Put, Reader};
 use crate::effect::Change;
 use crate::version_vector::{Version, VersionVector};
@@ -292,7 +292,15 @@ impl KeyVersions {
         if reach.is_empty() && (event != Event::Writes || shown_time.is_none()) {
             return None;
         }
-        Some(Generation { origins: super::times::all_origins(&self.times), reach, life: Life::Current })
+        // Namesakes that have merged before the upgrade to the sixth protocol have no record. What outlasts the end of one
+        // of them is the other one then, and no late write that would have to expire with it.
+        let is_of_namesake = |time: &&Time| event != Event::Writes && !time.is_of_key_known_to(author.knew);
+        let of_namesakes = Vec::from_iter(self.shown_times().filter(is_of_namesake).cloned());
+        let origins = all_origins(if of_namesakes.is_empty() { &self.times } else { &of_namesakes });
+        // The authors of the remaining writes had seen the key begin. An expiry of only those writes has to say so, or a
+        // concurrent PERSIST of the same key would not cancel it.
+        reach.unite(&origins);
+        Some(Generation { origins, reach, life: Life::Current })
     }
 
     /// The versions of all values that have one.
