@@ -98,6 +98,29 @@ fn an_expired_key_neither_returns_with_its_namesake_nor_takes_it_along() {
 }
 
 #[test]
+fn a_rebase_tells_apart_the_namesakes_of_two_writers() {
+    let mesh = &mut limited(3);
+    mesh.isolate(C);
+    mesh.isolate(A);
+    say(mesh, C, "INCRBY visits 1000");
+    say(mesh, B, "INCRBY visits 10; EXPIRE visits 900; SADD roles guest; EXPIRE roles 900");
+    mesh.run(seconds(1));
+    say(mesh, A, "INCRBY visits 100; EXPIRE visits 1; SADD roles admin; EXPIRE roles 1");
+    mesh.run(seconds(4));
+    say(mesh, B, "INCRBY visits 10");
+    // `A` and `B` merge their namesakes, and write on. Then both rebase onto the dataset of `C`.
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(4));
+    say(mesh, A, "INCR visits; SADD roles editor");
+    repeat(mesh, C, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert!(figure(mesh, A, "site_copies") + figure(mesh, B, "site_copies") > 0);
+    assert_eq!(say(mesh, C, "GET visits"), "1021");
+    assert_eq!(say(mesh, C, "SMISMEMBER roles admin guest editor"), "0 1 1");
+}
+
+#[test]
 fn a_late_write_of_an_expired_session_does_not_outlast_its_delete() {
     in_parallel(PATHS.to_vec(), |path| {
         let mesh =

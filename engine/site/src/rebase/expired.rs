@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Loser, Rebaser, Rewrite};
 use crate::effect::{Change, Effect, Kind, Merging};
-use crate::ledger::Ledger;
+use crate::ledger::{Batch, Ledger};
 use crate::store::{Key, Store};
-use crate::version_vector::{Version, VersionVector};
+use crate::version_vector::{Version, VersionVector, Writer};
 
 /// The database and the name of a key, and one of its fields unless the whole key is meant.
 type Subject = (usize, Vec<u8>, Option<Vec<u8>>);
@@ -44,12 +44,49 @@ pub(super) struct OwnExpiries {
     /// The batches of this site's log that have been searched for expiries.
     read: VersionVector,
     has_read_all_once: bool,
-    /// The last batch that has expired each key and each field.
-    last_expiries: BTreeMap<Subject, Version>,
-    /// The keys and fields whose effects are left out, until they begin again.
-    left_out: BTreeSet<Subject>,
+    /// What each writer had seen at the last of those batches.
+    knew: BTreeMap<Writer, VersionVector>,
+    /// For each key and each field, the batches whose writes its expiries have taken.
+    taken: BTreeMap<Subject, VersionVector>,
+    /// The generations of the keys and fields that have met a value of the other sites.
+    beginnings: BTreeMap<Subject, Beginnings>,
     /// The keys whose expiry was left out, because the other sites have given them a longer time.
     outlived: BTreeSet<Subject>,
+}
+
+/// The batches that have begun the generations of one key or field, by writer and number.
+///
+/// A log may have several writers, whose generations overlap. So the order of the rebase does not tell to which
+/// generation an effect belongs, and only what its author had seen does:
+///
+/// 1. fra and sgp each create `visits` while nyc is away. fra's expires, and sgp's lives.
+/// 2. The rebase onto nyc's dataset leaves out fra's creation.
+/// 3. If it left out all that follows, sgp's later increments would be lost.
+#[derive(Default)]
+struct Beginnings(BTreeMap<(Writer, u64), Beginning>);
+
+struct Beginning {
+    version: Version,
+    /// What its author had seen, and has therefore replaced.
+    knew: VersionVector,
+    is_left_out: bool,
+}
+
+impl Beginnings {
+    fn add(&mut self, version: Version, knew: &VersionVector, is_left_out: bool) {
+        self.0
+            .insert((version.writer, version.number), Beginning { version, knew: knew.clone(), is_left_out });
+    }
+
+    /// Whether an author has written only into generations that are left out.
+    fn are_left_out_for(&self, knew: &VersionVector) -> bool {
+        let last_of = |(writer, number)| self.0.range((writer, 0)..=(writer, number)).next_back();
+        let known = Vec::from_iter(knew.iter().filter_map(last_of).map(|(_, beginning)| beginning));
+        let is_replaced = |beginning: &Beginning| {
+            known.iter().any(|other| other.version != beginning.version && other.knew.has(beginning.version))
+        };
+        !known.is_empty() && known.iter().all(|beginning| beginning.is_left_out || is_replaced(beginning))
+    }
 }
 
 impl OwnExpiries {
@@ -61,14 +98,37 @@ impl OwnExpiries {
         self.outlived.insert(subject(key, None));
     }
 
-    /// Whether the generation that this batch begins has expired by now.
-    fn has_passed(&self, key: Key<'_>, field: Option<&[u8]>, begun: Version, present: Present<'_>) -> bool {
-        let is_later = |expiry: &Version| match expiry.writer == begun.writer {
-            true => expiry.number > begun.number,
-            false => expiry.unix_ms > begun.unix_ms,
-        };
-        self.last_expiries.get(&subject(key, field)).is_some_and(is_later)
-            || (present.has_expired)(key, field)
+    /// Whether the generation into which this batch writes has expired by now.
+    fn has_passed(&self, key: Key<'_>, field: Option<&[u8]>, write: Version, present: Present<'_>) -> bool {
+        let was_taken = self.taken.get(&subject(key, field)).is_some_and(|taken| taken.has(write));
+        was_taken || (present.has_expired)(key, field)
+    }
+
+    /// Notes what the expiries of a batch have taken. Those of one writer have to come in their order.
+    fn read_batch(&mut self, batch: &Batch) {
+        let Version { writer, number, .. } = batch.version;
+        // This lacks the batch itself, in which a write may follow the expiry and begin the next generation.
+        let knew = self.knew.entry(writer).or_default();
+        knew.unite(&batch.learned);
+        knew.raise(writer, number - 1);
+        for Effect { key, change } in batch.effects() {
+            let narrowed = change.narrowed();
+            let field = match (change, &narrowed) {
+                (Change::Expired(_) | Change::GenerationExpired { .. }, _) => None,
+                (Change::FieldExpired(field), _) | (_, &Some((Change::FieldExpired(field), _))) => {
+                    Some(field)
+                }
+                _ => continue,
+            };
+            let taken = narrowed.as_ref().map_or(&*knew, |(_, context)| context);
+            self.taken.entry(subject(key, field)).or_default().unite(taken);
+        }
+        self.read.raise(writer, number);
+    }
+
+    /// Whether the author of an effect has written into a key or a field that is left out.
+    fn is_left_out(&self, key: Key<'_>, field: Option<&[u8]>, knew: &VersionVector) -> bool {
+        self.beginnings.get(&subject(key, field)).is_some_and(|beginnings| beginnings.are_left_out_for(knew))
     }
 }
 
@@ -80,16 +140,7 @@ impl Rebaser {
         let already_read = expiries.read.clone();
         let mut bytes = 0;
         for batch in own.batches_beyond(&already_read).into_iter().flatten() {
-            for Effect { key, change } in batch.effects() {
-                let field = match change {
-                    Change::Expired(_) => None,
-                    Change::FieldExpired(field) => Some(field),
-                    _ => continue,
-                };
-                let last = expiries.last_expiries.entry(subject(key, field)).or_insert(batch.version);
-                *last = batch.version.max(*last);
-            }
-            expiries.read.raise(batch.version.writer, batch.version.number);
+            expiries.read_batch(&batch);
             bytes += batch.bytes.len();
             if bytes >= bytes_max && !expiries.has_read_all_once {
                 return false;
@@ -112,14 +163,16 @@ impl Rebaser {
             Change::ProlongField { element, .. } | Change::FieldExpired(element) => Some(element),
             _ => change.element().filter(|(kind, _)| *kind == Kind::Hash).map(|(_, element)| element),
         };
-        let left_out = &mut self.own_expiries.left_out;
-        if !left_out.is_empty() {
-            if begins_key {
-                left_out.remove(&subject(key, None));
-            } else if matches!(change, Change::Put { .. }) && field.is_some() {
-                left_out.remove(&subject(key, field));
+        let expiries = &mut self.own_expiries;
+        if !expiries.beginnings.is_empty() {
+            let begins_field = matches!(change, Change::Put { .. }) && field.is_some();
+            if begins_key || begins_field {
+                let begun = subject(key, field.filter(|_| begins_field));
+                if let Some(beginnings) = expiries.beginnings.get_mut(&begun) {
+                    beginnings.add(out.version, &out.knew, false);
+                }
             }
-            if left_out.contains(&subject(key, None)) || left_out.contains(&subject(key, field)) {
+            if expiries.is_left_out(key, None, &out.knew) || expiries.is_left_out(key, field, &out.knew) {
                 return true;
             }
         }
@@ -128,7 +181,10 @@ impl Rebaser {
         }
         let passed = match out.store.head(key) {
             Some((_, stored_time)) if begins_key => {
-                self.begin_beside(effect, stored_time, out).then_some(None)
+                let is_left_out = self.begin_beside(effect, stored_time, out);
+                let beginnings = self.own_expiries.beginnings.entry(subject(key, None)).or_default();
+                beginnings.add(out.version, &out.knew, is_left_out);
+                return is_left_out;
             }
             // An increment that found no field has begun one. Any other put may have replaced a value that both sides had.
             Some((Kind::Hash, _)) if matches!(change, Change::Put { merging: Merging::Counter, .. }) => {
@@ -143,8 +199,39 @@ impl Rebaser {
         };
         let passed = passed.or_else(|| (!begins_key && self.is_late_for_namesake(key, out)).then_some(None));
         let Some(field) = passed else { return false };
-        self.own_expiries.left_out.insert(subject(key, field));
+        self.own_expiries.beginnings.entry(subject(key, field)).or_default().add(
+            out.version,
+            &out.knew,
+            true,
+        );
         true
+    }
+
+    /// Whether an effect that [names versions](Change::names_versions) still finds them, and nothing else.
+    ///
+    /// A stable value has no version, so such an effect would take it for one of those that it names. But where the
+    /// rebase itself has brought the namesakes together, the effect is needed:
+    ///
+    /// 1. fra's `roles = {admin}` has expired when fra merges sgp's `{guest}`. fra expires its own generation.
+    /// 2. fra adds `editor`. Both sites' writes are then rebased onto the dataset of nyc, which has no such key.
+    /// 3. Without the expiry, that write would make one generation of both, and `admin` would be back.
+    pub(super) fn finds_named_versions<S: Store>(&self, effect: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
+        let Effect { key, change } = effect;
+        let versions = &out.state.versions;
+        match change {
+            Change::GenerationExpired { .. } | Change::Unite { .. } => {
+                versions.has_several_generations(key) && !self.is_open(key, out)
+            }
+            Change::FieldValuesExpired { element, .. } | Change::FieldValuesRemoved { element, .. } => {
+                let Some((_, context)) = change.narrowed() else { return false };
+                let takes_only_some = versions.with_element(key, Kind::Hash, element, |field| {
+                    let is_versioned = field.values.iter().all(|value| value.version != Version::STABLE);
+                    is_versioned && field.values.iter().any(|value| !context.has(value.version))
+                });
+                takes_only_some == Some(true)
+            }
+            _ => false,
+        }
     }
 
     /// Whether a write went into a key that both sides had, and that has expired at both, while the others have begun it anew.

@@ -229,8 +229,11 @@ impl Rebaser {
         if matches!(change, Change::Flush | Change::WithinSite(_)) || !store.owns(key) {
             return false;
         }
-        // These name versions that the other sites have dropped. What they have resolved is found again in the result.
-        if change.names_versions() || self.leaves_out_expired(effect, out) {
+        // Where the versions are gone, the primary finds the contest again in the result, and resolves it anew.
+        if change.names_versions() {
+            return !self.finds_named_versions(effect, out);
+        }
+        if self.leaves_out_expired(effect, out) {
             return true;
         }
         if matches!(change, Change::IfMissing { .. }) {
@@ -414,6 +417,10 @@ impl Rebaser {
             Change::Expired(stamp) => {
                 out.clock = stamp.max(out.clock.next(0));
                 Change::Expired(out.clock)
+            }
+            Change::GenerationExpired { stamp, deadline_ms, context } => {
+                out.clock = stamp.max(out.clock.next(0));
+                Change::GenerationExpired { stamp: out.clock, deadline_ms, context }
             }
             other => other,
         };

@@ -98,6 +98,11 @@ impl Versions {
         !self.contests.is_empty()
     }
 
+    /// Whether the key has had concurrent beginnings, and still has the versions that tell them apart.
+    pub(crate) fn has_several_generations(&self, key: Key<'_>) -> bool {
+        matches!(self.find(key), Some(Form::General(versions)) if versions.generations.is_some())
+    }
+
     pub fn take_contest(&mut self) -> Option<Contest> {
         let ((db, name, field), cause) = self.contests.pop_first()?;
         Some(Contest { db, name, field, cause })
