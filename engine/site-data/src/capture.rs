@@ -315,7 +315,7 @@ impl SiteData<'_> {
         for found in command.find_keys(call.args).unwrap_or_default() {
             let name = call.args.at(found.index);
             if matches!(command.group, Group::Hash | Group::Set) {
-                self.expire_shared_fields(Key { db, name }, now, usize::MAX);
+                self.expire_fields_before_write(Key { db, name }, call.args.iter().skip(2));
             }
             let stored = self.data.keyspace.db(db).lookup(name);
             let live = stored.filter(|entry| !entry.is_expired(now) || self.data.caller.sees_expired);

@@ -1,5 +1,5 @@
-//! The expiry of fields at a site. A write of a hash first removes its expired fields. One that another site has prolonged
-//! meanwhile comes back: that has put a text anew, and cancels the expiry of a number.
+//! The expiry of fields at a site. A write of a hash first removes the expired fields that it could meet. One that another
+//! site has prolonged meanwhile comes back: that has put a text anew, and cancels the expiry of a number.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,61 @@ use squall_site::{Change, Content, Key, Kind, Operation};
 use squall_store::{Entry, ExpiringCollection, Hash, Value};
 
 use crate::author::Author;
-use crate::elements::{content_of, expiry_of, kind_of};
+use crate::elements::{content_of, expiry_of, kind_of, len_of};
 use crate::site::SiteData;
+
+/// The most expired fields that a write removes without naming them.
+const UNNAMED_FIELDS_MAX: usize = 32;
 
 impl SiteData<'_> {
     pub(crate) fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
         self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
     }
 
-    /// Removes up to `count` fields that had expired at `time`, and returns how many.
-    pub(crate) fn expire_shared_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
-        if self.key_with_expired_fields(key.db, time).is_none() || !self.select_range_of(key) {
-            return 0;
+    /// Removes the expired elements of a hash or a set before a command writes it. `names` has all that the command names.
+    ///
+    /// Each expired number needs a history until the other sites have confirmed its expiry. So when many fields have
+    /// expired, the write removes only those that it names, and leaves the others to the scheduler:
+    ///
+    /// 1. A hash has a million counters with one deadline, which passes.
+    /// 2. A client increments one of them before the scheduler has removed the rest.
+    /// 3. If that write removed all, their histories would fill the log and drop the links to the other sites.
+    pub(crate) fn expire_fields_before_write<'a>(
+        &mut self,
+        key: Key<'_>,
+        names: impl Iterator<Item = &'a [u8]>,
+    ) {
+        let now = self.data.now.unix_ms();
+        if self.key_with_expired_fields(key.db, now).is_none() || !self.select_range_of(key) {
+            return;
         }
-        self.remove_expired_fields(key, time, count)
+        // Before the sixth protocol, `keep_later_value` has to see every field before a write does.
+        let has_generations = self.author().is_some_and(|author| author.has_generations());
+        let entry = self.data.keyspace.db(key.db).lookup(key.name);
+        let Some(entry) = entry.filter(|entry| has_generations && may_keep_expired_fields(entry, now)) else {
+            self.remove_expired_fields(key, now, usize::MAX);
+            return;
+        };
+        let key_time = expiry_of(entry);
+        let named = names.filter_map(|name| Some((name.to_vec(), content_of(entry, name)?)));
+        let contents = BTreeMap::from_iter(named.filter(|(_, it)| it.expires.is_some_and(|at| at <= now.0)));
+        if contents.is_empty() {
+            return;
+        }
+        let muted = self.data.propagation.pause_recording(true);
+        let fields =
+            self.data.remove_named_expired_fields(key.db, key.name, contents.keys().cloned().collect());
+        self.data.propagation.resume_recording(muted);
+        self.send_expired_fields(key, Kind::Hash, key_time, &fields, contents);
     }
 
-    /// The same in the selected range, even if that takes no writes of clients.
+    /// Removes up to `count` fields that had expired at `time`, and returns how many. It works in the selected range, even if
+    /// that takes no writes of clients.
     pub(crate) fn remove_expired_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
         let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return 0 };
-        let (kind, expires) = (kind_of(entry), expiry_of(entry));
-        let mut contents = expired_fields(entry, time, count).unwrap_or_default();
+        let kind = kind_of(entry);
+        let key_time = expiry_of(entry);
+        let contents = expired_fields(entry, time, count).unwrap_or_default();
         let kept =
             contents.iter().filter_map(|(name, it)| self.keep_later_value(key, name, it, time)).count();
         let muted = self.data.propagation.pause_recording(true);
@@ -38,9 +72,22 @@ impl SiteData<'_> {
             left => self.data.remove_expired_elements(key.db, key.name, time, left),
         };
         self.data.propagation.resume_recording(muted);
+        self.send_expired_fields(key, kind, key_time, &fields, contents);
+        fields.len()
+    }
+
+    /// Writes the effects for `fields`, which have just been removed with these `contents` from a key with `key_time`.
+    fn send_expired_fields(
+        &mut self,
+        key: Key<'_>,
+        kind: Kind,
+        key_time: Option<u64>,
+        fields: &[Vec<u8>],
+        mut contents: BTreeMap<Vec<u8>, Content>,
+    ) {
         self.data.observer.changes.clear();
-        let Some(mut author) = self.author().filter(|_| !fields.is_empty()) else { return fields.len() };
-        for element in &fields {
+        let Some(mut author) = self.author().filter(|_| !fields.is_empty()) else { return };
+        for element in fields {
             match contents.remove(element).filter(|it| it.decimal().is_some() && author.expires_tentatively())
             {
                 Some(number) => {
@@ -52,11 +99,10 @@ impl SiteData<'_> {
         }
         match author.entry(key) {
             // For the fields that come back.
-            None if expires.is_some() && author.expires_tentatively() => author.prolong(key, expires),
+            None if key_time.is_some() && author.expires_tentatively() => author.prolong(key, key_time),
             None => author.note(key, Change::DropExpiry),
             Some(_) => {}
         }
-        fields.len()
     }
 
     /// A field that shows the time of one value may have a concurrent one that was put after that time. It gets the time of
@@ -80,6 +126,22 @@ impl SiteData<'_> {
         self.data.record_change(key.db, key.name);
         Some(())
     }
+}
+
+/// Whether this is a hash with many expired fields, which a write may leave in place. It may not if they are all that is left
+/// of a key with a time of its own: the write then begins a new key, which must not inherit that time.
+fn may_keep_expired_fields(entry: &Entry, now: UnixMs) -> bool {
+    let Some(value) = entry.next_field_expiry().filter(|at| *at <= now).and_then(|_| entry.value()) else {
+        return false;
+    };
+    let Value::Hash(hash) = &*value else { return false };
+    let Some(times) = hash.expiry_times() else { return false };
+    let has_expired = |rank: usize| {
+        rank < times.len() && times.range(rank..rank + 1, false).any(|(_, at)| at as u64 <= now.0)
+    };
+    let has_many = has_expired(UNNAMED_FIELDS_MAX);
+    let has_live_field = !has_expired(len_of(entry) - 1);
+    has_many && !entry.is_expired(now) && (has_live_field || expiry_of(entry).is_none())
 }
 
 /// The first `count` fields that had expired at `time`.

@@ -10,7 +10,7 @@ pub mod sets;
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
-use squall_store::{DataType, EncodingLimits, ExpiringCollection};
+use squall_store::{DataType, EncodingLimits, ExpiringCollection, Hash, Set};
 
 use crate::removal::Removal;
 use crate::{CommandError, Dataset};
@@ -121,20 +121,33 @@ impl Dataset {
         let due = entry.filter(|entry| entry.next_field_expiry().is_some_and(|at| at <= now));
         match due.map(|entry| entry.data_type()) {
             None => Vec::new(),
-            Some(DataType::Set) => self.remove_expired::<squall_store::Set>(db, key, now, count),
-            Some(_) => self.remove_expired::<squall_store::Hash>(db, key, now, count),
+            Some(DataType::Set) => self.remove_expired(db, key, |set: &mut Set| set.take_expired(now, count)),
+            Some(_) => self.remove_expired(db, key, |hash: &mut Hash| hash.take_expired(now, count)),
         }
     }
 
+    /// Removes fields that the caller has found expired in an existing hash, and propagates that. Returns their names.
+    #[cold]
+    pub fn remove_named_expired_fields(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        fields: Vec<Vec<u8>>,
+    ) -> Vec<Vec<u8>> {
+        self.remove_expired(db, key, |hash: &mut Hash| {
+            fields.into_iter().filter(|field| ExpiringCollection::remove(hash, field)).collect()
+        })
+    }
+
+    /// Announces and propagates the removal of the expired elements that `take` removes and returns.
     fn remove_expired<T: Elements>(
         &mut self,
         db: usize,
         key: &[u8],
-        now: UnixMs,
-        count: usize,
+        take: impl FnOnce(&mut T) -> Vec<Vec<u8>>,
     ) -> Vec<Vec<u8>> {
         let mut entry = self.keyspace.db_mut(db).lookup_mut(key).expect("the caller has found it");
-        let edited = entry.edit(|elements: &mut T| (elements.take_expired(now, count), elements.is_empty()));
+        let edited = entry.edit(|elements: &mut T| (take(elements), elements.is_empty()));
         let (expired, is_empty) = edited.expect("the caller has checked the type");
         drop(entry);
         if is_empty {

@@ -39,6 +39,27 @@ fn keys_and_fields_that_expire_together_stay_far_below_the_limit() {
 }
 
 #[test]
+fn a_write_of_a_hash_with_many_expired_fields_removes_only_those_that_it_names() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    repeat(mesh, A, 2_000, "'HSETEX', 'open', 'EX', 1, 'FIELDS', 1, n, 7");
+    repeat(mesh, A, 100, "'HSETEX', 'timed', 'EX', 1, 'FIELDS', 1, n, 7");
+    say(mesh, A, "EXPIRE timed 900");
+    mesh.run(seconds(2));
+    let bytes_before = figure(mesh, A, "site_version_bytes");
+    assert_eq!(say(mesh, A, "HINCRBY open 5 1"), "1");
+    assert_eq!([say(mesh, A, "HSETNX open 6 2"), say(mesh, A, "HDEL open 7")], ["1", "0"]);
+    assert!(figure(mesh, A, "site_version_bytes") < bytes_before + 50_000);
+    assert_eq!(say(mesh, A, "HMGET open 5 6"), "1 2");
+    // A key whose fields have all expired is gone, and the next one of its name has no time.
+    assert_eq!(say(mesh, A, "HINCRBY timed 5 1; TTL timed"), "-1");
+    reconcile(mesh);
+    mesh.run(seconds(10));
+    assert_at_rest(mesh, &[A, B]);
+    assert_eq!([say(mesh, B, "HLEN open"), say(mesh, B, "HLEN timed")], ["2", "1"]);
+}
+
+#[test]
 fn an_expiry_takes_a_few_hundred_bytes_also_after_a_restart() {
     let mesh = &mut sites(2);
     mesh.isolate(B);
