@@ -32,8 +32,6 @@ pub(super) struct DbStats {
 #[derive(Clone, Copy, Default, Debug)]
 #[non_exhaustive]
 pub struct HeldKinds {
-    /// A key, a field of a hash or a member of a set with an expiry time.
-    pub expiry_times: bool,
     /// A member of a set with an expiry time.
     pub expiring_members: bool,
     /// A JSON document, a time series, a probabilistic type, an array or a vector set.
@@ -46,10 +44,7 @@ impl HeldKinds {
     fn note_value(&mut self, entry: &Entry, field_expiry: Option<UnixMs>) {
         match entry.object() {
             Some(Value::Module(_) | Value::Array(_)) => self.module_types = true,
-            Some(value) if field_expiry.is_some() => {
-                self.expiry_times = true;
-                self.expiring_members |= matches!(value, Value::Set(_));
-            }
+            Some(Value::Set(_)) if field_expiry.is_some() => self.expiring_members = true,
             _ => {}
         }
     }
@@ -164,7 +159,6 @@ impl DbStats {
 
     fn add_expiry(&mut self, expire_at: Option<UnixMs>) {
         if let Some(at) = expire_at {
-            self.held_kinds.expiry_times = true;
             self.totals.volatile += 1;
             self.totals.expiry_ms_sum += u128::from(at.0);
             self.expiry_sweep.lower_earliest(at);

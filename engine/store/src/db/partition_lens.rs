@@ -37,9 +37,6 @@ impl PartitionLens {
     /// The partition of the entry with this index among all, and its index there.
     #[inline]
     pub fn locate(&self, index: usize) -> (usize, usize) {
-        if self.lens.len() == 1 {
-            return (0, index);
-        }
         let (group, index) = locate_in(&self.sums, index);
         let (offset, index) = locate_in(&self.lens[group * GROUP_LEN..], index);
         (group * GROUP_LEN + offset, index)
