@@ -141,6 +141,8 @@ pub(super) fn of_sites() -> Vec<Calibration> {
             .exactly("conflicts", 1)
             .within("site-lag", millis(790..=1_000)),
         sites(5).script(1_000, "a", large).within("site-log", 100_000..=100_500),
+        // The value is in the log. Its version only names it.
+        sites(5).script(1_000, "a", large).within("site-memory", 100_000..=110_000),
         // The write does not fit into the log while the other site is away.
         sites(12)
             .line("server.site-log-max-size = '32kb'")
