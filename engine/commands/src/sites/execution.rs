@@ -13,15 +13,11 @@ use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
 
 impl Engine {
-    #[inline]
-    pub fn site_data(&mut self) -> Option<SiteData<'_>> {
-        Some(SiteData { site: self.site.as_deref_mut()?, data: &mut self.data })
-    }
-
-    /// For a caller that knows of the site.
+    /// The dataset with its site. The caller has to know that the server is one.
     #[inline]
     pub fn own_site(&mut self) -> SiteData<'_> {
-        self.site_data().expect("the dataset belongs to a site")
+        let site = self.site.as_deref_mut().expect("the dataset belongs to a site");
+        SiteData { site, data: &mut self.data }
     }
 
     #[inline(never)]
@@ -66,8 +62,8 @@ impl Engine {
 
     #[inline(always)]
     pub fn seal_batch(&mut self) {
-        if let Some(mut own) = self.site_data() {
-            own.seal_batch();
+        if self.site.is_some() {
+            self.own_site().seal_batch();
         }
     }
 
