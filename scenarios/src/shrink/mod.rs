@@ -357,8 +357,13 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));
         let failed = failure_unless_stopped(&candidate, self.seed, self.stop)
             .filter(|failed| failed.causes.iter().all(is_allowed));
+        // A failure is blamed on the faults around its time. If it stays when only they are gone, none of them was its cause.
+        let mut wanted = self.wanted.clone();
+        if candidate.faults.is_empty() {
+            wanted.faults.clear();
+        }
         let alike = failed.and_then(|failed| {
-            Some((failed.causes.iter().position(|cause| cause.is_like(&self.wanted))?, failed))
+            Some((failed.causes.iter().position(|cause| cause.is_like(&wanted))?, failed))
         });
         let accepted = alike.is_some();
         if let Some((position, failed)) = alike {
