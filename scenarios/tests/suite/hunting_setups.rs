@@ -57,7 +57,8 @@ fn every_setup_with_a_replica_fails_over_under_traffic_in_half_of_its_seeds_and_
 
 #[test]
 fn a_summary_begins_with_what_was_not_tested_and_lists_no_probes() {
-    let output = squall(project(&["node = [{ name = 'a' }]"]), &["hunt", "s.toml", "--seeds", "1..2"]);
+    let folder = project(&["node = [{ name = 'a' }]"]);
+    let output = squall(&folder, &["hunt", "s.toml", "--seeds", "1..2"]);
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
     let lines: Vec<&str> = told.lines().map(str::trim).collect();
     assert_eq!(lines[2], "not tested traffic: the scenario has no clients and no programs");

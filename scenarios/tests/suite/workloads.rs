@@ -41,6 +41,7 @@ fn every_workload_runs_without_violations() {
                     | WorkKind::Promises
                     | WorkKind::Caches
                     | WorkKind::Sessions
+                    | WorkKind::Namesakes
                     | WorkKind::Queries
                     | WorkKind::CompareAndSwap
             );
