@@ -29,7 +29,8 @@ impl<S: Store> Merge<'_, S> {
             return false;
         }
         self.versions.elements.values_mut().for_each(|element| element.period = self.period);
-        (self.versions.summary, self.versions.survivors) = (None, Some(survivors));
+        self.versions.summary = None;
+        self.versions.survivors = Some(survivors);
         self.begin_deferring();
         self.defer(Change::DELETE)
     }
@@ -42,7 +43,8 @@ impl<S: Store> Merge<'_, S> {
         if self.versions.has_several_kinds() && mains.max().map(|(_, kind)| kind) != shown {
             self.end_deferring();
         } else if let Some(survivors) = &mut self.versions.survivors {
-            (survivors.are_deferred, survivors.paused_in) = (false, Some(self.period));
+            survivors.are_deferred = false;
+            survivors.paused_in = Some(self.period);
         }
     }
 
@@ -69,7 +71,8 @@ impl<S: Store> Merge<'_, S> {
         }
         self.resume_deferring(change);
         let Some(survivors) = self.versions.deferred() else { return false };
-        let (shown, is_unknown) = (survivors.kind, survivors.are_unknown_to(self.author.knew));
+        let shown = survivors.kind;
+        let is_unknown = survivors.are_unknown_to(self.author.knew);
         // A cache may have evicted the key.
         let stays = is_unknown && self.store.head(self.key).is_some();
         match (change, change.element()) {
@@ -110,7 +113,9 @@ impl<S: Store> Merge<'_, S> {
             let from_first = elements.range_mut((kind, Name::from(&b""[..]))..);
             for (place, element) in from_first.take_while(|(place, _)| place.0 == kind) {
                 element.remove_seen(self.author);
-                emptied.extend(element.values.is_empty().then(|| place.clone()));
+                if element.values.is_empty() {
+                    emptied.push(place.clone());
+                }
             }
             emptied.iter().for_each(|place| drop(elements.remove(place)));
         }

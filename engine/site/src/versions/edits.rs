@@ -109,7 +109,10 @@ impl Element {
         edits.emptied.clear();
         match edit.operation {
             Operation::Patch(patch, undo) => edits.patches.add(mark, (patch, undo), None),
-            Operation::Emptied(remains) => (edits.emptied, edits.remains) = (vec![mark], remains.to_vec()),
+            Operation::Emptied(remains) => {
+                edits.emptied = vec![mark];
+                edits.remains = remains.to_vec();
+            }
             _ => _ = edits.root.merge(edit, mark, &edits.seen, &mut Done),
         }
         if !self.values.is_empty() {
@@ -127,9 +130,10 @@ impl Element {
         is_shown: bool,
     ) -> bool {
         let is_stable = self.values.is_empty();
-        let has_value = match is_stable {
-            true => is_shown && (self.edits.is_some() || stored.store.has(stored.key, stored.name)),
-            false => knows_any(knew, self.values.iter()),
+        let has_value = if is_stable {
+            is_shown && (self.edits.is_some() || stored.store.has(stored.key, stored.name))
+        } else {
+            knows_any(knew, self.values.iter())
         };
         let Some(edit) = Edit::read(bytes) else { return false };
         if !has_value {
@@ -176,7 +180,10 @@ impl Element {
     /// The store has the element no more.
     pub(super) fn hide(&mut self) {
         if let Some(edits) = &mut self.edits {
-            (edits.root, edits.patches, edits.remains, edits.emptied) = Default::default();
+            edits.root = Place::default();
+            edits.patches = Patches::default();
+            edits.remains = Vec::new();
+            edits.emptied = Vec::new();
         }
     }
 
@@ -208,7 +215,10 @@ impl Element {
 
     pub(super) fn drop_values(&mut self) {
         self.values = Vec::new();
-        self.edits.iter_mut().for_each(|edits| (edits.log, edits.orphans) = (Vec::new(), None));
+        if let Some(edits) = &mut self.edits {
+            edits.log = Vec::new();
+            edits.orphans = None;
+        }
     }
 
     /// Drops the versions of the periods up to `period`. False if none is left.
@@ -263,7 +273,9 @@ impl Edits {
         }
         emptied.retain(|other| !knew.has(other.version));
         let is_emptying = matches!(edit.operation, Operation::Emptied(_));
-        emptied.extend(is_emptying.then_some(mark));
+        if is_emptying {
+            emptied.push(mark);
+        }
         let counts =
             is_emptying || root.merge(edit, mark, knew, &mut Shown { stored, remains, has_late_increment });
         if !emptied.is_empty() {
@@ -329,7 +341,9 @@ impl Edits {
                 edit: from.string()?.into(),
             })
         };
-        let (root, patches, flags) = (Place::read(from, 0)?, Patches::read(from)?, from.number()?);
+        let root = Place::read(from, 0)?;
+        let patches = Patches::read(from)?;
+        let flags = from.number()?;
         Some(Edits {
             root,
             patches,

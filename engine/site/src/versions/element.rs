@@ -113,10 +113,11 @@ impl Element {
     pub(super) fn hold(&mut self, stored: impl FnOnce() -> Option<Content>) {
         if let [Value { content: content @ None, .. }] = &mut self.values[..] {
             *content = stored().map(Box::new);
-            self.edits
-                .iter()
-                .zip(content)
-                .for_each(|(edits, content)| edits.patches.undo(&mut content.bytes));
+            if let Some(edits) = &self.edits
+                && let Some(content) = content
+            {
+                edits.patches.undo(&mut content.bytes);
+            }
         }
     }
 

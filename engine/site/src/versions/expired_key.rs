@@ -110,7 +110,7 @@ impl ExpiredKey {
             batch_bytes += batch.memory_bytes();
             expiries.push(Expiry { batch: Arc::new(batch), stamp, period: logged.period });
         }
-        let before = (!before.is_empty()).then(|| Form::of(Arc::new(before.clone()), true));
+        let before = if before.is_empty() { None } else { Some(Form::of(Arc::new(before.clone()), true)) };
         let mut expiries = expiries.into_iter();
         let mut expired = ExpiredKey::new(value.clone()?, before, expiries.next()?);
         for expiry in expiries {

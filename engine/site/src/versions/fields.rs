@@ -205,7 +205,9 @@ impl Fields {
             Some(time)
         };
         let by_name: BTreeMap<Name, Field> = from.list(|from| {
-            let (name, times, period) = (from.string()?, from.list(time)?, from.number()?);
+            let name = from.string()?;
+            let times = from.list(time)?;
+            let period = from.number()?;
             let history = from.option(|from| History::read(from, depth))?.map(Arc::new);
             Some((name.into(), Field { times, period, history, needs_replay: false }))
         })?;
@@ -220,7 +222,8 @@ impl KeyVersions {
         if field.history.is_some() {
             return;
         }
-        let (mut versions, mut seen) = (KeyVersions::default(), VersionVector::default());
+        let mut versions = KeyVersions::default();
+        let mut seen = VersionVector::default();
         versions.times.clone_from(&field.times);
         field.times.iter().for_each(|time| seen.raise(time.by.writer, time.by.number));
         if let Some(mut element) = self.elements.get(&(Kind::Hash, name.into())).cloned() {
@@ -247,7 +250,7 @@ impl<S: Store> Merge<'_, S> {
         let key = self.key;
         if let Change::FieldExpired(name) | Change::FieldValuesExpired { element: name, .. } = change {
             let is_shown = self.store.head(key).is_some_and(|(shown, _)| shown == Kind::Hash);
-            let content = is_shown.then(|| self.store.get(key, name)).flatten();
+            let content = if is_shown { self.store.get(key, name) } else { None };
             self.versions.begin_field_history(
                 key,
                 name,

@@ -136,10 +136,11 @@ impl History {
         if is_expiry || needs_replay {
             self.period = period;
         }
-        let before = self.expiries.last_known(knew).map(|at| self.log[*at].round).max();
-        let (round, mut effect) = (before.unwrap_or(0) + u64::from(is_expiry), Vec::new());
+        let last_seen_round = self.expiries.last_known(knew).map(|at| self.log[*at].round).max();
+        let round = last_seen_round.unwrap_or(0) + u64::from(is_expiry);
+        let mut effect = Vec::new();
         Effect { key: Key { db: 0, name: b"" }, change }.write(&mut effect);
-        let knew = self.share(author);
+        let knew = self.shared_context(author);
         self.push(Logged { version, knew, round, period, effect: effect.into() });
         needs_replay
     }
@@ -189,7 +190,7 @@ impl History {
         })
     }
 
-    fn share(&self, author: Author<'_>) -> Arc<VersionVector> {
+    fn shared_context(&self, author: Author<'_>) -> Arc<VersionVector> {
         self.last_of(author).map_or_else(|| Arc::new(author.knew.clone()), |last| Arc::clone(&last.knew))
     }
 
@@ -217,8 +218,8 @@ impl History {
 
     fn index(&mut self, time: &Time) {
         for (writer, origin) in time.origins() {
-            let (rows, mut end_ms) =
-                (entry_of(&mut self.prolongations, writer).rows_of(time.by.writer), time.end_ms());
+            let rows = entry_of(&mut self.prolongations, writer).rows_of(time.by.writer);
+            let mut end_ms = time.end_ms();
             while let Some((_, (_, other_ms))) = rows.pop_if(|(_, (other, _))| *other >= origin) {
                 end_ms = end_ms.max(other_ms);
             }
@@ -265,10 +266,10 @@ impl History {
         let none = VersionVector::default();
         let expiries = Vec::from_iter(self.expiries.unknown(&none).flatten().map(|(_, at)| *at));
         let tentative = || expiries.iter().map(|at| &self.log[*at]).filter(|it| it.period > period);
-        let first_open = tentative().map(|it| it.round).min().unwrap_or(u64::MAX);
+        let first_tentative_round = tentative().map(|it| it.round).min().unwrap_or(u64::MAX);
         let is_of_whole_key = |at: &usize| matches!(self.log[*at].change(), Change::Expired(_));
         let whole_expiries = expiries.iter().copied().filter(is_of_whole_key);
-        let last_expiry = whole_expiries.filter(|at| self.log[*at].round < first_open).max();
+        let last_expiry = whole_expiries.filter(|at| self.log[*at].round < first_tentative_round).max();
         if expiries.iter().all(is_of_whole_key) {
             return last_expiry;
         }
@@ -302,11 +303,12 @@ impl History {
             && knew.covers(&self.checkpoint.seen)
             && !self.has_fields_beside(end);
         let frees = self.checkpoint.value.is_some() || self.log.iter().enumerate().any(|it| is_gone(&it));
-        (is_final && frees).then(|| {
-            let mut rest = History { period: self.period, ..History::after(Checkpoint::default()) };
-            self.log.iter().enumerate().filter(|it| !is_gone(it)).for_each(|(_, it)| rest.push(it.clone()));
-            rest
-        })
+        if !is_final || !frees {
+            return None;
+        }
+        let mut rest = History { period: self.period, ..History::after(Checkpoint::default()) };
+        self.log.iter().enumerate().filter(|it| !is_gone(it)).for_each(|(_, it)| rest.push(it.clone()));
+        Some(rest)
     }
 
     pub fn write(&self, out: &mut Vec<u8>) {
@@ -331,7 +333,9 @@ impl History {
     }
 
     pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<History> {
-        (depth < DEPTH_MAX).then_some(())?;
+        if depth >= DEPTH_MAX {
+            return None;
+        }
         let value = from.option(|from| Some(Arc::new(from.string()?.to_vec()) as Saved))?;
         let mut versions = KeyVersions::read(from, depth + 1)?;
         versions.count_bytes();
@@ -347,7 +351,7 @@ impl History {
             let version = Version::read(from)?;
             history.push(Logged {
                 version,
-                knew: history.share(Author { version, knew: &VersionVector::read(from)? }),
+                knew: history.shared_context(Author { version, knew: &VersionVector::read(from)? }),
                 round: from.number().filter(|it| *it < 1 << 62)?,
                 period: from.number()?,
                 effect: from.string().filter(|it| Effect::read(&mut Reader(it)).is_some())?.into(),

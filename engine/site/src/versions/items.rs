@@ -211,13 +211,14 @@ impl Items {
             }
             None => self.items.insert(gap, item),
         }
-        (self.items.len() + self.children.len() == CHILDREN_MAX).then(|| {
-            let Items { items, children, len, .. } = self;
-            let second = Items::of(items.split_off(items.len() / 2), children.split_off(children.len() / 2));
-            items.shrink_to_fit();
-            *len -= second.len;
-            second
-        })
+        if self.items.len() + self.children.len() != CHILDREN_MAX {
+            return None;
+        }
+        let Items { items, children, len, .. } = self;
+        let second = Items::of(items.split_off(items.len() / 2), children.split_off(children.len() / 2));
+        items.shrink_to_fit();
+        *len -= second.len;
+        Some(second)
     }
 
     pub fn for_each(&self, visit: &mut impl FnMut(&Item)) {
@@ -250,11 +251,14 @@ mod tests {
     fn a_tree_finds_the_same_gaps_as_one_leaf() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut below = |end: usize| rng.next_u32() as usize % end;
-        let (mut tree, mut leaf) = (Items::default(), Items::default());
+        let mut tree = Items::default();
+        let mut leaf = Items::default();
         let mut authors: [VersionVector; 3] = Default::default();
         for _ in 0..5_000 {
-            let (author, other) = (below(3), authors[below(3)].clone());
-            let (knew, writer) = (&mut authors[author], Writer(author as u64));
+            let author = below(3);
+            let other = authors[below(3)].clone();
+            let knew = &mut authors[author];
+            let writer = Writer(author as u64);
             if below(200) == 0 {
                 knew.unite(&other);
             }
@@ -262,7 +266,8 @@ mod tests {
             knew.raise(writer, number);
             let version = Version { unix_ms: 0, writer, number };
             let mark = Mark { stamp: Stamp(number + 500 * writer.0), version, period: 0 };
-            let (behind, insert) = (below(2) * below(tree.len + 1), (below(3) > 0).then(|| mark.rank()));
+            let behind = below(2) * below(tree.len + 1);
+            let insert = if below(3) > 0 { Some(mark.rank()) } else { None };
             let gap = tree.gap(behind, knew, insert);
             assert_eq!(gap, leaf.gap(behind, knew, insert));
             if insert.is_some() {

@@ -130,7 +130,8 @@ impl KeyVersions {
     }
 
     fn update_survivors(&mut self, change: Change<'_>) {
-        let (Some(survivors), Some((kind, name))) = (&mut self.survivors, change.element()) else { return };
+        let Some(survivors) = &mut self.survivors else { return };
+        let Some((kind, name)) = change.element() else { return };
         survivors.paused_in = None;
         if kind != survivors.kind || survivors.put_since.len() > self.elements.len() {
             self.survivors = None;
@@ -142,7 +143,8 @@ impl KeyVersions {
     fn count_held(&mut self, change: Change<'_>) {
         match change {
             Change::Put { kind: Kind::Whole, bytes, .. } => {
-                (self.held_bytes, self.edit_bytes) = (bytes.len(), 0)
+                self.held_bytes = bytes.len();
+                self.edit_bytes = 0;
             }
             Change::Edit { edit, .. } => self.edit_bytes += edit.len() + EDIT_BYTES,
             _ => {}
@@ -189,7 +191,7 @@ impl KeyVersions {
             Change::Put { kind, element: name, bytes, merging, .. } => {
                 let mut element = Element::of(version, merging, period);
                 // Once this site has edited it, the store has the first content no more.
-                element.hold(|| (kind == Kind::Whole).then(|| Content::of(bytes)));
+                element.hold(|| if kind == Kind::Whole { Some(Content::of(bytes)) } else { None });
                 if merging == Merging::First
                     && let Some(old) = self.elements.get_mut(&(kind, name.into()))
                 {
@@ -208,7 +210,8 @@ impl KeyVersions {
             }
             Change::Remove { kind, element } => drop(self.elements.remove(&(kind, element.into()))),
             Change::Expire(_) | Change::Prolong { .. } | Change::Begin => {
-                (self.times, self.times_period) = (Vec::from_iter(Time::of(change, version)), period)
+                self.times = Vec::from_iter(Time::of(change, version));
+                self.times_period = period;
             }
             Change::DropExpiry => self.times.clear(),
             Change::FieldExpired(element) => {
@@ -279,14 +282,16 @@ impl KeyVersions {
     /// `depth` counts the checkpoints around it.
     pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<KeyVersions> {
         let element = |from: &mut Reader<'_>| {
-            let (kind, name, mut element) =
-                (*from.0.split_off_first()?, from.string()?, Element::read(from)?);
+            let kind = *from.0.split_off_first()?;
+            let name = from.string()?;
+            let mut element = Element::read(from)?;
             if kind & HAS_EDITS != 0 {
                 element.edits = Some(Box::new(Edits::read(from)?));
             }
             Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
         };
-        let (elements, count) = (from.list(element)?, from.number()?);
+        let elements = from.list(element)?;
+        let count = from.number()?;
         let times =
             (0..count & !(HAS_ORIGINS | HAS_GENERATIONS)).map(|_| Time::read(from)).collect::<Option<_>>()?;
         let mut versions =
@@ -429,7 +434,8 @@ impl<S: Store> Merge<'_, S> {
     /// Gives the edits that have come late their places, unites HyperLogLogs, and replays fields. Returns how many steps
     /// that took.
     pub fn put_in_order(&mut self) -> usize {
-        let (key, mut steps) = (self.key, 0);
+        let key = self.key;
+        let mut steps = 0;
         let first = (key.db, Name::from(key.name), (Kind::String, Name::from(&b""[..])));
         let is_of_key = |(db, name, _): &&(usize, Name, _)| Key { db: *db, name } == key;
         let mut places = Vec::new();
@@ -457,9 +463,9 @@ impl<S: Store> Merge<'_, S> {
 
     /// Removes what the author had seen.
     fn delete(&mut self, shown: Option<Kind>) {
-        let known = self.versions.survivors.take();
+        let cached = self.versions.survivors.take();
         if let Some(mut survivors) =
-            known.filter(|it| Some(it.kind) == shown && it.are_unknown_to(self.author.knew))
+            cached.filter(|it| Some(it.kind) == shown && it.are_unknown_to(self.author.knew))
         {
             let kind = survivors.kind;
             for name in std::mem::take(&mut survivors.put_since) {
@@ -521,12 +527,14 @@ impl<S: Store> Merge<'_, S> {
 
     /// Shows the change of one element. False, and nothing is done, unless the kind that is shown stays the same.
     fn show_element(&mut self, mut summary: Box<KindSummary>, kind: Kind, name: &[u8]) -> bool {
-        let (newest, shown) = (summary.newest.0, summary.newest.1);
+        let newest = summary.newest.0;
+        let shown = summary.newest.1;
         let element = self.versions.elements.get(&(kind, name.into()));
         let main = element.and_then(Element::main).map(|value| value.version);
-        let stays = match kind == shown {
-            true => *summary.newest.2 != *name || main >= Some(newest),
-            false => main < Some(newest),
+        let stays = if kind == shown {
+            *summary.newest.2 != *name || main >= Some(newest)
+        } else {
+            main < Some(newest)
         };
         if !stays || !self.versions.has_several_kinds() {
             return false;
@@ -585,7 +593,8 @@ impl<S: Store> Merge<'_, S> {
     }
 
     pub fn take_out_sparing(&mut self, is_spared: impl Fn(Kind) -> bool) {
-        (self.versions.summary, self.versions.survivors) = (None, None);
+        self.versions.summary = None;
+        self.versions.survivors = None;
         self.versions.elements.retain(|(kind, name), element| {
             if !is_spared(*kind) {
                 element.remove_seen(self.author);
@@ -700,7 +709,7 @@ impl<S: Store> Merge<'_, S> {
     /// A put or a removal.
     fn replace(&mut self, element: &mut Element, name: &[u8], change: Change<'_>) {
         let creates = matches!(change, Change::Put { merging: Merging::First, .. });
-        let orphans = creates.then(|| element.orphans_after_creation(Some(self.author.knew))).flatten();
+        let orphans = if creates { element.orphans_after_creation(Some(self.author.knew)) } else { None };
         element.remove_seen(self.author);
         element.keep_orphans(orphans);
         element.period = self.period;
@@ -716,6 +725,7 @@ impl<S: Store> Merge<'_, S> {
 }
 
 fn parts_of_set(bytes: &[u8], expires: Option<u64>) -> [Change<'_>; 2] {
-    let (kind, merging) = (Kind::String, Merging::Newest);
-    [Change::Put { kind, element: b"", bytes, expires: None, merging }, Change::Expire(expires)]
+    let put =
+        Change::Put { kind: Kind::String, element: b"", bytes, expires: None, merging: Merging::Newest };
+    [put, Change::Expire(expires)]
 }

@@ -100,16 +100,17 @@ pub struct Versions {
 /// The pass over the table that drops versions.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sweep {
-    until: Over,
+    until: Horizon,
     /// The pages before this one are left.
     end: usize,
     /// `until` when the pass began, and the number of pages after its last step. If either grows, another pass follows.
-    began: (Over, usize),
+    until_at_start: Horizon,
+    pages_after_step: usize,
 }
 
 /// The last periods whose versions go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Over {
+struct Horizon {
     stable: u64,
     /// For keys with concurrent values or edits. What this site writes after it has forgotten them would merge
     /// differently at a site that has a write which this one lacks.
@@ -225,14 +226,14 @@ impl Form {
     }
 
     /// False if no version is left.
-    fn drop_until(&mut self, over: Over, discarded: &mut Vec<Saved>) -> bool {
-        let last = over.stable;
+    fn drop_until(&mut self, horizon: Horizon, discarded: &mut Vec<Saved>) -> bool {
+        let last_stable = horizon.stable;
         match self {
-            Form::Set { period, .. } => *period > last,
-            Form::Packed { oldest_period, .. } if *oldest_period > last => true,
+            Form::Set { period, .. } => *period > last_stable,
+            Form::Packed { oldest_period, .. } if *oldest_period > last_stable => true,
             Form::Packed { bytes, .. } => {
                 let mut versions = unpack(bytes);
-                versions.drop_until(last);
+                versions.drop_until(last_stable);
                 let is_left = !versions.is_empty();
                 if is_left {
                     *self = Form::of(Arc::new(versions), true);
@@ -240,21 +241,21 @@ impl Form {
                 is_left
             }
             Form::Expired(expired) => {
-                let is_left = expired.period() > over.agreed;
+                let is_left = expired.period() > horizon.agreed;
                 if !is_left && expired.value.memory_bytes() > FREED_VALUE_BYTES_MAX {
                     discarded.push(Arc::clone(&expired.value));
                 }
                 is_left
             }
             Form::General(versions) => {
-                let is_early = over.agreed < last && !versions.has_single_values();
+                let awaits_agreement = horizon.agreed < last_stable && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
-                versions.fields.drop_until(over.agreed);
-                let expired = History::drop_until(&mut versions.history, over.agreed, Scope::Key);
-                versions.generations.take_if(|generations| generations.period <= over.agreed);
+                versions.fields.drop_until(horizon.agreed);
+                let expired = History::drop_until(&mut versions.history, horizon.agreed, Scope::Key);
+                versions.generations.take_if(|generations| generations.period <= horizon.agreed);
                 discarded.extend(expired.filter(|value| value.memory_bytes() > FREED_VALUE_BYTES_MAX));
-                versions.drop_until(if is_early { over.agreed } else { last });
-                if !is_early {
+                versions.drop_until(if awaits_agreement { horizon.agreed } else { last_stable });
+                if !awaits_agreement {
                     versions.count_bytes();
                 }
                 !versions.is_empty()
@@ -267,7 +268,10 @@ impl Form {
         let place = (kind, name.into());
         match self {
             Form::Set { version, period, .. } => {
-                (kind == Kind::String).then(|| look(&Element::of(*version, Merging::Newest, *period)))
+                if kind != Kind::String {
+                    return None;
+                }
+                Some(look(&Element::of(*version, Merging::Newest, *period)))
             }
             Form::Packed { bytes, .. } => unpack(bytes).elements.get(&place).map(look),
             Form::Expired(_) => None,
@@ -326,7 +330,8 @@ impl Versions {
 
     /// Loads what writes of these keys will need into the processor's cache.
     pub fn prefetch<const N: usize>(&self, db: usize, names: [Option<&[u8]>; N]) {
-        let (mut hashes, mut count) = ([0; N], 0);
+        let mut hashes = [0; N];
+        let mut count = 0;
         for name in names.into_iter().flatten() {
             hashes[count] = hash(&self.hasher, Key { db, name });
             count += 1;
@@ -408,7 +413,8 @@ impl Versions {
     /// An effect of this site, which has `seen` these batches before. The store shows it already.
     #[inline]
     pub(crate) fn note(&mut self, effect: &Effect<'_>, version: Version, seen: &VersionVector) {
-        let (key, period) = (effect.key, self.period);
+        let key = effect.key;
+        let period = self.period;
         match effect.change {
             Change::WithinSite(_) => {}
             Change::Flush => self.note_flush(key.db, version, seen),
@@ -506,8 +512,8 @@ impl Versions {
 
     fn put_key_in_order(&mut self, key: Key<'_>, store: &mut impl Store) {
         if !self.unordered.is_empty() {
-            let (nobody, mut steps) =
-                (Author { version: Version::STABLE, knew: &VersionVector::default() }, 0);
+            let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
+            let mut steps = 0;
             self.merge_key(key, nobody, store, |merge| steps = merge.put_in_order());
             self.ordering_steps += steps;
         }
@@ -557,28 +563,32 @@ impl Versions {
     }
 
     pub fn is_sweeping(&self) -> bool {
-        self.sweep.end > 0 || self.sweep.began.0 != self.sweep.until
+        self.sweep.end > 0 || self.sweep.until_at_start != self.sweep.until
     }
 
     pub fn sweep(&mut self) {
         if !self.is_sweeping() {
             return;
         }
-        let (Sweep { until, end, began }, pages) = (&mut self.sweep, self.keys.pages_len());
+        let pages = self.keys.pages_len();
+        let Sweep { until, end, until_at_start, pages_after_step } = &mut self.sweep;
         if *end == 0 {
-            (*end, *began) = (pages, (*until, pages));
+            *end = pages;
+            *until_at_start = *until;
+            *pages_after_step = pages;
         }
-        if pages > began.1 {
-            began.0 = Over::default();
+        if pages > *pages_after_step {
+            *until_at_start = Horizon::default();
         }
         *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
             self.edit_bytes -= row.form.edit_bytes();
-            let (before, is_left) = (row.memory_bytes(), row.form.drop_until(*until, &mut self.discarded));
+            let before = row.memory_bytes();
+            let is_left = row.form.drop_until(*until, &mut self.discarded);
             self.edit_bytes += if is_left { row.form.edit_bytes() } else { 0 };
             self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
             (is_left, before)
         });
-        began.1 = self.keys.pages_len();
+        *pages_after_step = self.keys.pages_len();
     }
 
     /// Forgets the versions of all other keys.
@@ -639,25 +649,24 @@ impl Versions {
 
     /// Returns the number of rows that follow.
     pub(crate) fn read_head(&mut self, from: &mut Reader<'_>) -> Option<u64> {
-        let (period, rows) = (from.number().filter(|period| *period < 1 << 62)?, from.number()?);
+        let period = from.number().filter(|period| *period < 1 << 62)?;
+        let rows = from.number()?;
         self.period = period;
         Some(rows)
     }
 
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let key = Key { db: from.index()?, name: from.string()? };
-        let form = match from.flag()? {
-            true => {
-                let mut versions = KeyVersions::read(from, 0)?;
-                versions.count_bytes();
-                match ExpiredKey::of_versions(&versions) {
-                    Some(expired) => Form::Expired(expired),
-                    None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),
-                }
+        let is_general = from.flag()?;
+        let form = if is_general {
+            let mut versions = KeyVersions::read(from, 0)?;
+            versions.count_bytes();
+            match ExpiredKey::of_versions(&versions) {
+                Some(expired) => Form::Expired(expired),
+                None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),
             }
-            false => {
-                Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
-            }
+        } else {
+            Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
         };
         self.insert(key, form);
         Some(())

@@ -37,7 +37,10 @@ impl Store for OneField {
 
     fn edit(&mut self, _: Key<'_>, _: &[u8], edit: &Edit<'_>, _: &mut Vec<u8>) -> bool {
         let Operation::Set(time) = edit.operation else { return false };
-        self.content.as_mut().zip(Reader(time).time()).map(|(content, time)| content.expires = time).is_some()
+        let Some(content) = &mut self.content else { return false };
+        let Some(expires) = Reader(time).time() else { return false };
+        content.expires = expires;
+        true
     }
 
     fn remove(&mut self, key: Key<'_>, _: &[u8]) {
@@ -58,8 +61,8 @@ impl Store for OneField {
     fn restore(&mut self, _: Key<'_>, checkpoint: Option<&Saved>) {
         let bytes = checkpoint.map(|it| it.to_bytes()).unwrap_or_default();
         let from = &mut Reader(&bytes);
-        (self.is_incomplete, self.content) =
-            (from.flag() == Some(true), from.option(Content::read).flatten());
+        self.is_incomplete = from.flag() == Some(true);
+        self.content = from.option(Content::read).flatten();
     }
 
     // The rest concerns whole keys, or other types.

@@ -63,7 +63,8 @@ impl Versions {
         let of_keys = self.keys.iter().filter_map(|row| {
             let Form::General(versions) = &row.form else { return None };
             let element = versions.elements.get(&(Kind::Whole, b""[..].into()))?;
-            let (orphans, value) = (element.edits.as_ref()?.orphans.as_ref()?, element.main()?.version);
+            let orphans = element.edits.as_ref()?.orphans.as_ref()?;
+            let value = element.main()?.version;
             Some(orphans.iter().map(move |(name, by)| (row.key(), value, &name[..], *by)))
         });
         of_keys.flatten()

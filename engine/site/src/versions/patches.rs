@@ -52,9 +52,11 @@ impl Patches {
     pub fn add(&mut self, mark: Mark, (patch, undo): (Patch<'_>, Undo<'_>), string: Option<&mut Vec<u8>>) {
         let mut bytes = Vec::new();
         patch.write(&mut bytes);
-        let (len_before, overwritten) = (undo.len, undo.overwritten.to_vec());
-        let mut applied = Applied { patch: bytes.into(), len_before, overwritten };
-        string.into_iter().for_each(|string| applied.apply(string));
+        let overwritten = undo.overwritten.to_vec();
+        let mut applied = Applied { patch: bytes.into(), len_before: undo.len, overwritten };
+        if let Some(string) = string {
+            applied.apply(string);
+        }
         self.0.push(mark, applied);
     }
 
@@ -105,7 +107,8 @@ impl Patches {
     pub fn read(from: &mut Reader<'_>) -> Option<Patches> {
         let mut patches = Ordered::default();
         for _ in 0..from.number()? {
-            let (mark, patch) = (Mark::read(from)?, from.string()?.into());
+            let mark = Mark::read(from)?;
+            let patch = from.string()?.into();
             patches.push(
                 mark,
                 Applied { patch, len_before: from.index()?, overwritten: from.string()?.to_vec() },

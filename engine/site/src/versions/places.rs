@@ -102,7 +102,8 @@ impl Place {
         knew: &VersionVector,
         target: &mut impl Target,
     ) -> bool {
-        let (mut place, len) = (self, edit.path.len());
+        let mut place = self;
+        let len = edit.path.len();
         if matches!(edit.operation, Operation::Commuting(_)) {
             return target.edit(&edit);
         }
@@ -118,7 +119,7 @@ impl Place {
                 (Segment::Name(name), operation) => {
                     let member = within.names.entry(name.into()).or_default();
                     if at + 1 == len && operation == Operation::Remove && is_known(member.born, knew) {
-                        member.leave(&mut within.ranks);
+                        member.remove_rank(&mut within.ranks);
                     }
                     member
                 }
@@ -168,7 +169,8 @@ impl Place {
     /// Adds up anew the numbers with late increments. `path` leads here. Returns how many steps that took.
     pub fn put_in_order<'p>(&'p mut self, path: &mut Vec<Segment<'p>>, target: &mut impl Target) -> usize {
         let Some(within) = &mut self.content else { return 1 };
-        let (mut steps, mut behind) = (1, 0);
+        let mut steps = 1;
+        let mut behind = 0;
         if let Some(sum) = within.sum.as_mut().filter(|sum| !sum.increments.is_in_order()) {
             steps += sum.put_in_order();
             target.set_number(path, sum.total);
@@ -213,8 +215,12 @@ impl Place {
         self.born.filter(|_| self.removals.is_empty()).map(|born| born.rank())
     }
 
-    fn leave(&self, ranks: &mut Option<Box<Ranks>>) {
-        ranks.iter_mut().zip(self.rank()).for_each(|(ranks, rank)| ranks.remove(rank));
+    fn remove_rank(&self, ranks: &mut Option<Box<Ranks>>) {
+        if let Some(ranks) = ranks
+            && let Some(rank) = self.rank()
+        {
+            ranks.remove(rank);
+        }
     }
 
     fn is_there_for(&self, knew: &VersionVector) -> bool {
@@ -224,7 +230,10 @@ impl Place {
     /// `None` unless the place has the content that an author had seen.
     fn open_to(&mut self, knew: &VersionVector) -> Option<&mut Within> {
         let is_open = self.is_there_for(knew) && is_known(self.content.as_ref().and_then(|it| it.set), knew);
-        is_open.then(|| &mut **self.content.get_or_insert_default())
+        if !is_open {
+            return None;
+        }
+        Some(&mut **self.content.get_or_insert_default())
     }
 
     pub fn was_shown_to(&self, knew: &VersionVector) -> bool {
@@ -296,7 +305,7 @@ impl Within {
         if is_later(place.born, mark) {
             return false;
         }
-        place.leave(&mut self.ranks);
+        place.remove_rank(&mut self.ranks);
         self.ranks.iter_mut().for_each(|ranks| ranks.insert(mark.rank()));
         *place = Place { born: Some(mark), ..Place::default() };
         if let Operation::Add(_, later) = &mut edit.operation

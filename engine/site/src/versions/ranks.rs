@@ -22,7 +22,9 @@ impl Ranks {
 
     pub fn remove(&mut self, rank: Rank) {
         let Some(count) = self.members.remove(&rank) else { return };
-        self.members.extend((count > 1).then_some((rank, count - 1)));
+        if count > 1 {
+            self.members.insert(rank, count - 1);
+        }
         self.later -= usize::from(rank > self.cursor);
     }
 

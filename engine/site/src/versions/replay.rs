@@ -166,13 +166,13 @@ impl History {
             }
         }
         store.finish_replay(key, self.checkpoint.value.as_ref(), &shown);
+        let mut ordered = cancellers;
         if !cancelled.is_empty() {
-            // First all that has decided about the additions, and then the effects whose authors had seen only a part of it.
-            cancellers = sequence.up_to_concurrent(cancellers);
-            cancellers.unite(&self.checkpoint.seen);
-            cancellers = sequence.up_to_concurrent(cancellers);
+            ordered = sequence.up_to_concurrent(ordered);
+            ordered.unite(&self.checkpoint.seen);
+            ordered = sequence.up_to_concurrent(ordered);
         }
-        self.ordered = cancellers;
+        self.ordered = ordered;
         self.cancelled = cancelled.len();
         cancelled.retain(|expiry| has_generations && !sequence.cancelled_for_good.contains_key(expiry));
         self.revocable = cancelled;

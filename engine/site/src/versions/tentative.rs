@@ -123,14 +123,14 @@ impl Versions {
         version: Version,
         seen: &VersionVector,
     ) {
-        let (mut knew, period) = (seen.clone(), self.period);
+        let period = self.period;
+        let mut knew = seen.clone();
         knew.raise(version.writer, version.number);
         let author = Author { version, knew: &knew };
         self.edit(key, |versions| {
-            versions
-                .history
-                .iter_mut()
-                .for_each(|history| _ = Arc::make_mut(history).add(change, author, period));
+            if let Some(history) = &mut versions.history {
+                Arc::make_mut(history).add(change, author, period);
+            }
             versions.fields.log(change, author, period, |_| {});
             versions.note_in_generations(change, version, seen);
             versions.note(change, version, period);
@@ -152,7 +152,9 @@ impl Versions {
         let add = |history: &mut Arc<History>| Arc::make_mut(history).add(change, author, period);
         let needs_replay = self.has_tentative_expiry(key)
             && self.edit(key, |versions| versions.history.as_mut().is_some_and(add));
-        self.stale.extend(needs_replay.then(|| (key.db, key.name.into())));
+        if needs_replay {
+            self.stale.insert((key.db, key.name.into()));
+        }
         needs_replay
     }
 
