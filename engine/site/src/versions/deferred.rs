@@ -1,6 +1,21 @@
-//! A key is rebuilt whenever the kind that it shows changes. An author who sets and deletes it in turns would have the
-//! concurrent elements of another kind rebuilt each time. So those stay shown until the end of the record, and the
-//! key is rebuilt only if the other kind has the newest value then.
+//! Defers the change of the kind that a key shows until the end of the record.
+//!
+//! A key shows the kind of its newest value, and is rebuilt in the store whenever that kind changes. Doing so
+//! at once could take quadratic time:
+//!
+//! 1. During a partition, fra adds many members to a set, and nyc runs SET and DEL in turns on the same name.
+//! 2. The sites merge. Each SET would take fra's set out of the store, and each DEL would put it back.
+//!
+//! No client sees the store in the middle of a record. So the collection, whose elements are the
+//! [`Survivors`] of those deletes, stays in the store, and the other kinds change only in the versions.
+//!
+//! # The normal course
+//!
+//! 1. Deferring **begins** with a delete that leaves a collection, at a key that had several kinds.
+//! 2. Deletes and changes of other kinds are **deferred**, as long as their authors have seen no survivor.
+//! 3. At the end of the record, deferring **pauses** if the collection is the right kind to show. It
+//!    **resumes** when a later record brings another kind again.
+//! 4. In any other case deferring **ends**, and the key is rebuilt if it has several kinds.
 
 use super::key::Merge;
 use super::name::Name;
@@ -9,16 +24,18 @@ use crate::effect::{Change, Kind};
 use crate::store::Store;
 
 impl<S: Store> Merge<'_, S> {
-    /// After a delete whose survivors had values of another kind beside them.
+    /// Begins to defer, after a delete whose survivors had values of another kind beside them.
     pub fn begin_deferring(&mut self) {
         if let Some(survivors) = &mut self.versions.survivors {
             survivors.are_deferred = true;
+            // Any entry of the key makes `put_in_order` visit it at the end of the record.
             let place = (survivors.kind, Name::from(&b""[..]));
             self.unordered.entry((self.key.db, self.key.name.into(), place)).or_default();
         }
     }
 
-    /// A delete of a key with several kinds. False, and nothing is done, unless it leaves the collection that is shown.
+    /// Merges a delete of a key with several kinds without a rebuild. Returns false, and does nothing, unless
+    /// the delete leaves all of the collection that is shown.
     pub fn defer_delete(&mut self, shown: Option<Kind>) -> bool {
         let Some(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List)) = shown else {
             return false;
@@ -28,6 +45,7 @@ impl<S: Store> Merge<'_, S> {
         if !survivors.are_unknown_to(self.author.knew) {
             return false;
         }
+        // As after a rebuild, all versions stay until this delete is stable.
         self.versions.elements.values_mut().for_each(|element| element.period = self.period);
         self.versions.summary = None;
         self.versions.survivors = Some(survivors);
@@ -35,7 +53,8 @@ impl<S: Store> Merge<'_, S> {
         self.defer(Change::DELETE)
     }
 
-    /// At the end of a record.
+    /// Makes the key show the right kind at the end of a record. If that is the kind of the survivors, the
+    /// store is left as it is.
     pub fn pause_deferring(&mut self) {
         let mains =
             self.versions.elements.iter().filter_map(|((kind, _), it)| Some((it.main()?.version, *kind)));
@@ -48,13 +67,15 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
+    /// Defers again after a pause, if the key has several kinds or is about to get a second one.
     fn resume_deferring(&mut self, change: Change<'_>) {
         let has_several_kinds = self.versions.has_several_kinds();
         if let Some(survivors) = &mut self.versions.survivors
             && (has_several_kinds || matches!(change, Change::Put { kind, .. } if kind != survivors.kind))
             && let Some(period) = survivors.paused_in.take()
         {
-            // As after a rebuild, their versions stay until this change is stable.
+            // As after a rebuild, all versions stay until this change is stable. Renewing them once in a
+            // period is enough, and keeps the time linear.
             if period != self.period {
                 self.versions.elements.values_mut().for_each(|element| element.period = self.period);
             }
@@ -62,7 +83,8 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// Merges a change into the versions alone. False if it has yet to be merged.
+    /// Merges a change into the versions alone, and leaves the collection in the store. Returns false if the
+    /// change cannot be deferred, and the caller has to merge it.
     pub fn defer(&mut self, change: Change<'_>) -> bool {
         if self.versions.survivors.is_none()
             || change.element().is_none() && !matches!(change, Change::Delete { .. })
@@ -73,7 +95,7 @@ impl<S: Store> Merge<'_, S> {
         let Some(survivors) = self.versions.deferred() else { return false };
         let shown = survivors.kind;
         let is_unknown = survivors.are_unknown_to(self.author.knew);
-        // A cache may have evicted the key.
+        // The collection stays if the author removes none of it, and if a cache has not evicted the key.
         let stays = is_unknown && self.store.head(self.key).is_some();
         match (change, change.element()) {
             (Change::Delete { .. }, _) if stays => {
@@ -90,11 +112,12 @@ impl<S: Store> Merge<'_, S> {
                 return false;
             }
         }
+        // The store is unchanged, but WATCH and tracking have to learn of the write.
         self.store.touch(self.key);
         true
     }
 
-    /// Shows the kind of the newest value.
+    /// Stops deferring, and shows the kind of the newest value.
     fn end_deferring(&mut self) {
         self.versions.survivors = None;
         if self.versions.has_several_kinds() && self.store.head(self.key).is_some() {
@@ -104,6 +127,8 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
+    /// Removes the values that the author had seen, except those of the `spared` kinds. The elements are
+    /// sorted by kind, so a large collection that is spared is never visited.
     fn remove_seen_except(&mut self, spared: &[Kind]) {
         let elements = &mut self.versions.elements;
         let Some((first, last)) = elements.keys().next().zip(elements.keys().next_back()) else { return };

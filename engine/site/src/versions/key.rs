@@ -1,7 +1,25 @@
-//! How a change merges into one key.
+//! The versions of one key ([`KeyVersions`]), and how a change merges into them ([`Merge`]).
 //!
-//! What the store has without a version, every author has seen. A key shows one kind, that of its newest value. While
-//! it has values of several kinds, all of them have versions and hold their content.
+//! # Terms
+//!
+//! - The **kind** of a value is its type, as far as merging tells types apart. Concurrent writes can give a
+//!   key values of several kinds, but it **shows** only one: that of its newest value. While a key has
+//!   several kinds, all its values have versions and hold their content.
+//! - To **rebuild** a key is to **take out** all its elements from the store, and to **put back** those of
+//!   the kind that is shown. That takes time for each element, so `kinds`, `survivors` and `deferred` avoid
+//!   it where they can.
+//! - The **times** of a key are its concurrent expiry times. They merge like the values of an element, and
+//!   the latest is shown.
+//!
+//! Every author has seen what the store has without a version. So an effect may replace or remove that
+//! without a further look.
+//!
+//! # The normal course of a merge
+//!
+//! 1. The histories of hash fields and the generations of the key learn of the change, if there are any.
+//! 2. The key's time is held, in case the key is missing for a moment.
+//! 3. The change removes what its author had seen, and adds its own value, step, edit or time.
+//! 4. The store gets the element's new content, and the latest of the times.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,33 +43,41 @@ use crate::effect::{Change, Kind, Merging, Step};
 use crate::store::{Content, Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
-/// Unpacking more elements for each write would take too long.
+/// The most elements in a packed row. Each write unpacks the row, which would take too long with more.
 const PLAIN_ELEMENTS_MAX: usize = 8;
-/// Added to the kind of a stored element that has edits.
+/// A flag in the stored kind of an element: its edits follow.
 const HAS_EDITS: u8 = 64;
-/// Added to the stored number of times if their origins and the histories follow.
+/// A flag in the stored number of times: their origins, the history and the fields follow.
 const HAS_ORIGINS: u64 = 1 << 13;
-/// Added to that number if the generations follow.
+/// A flag in the stored number of times: the generations follow.
 const HAS_GENERATIONS: u64 = 1 << 14;
-/// Taking an element out of the store and putting it back, in [`super::Versions::ordering_steps`].
+/// The cost of taking an element out of the store and putting it back, in the units of
+/// [`super::Versions::ordering_steps`].
 pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
 
+/// All that is unstable about one key, in the general form.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
+    /// The elements that have versions, sorted by kind first.
     pub elements: BTreeMap<(Kind, Name), Element>,
-    /// Concurrent expiry times. They outlast the key, since an element may be on its way.
+    /// The concurrent expiry times. They outlast the key, since a concurrent element may be on its way.
     pub times: Vec<Time>,
+    /// The times are dropped when this period is stable.
     times_period: u64,
-    /// About what the contents of its values take, and what its edits take.
+    /// An estimate of the bytes of the contents that the values hold.
     pub held_bytes: usize,
+    /// An estimate of the bytes that the edits take.
     pub edit_bytes: usize,
-    /// Only while there are several kinds, or while edits of a kind that is gone arrive, and not always then.
+    /// A cache that spares rebuilds while the key has several kinds, or while edits of a kind that is gone
+    /// arrive. It may be missing even then.
     pub summary: Option<Box<KindSummary>>,
+    /// A cache of what the last delete has left.
     pub survivors: Option<Box<Survivors>>,
-    /// While it has a tentative expiry.
+    /// The checkpoint and the log of the key, while it has a tentative expiry.
     pub history: Option<Arc<History>>,
+    /// The times and histories of hash fields that hold numbers.
     pub fields: Fields,
-    /// While its values may belong to different generations.
+    /// Which writes belong together, while the key's values may belong to different generations.
     pub generations: Option<Box<Generations>>,
 }
 
@@ -61,6 +87,7 @@ impl KeyVersions {
         KeyVersions { history: Some(Arc::new(history)), ..KeyVersions::default() }
     }
 
+    /// Whether the key needs no row any more.
     pub fn is_empty(&self) -> bool {
         self.elements.is_empty()
             && self.times.is_empty()
@@ -68,7 +95,7 @@ impl KeyVersions {
             && self.generations.is_none()
     }
 
-    /// Whether its effects have to be logged.
+    /// Whether the key's effects have to be logged, for its own history or for those of its fields.
     #[inline]
     pub fn follows_expiries(&self) -> bool {
         self.history.is_some() || !self.fields.is_empty()
@@ -84,7 +111,8 @@ impl KeyVersions {
             + self.unbounded_bytes()
     }
 
-    /// What grows with the number of writes.
+    /// The part of the memory that grows with the number of writes, and that the size of the dataset does not
+    /// bound.
     #[inline]
     pub fn unbounded_bytes(&self) -> usize {
         self.edit_bytes + self.fields.bytes + self.history.as_ref().map_or(0, |history| history.bytes)
@@ -95,11 +123,13 @@ impl KeyVersions {
         kinds.next().zip(kinds.next_back()).is_some_and(|(first, last)| first != last)
     }
 
+    /// Whether any element with versions is of another kind than this one.
     pub fn has_other_kind(&self, kind: Kind) -> bool {
         self.has_several_kinds() || self.elements.keys().next().is_some_and(|first| first.0 != kind)
     }
 
-    /// Whether it is small, and the store has the content of each of its values.
+    /// Whether the key is small and free of conflicts, and the store has the content of each of its values.
+    /// Such a key can be packed.
     pub fn is_plain(&self) -> bool {
         let is_stored = |element: &Element| matches!(element.values[..], [Value { content: None, .. }]);
         self.elements.len() <= PLAIN_ELEMENTS_MAX
@@ -107,7 +137,7 @@ impl KeyVersions {
             && self.has_single_values()
     }
 
-    /// Whether it has neither concurrent values, nor edits, nor a history, nor generations.
+    /// Whether the key has neither concurrent values, nor edits, nor a history, nor generations.
     pub fn has_single_values(&self) -> bool {
         let is_single = |element: &Element| element.values.len() == 1 && element.edits.is_none();
         !self.follows_expiries()
@@ -116,23 +146,28 @@ impl KeyVersions {
             && self.elements.values().all(is_single)
     }
 
+    /// The batches that have begun the key without giving it a time since.
     pub fn beginnings(&self) -> impl Iterator<Item = Version> {
         self.times.iter().filter(|time| time.at == BEGUN).map(|time| time.by)
     }
 
-    /// The times of which the key shows the latest.
+    /// The times of which the key shows the latest. A union is none of them.
     pub fn shown_times(&self) -> impl Iterator<Item = &Time> {
         self.times.iter().filter(|time| !time.is_union)
     }
 
+    /// The survivors, while a change of the shown kind is deferred for them.
     pub fn deferred(&self) -> Option<&Survivors> {
         self.survivors.as_deref().filter(|survivors| survivors.are_deferred)
     }
 
+    /// Keeps the cache of survivors valid for a change that is not deferred.
     fn update_survivors(&mut self, change: Change<'_>) {
         let Some(survivors) = &mut self.survivors else { return };
         let Some((kind, name)) = change.element() else { return };
         survivors.paused_in = None;
+        // The cache describes only one kind. And with more names than the key has elements, it would make the
+        // next delete slower instead of faster.
         if kind != survivors.kind || survivors.put_since.len() > self.elements.len() {
             self.survivors = None;
         } else if matches!(change, Change::Put { .. }) {
@@ -140,6 +175,7 @@ impl KeyVersions {
         }
     }
 
+    /// Updates the estimates of bytes for one change. [`KeyVersions::count_bytes`] corrects them in a sweep.
     fn count_held(&mut self, change: Change<'_>) {
         match change {
             Change::Put { kind: Kind::Whole, bytes, .. } => {
@@ -151,20 +187,20 @@ impl KeyVersions {
         }
     }
 
-    /// Counts what its contents and edits take.
+    /// Counts anew what the held contents and the edits take.
     pub fn count_bytes(&mut self) {
         let contents = self.elements.values().flat_map(|it| &it.values).filter_map(|it| it.content.as_ref());
         self.held_bytes = contents.map(|content| content.bytes.len()).sum();
         self.edit_bytes = self.elements.values().flat_map(|it| &it.edits).map(|it| it.memory_bytes()).sum();
     }
 
-    /// The first period whose end drops something.
+    /// The oldest period of any element or of the times. A sweep of earlier periods drops nothing here.
     pub fn oldest_period(&self) -> u64 {
         let of_times = (!self.times.is_empty()).then_some(self.times_period);
         self.elements.values().map(|element| element.period).chain(of_times).min().unwrap_or(0)
     }
 
-    /// Tells the generations of a change of this site, which has `seen` all of them.
+    /// Tells the generations about a change of this site, which has `seen` all of them.
     pub fn note_in_generations(&mut self, change: Change<'_>, version: Version, seen: &VersionVector) {
         let Some(generations) = &mut self.generations else { return };
         match Event::of(change) {
@@ -174,7 +210,8 @@ impl KeyVersions {
         }
     }
 
-    /// A change of this site, which has seen everything here. The store shows it already.
+    /// Records a change of this site, which the store shows already. The site has seen every value and time
+    /// here, so the change replaces them all.
     pub fn note(&mut self, change: Change<'_>, version: Version, period: u64) {
         self.summary = None;
         self.count_held(change);
@@ -190,8 +227,9 @@ impl KeyVersions {
             }
             Change::Put { kind, element: name, bytes, merging, .. } => {
                 let mut element = Element::of(version, merging, period);
-                // Once this site has edited it, the store has the first content no more.
+                // Edits will change the value in the store, so its first content has to be copied now.
                 element.hold(|| if kind == Kind::Whole { Some(Content::of(bytes)) } else { None });
+                // If this creation replaces an emptied value, members of that value may still arrive.
                 if merging == Merging::First
                     && let Some(old) = self.elements.get_mut(&(kind, name.into()))
                 {
@@ -228,6 +266,7 @@ impl KeyVersions {
                 unreachable!("a primary merges its resolutions like the effects of others")
             }
             Change::Delete { .. } | Change::Expired(_) | Change::Flush => {
+                // Histories outlast a delete: if their expiry is cancelled, the replay needs them.
                 *self = KeyVersions {
                     history: self.history.take(),
                     fields: std::mem::take(&mut self.fields),
@@ -237,15 +276,19 @@ impl KeyVersions {
         }
     }
 
-    /// Drops the versions of the periods up to `period`, unless it has a history or generations. What is not
-    /// shown goes with them.
+    /// Drops the versions of the periods up to `period`. Values that are not shown go with them.
     pub fn drop_until(&mut self, period: u64) {
+        // A replay may bring back concurrent values, and another site may yet expire only one generation.
+        // Both need the versions to tell the values apart.
         if self.history.is_some() || self.generations.is_some() {
             return;
         }
+        // The versions of several kinds go together, because the newest of all decides what is shown.
         if !self.has_several_kinds() || self.elements.values().all(|element| element.period <= period) {
             self.elements.retain(|_, element| element.drop_until(period));
             self.summary = None;
+            // The cache may describe versions that are gone. After a pause it stays as long as the survivors
+            // do, so that the next record need not visit them again.
             self.survivors.take_if(|it| it.paused_in.is_none_or(|paused| paused <= period));
         }
         if self.times_period <= period {
@@ -253,6 +296,8 @@ impl KeyVersions {
         }
     }
 
+    /// Encodes the versions. What later protocols have added follows a flag, so a key without it keeps the
+    /// form that earlier releases read.
     pub fn write(&self, out: &mut Vec<u8>) {
         out.list(&self.elements, |out, ((kind, name), element)| {
             out.push(*kind as u8 + element.edits.as_ref().map_or(0, |_| HAS_EDITS));
@@ -279,7 +324,8 @@ impl KeyVersions {
         }
     }
 
-    /// `depth` counts the checkpoints around it.
+    /// Decodes what [`KeyVersions::write`] has written. `depth` is the number of checkpoints around these
+    /// versions.
     pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<KeyVersions> {
         let element = |from: &mut Reader<'_>| {
             let kind = *from.0.split_off_first()?;
@@ -310,20 +356,24 @@ impl KeyVersions {
     }
 }
 
-/// A key while a change of a batch merges into it.
+/// A key, with its versions and its store, while a change of a batch merges into it.
 pub(super) struct Merge<'a, S> {
     pub key: Key<'a>,
     pub versions: &'a mut KeyVersions,
     pub store: &'a mut S,
     pub author: Author<'a>,
+    /// The current period, which the versions that this merge touches get.
     pub period: u64,
+    /// See [`super::Versions::conflicts`].
     pub conflicts: &'a mut u64,
+    /// Receives the work that waits for the end of the record.
     pub unordered: &'a mut Unordered,
-    /// `None` unless generations are noted.
+    /// Receives the contests that the merge opens. `None` unless generations are noted.
     pub contests: Option<&'a mut Contests>,
 }
 
 impl<S: Store> Merge<'_, S> {
+    /// Merges a change into the versions and the store.
     pub fn apply(&mut self, change: Change<'_>) {
         self.apply_as(change, Event::of(change));
     }
@@ -333,6 +383,8 @@ impl<S: Store> Merge<'_, S> {
         if change.is_about_field_expiry() || !self.versions.fields.is_empty() {
             self.log_in_fields(change);
         }
+        // A change that takes only some generations or values merges like a plain one whose author had seen
+        // only those.
         let Some((plain, context)) = change.narrowed() else { return self.apply_plain(change, event) };
         let mut narrowed = Merge {
             key: self.key,
@@ -347,6 +399,7 @@ impl<S: Store> Merge<'_, S> {
         narrowed.apply_plain(plain, event);
     }
 
+    /// Merges a change that removes all that its author had seen, and opens the contests that it causes.
     fn apply_plain(&mut self, change: Change<'_>, event: Option<Event>) {
         if let Some(event) = event {
             self.track(event);
@@ -357,7 +410,8 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// Tells the generations of the key about a change that is about to merge.
+    /// Tells the generations of the key about a change that is about to merge, and opens a contest if they
+    /// ask for one.
     pub fn track(&mut self, event: Event) {
         let Some(contests) = &mut self.contests else { return };
         let shown_time = || self.store.head(self.key).map(|(_, time)| time);
@@ -366,7 +420,8 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// Opens a contest for a field that has got a value or a time, if its author had not seen another value of it.
+    /// Opens a contest for a field that has got a value or a time, if the author had not seen another value
+    /// of that field.
     fn track_field(&mut self, field: &[u8]) {
         let Some(contests) = &mut self.contests else { return };
         let Some(element) = self.versions.elements.get_mut(&(Kind::Hash, field.into())) else { return };
@@ -380,6 +435,7 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
+    /// Merges a change into the values and times of the key, without regard to histories and generations.
     fn apply_to_key(&mut self, change: Change<'_>) {
         self.versions.count_held(change);
         if self.defer(change) {
@@ -413,9 +469,11 @@ impl<S: Store> Merge<'_, S> {
             }
             Change::DropExpiry => self.remove_seen_times(),
             Change::Unite { .. } => {
+                // A union replaces no time. It lies beside them, and only cancels expiries.
                 self.versions.times.extend(Time::of(change, self.author.version));
                 self.versions.times_period = self.period;
             }
+            // These changes alter no value and no time of the key. The first three matter to its histories.
             Change::ProlongField { .. }
             | Change::IfMissing { .. }
             | Change::ExpiryCancelled { .. }
@@ -431,11 +489,12 @@ impl<S: Store> Merge<'_, S> {
         self.show_time();
     }
 
-    /// Gives the edits that have come late their places, unites HyperLogLogs, and replays fields. Returns how many steps
-    /// that took.
+    /// Does the work that has waited for the end of the record: settles a deferred kind, replays fields,
+    /// unites HyperLogLogs, and gives late edits their places. Returns how many steps that took.
     pub fn put_in_order(&mut self) -> usize {
         let key = self.key;
         let mut steps = 0;
+        // No entry of this key sorts before the string without a name.
         let first = (key.db, Name::from(key.name), (Kind::String, Name::from(&b""[..])));
         let is_of_key = |(db, name, _): &&(usize, Name, _)| Key { db: *db, name } == key;
         let mut places = Vec::new();
@@ -461,8 +520,9 @@ impl<S: Store> Merge<'_, S> {
         steps
     }
 
-    /// Removes what the author had seen.
+    /// Removes the values that the author had seen. `shown` is the kind that the store has.
     fn delete(&mut self, shown: Option<Kind>) {
+        // If the author has seen no survivor of the last delete, only the elements put since then can go.
         let cached = self.versions.survivors.take();
         if let Some(mut survivors) =
             cached.filter(|it| Some(it.kind) == shown && it.are_unknown_to(self.author.knew))
@@ -481,6 +541,7 @@ impl<S: Store> Merge<'_, S> {
         }
         self.take_out(None);
         self.put_back();
+        // What is left of a collection is cached for the next delete.
         if let Some(&(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List), _)) =
             self.versions.elements.keys().next()
             && shown.is_some()
@@ -494,7 +555,9 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// Takes the whole key out of the store and puts it back only if another kind may have to be shown.
+    /// Merges a change of one element into a key that has values of another kind. The change also removes
+    /// what its author had seen of those. The key is rebuilt unless the summary shows that the author had
+    /// seen none of them, and that the shown kind stays.
     fn change_among_kinds(&mut self, kind: Kind, name: &[u8], change: Change<'_>) {
         let is_edit = matches!(change, Change::Edit { .. });
         let may_use_summary = is_edit || self.versions.has_several_kinds();
@@ -503,11 +566,13 @@ impl<S: Store> Merge<'_, S> {
             summary.filter(|it| may_use_summary && !it.may_know_other_kinds(kind, self.author.knew));
         if summary.is_none() {
             self.take_out(Some(kind));
+            // No other kind is left, so the step merges in the store as for any key of one kind.
             if matches!(change, Change::Step { .. }) && !self.versions.has_other_kind(kind) {
                 self.put_back();
                 return self.change_element(kind, name, change, true);
             }
         }
+        // An edit neither adds nor removes a value, so it cannot change the kind that is shown.
         if is_edit && let Some(summary) = summary {
             self.change_element(kind, name, change, kind == summary.newest.1);
             self.versions.summary = Some(summary);
@@ -520,17 +585,20 @@ impl<S: Store> Merge<'_, S> {
             }
             self.take_out(Some(kind));
         }
-        // More edits of values that are gone may follow, such as the times of a thousand fields after the hash has become a
-        // set. Each would rebuild the key, unless a summary shows that its author had seen nothing of the set.
+        // More edits of values that are gone may follow, such as the times of a thousand fields after the
+        // hash has become a set. Each would rebuild the key, unless a summary shows that its author had seen
+        // nothing of the set.
         self.put_back_summarizing(is_edit);
     }
 
-    /// Shows the change of one element. False, and nothing is done, unless the kind that is shown stays the same.
+    /// Shows the change of one element of a key with several kinds, and updates the summary. Returns false,
+    /// and does nothing, if the key may have to show another kind now, or has only one left.
     fn show_element(&mut self, mut summary: Box<KindSummary>, kind: Kind, name: &[u8]) -> bool {
         let newest = summary.newest.0;
         let shown = summary.newest.1;
         let element = self.versions.elements.get(&(kind, name.into()));
         let main = element.and_then(Element::main).map(|value| value.version);
+        // The shown kind can change in two ways: it loses the newest value, or another kind gets a newer one.
         let stays = if kind == shown {
             *summary.newest.2 != *name || main >= Some(newest)
         } else {
@@ -549,14 +617,22 @@ impl<S: Store> Merge<'_, S> {
                 summary.newest = (main, kind, name.into());
             }
         }
-        // The versions of several kinds go together, when the last change of any is stable.
+        // The versions of several kinds go together, when the last change of any is stable. So renewing the
+        // period of one element keeps them all.
         let witness = self.versions.elements.get_mut(&(shown, summary.newest.2.clone()));
         witness.expect("the newest value is there").period = self.period;
         self.versions.summary = Some(summary);
         true
     }
 
-    /// Keeps a stable time until [`Merge::show_time`], in case the key goes. Returns its kind and time.
+    /// Copies a stable time from the store into the versions, until [`Merge::show_time`] finds the key in the
+    /// store. Returns the kind and the time that the store shows.
+    ///
+    /// The store forgets the time with the last element of the key, which may be missing only at this site:
+    ///
+    /// 1. A set `{a, b}` has a stable time. Concurrently, fra removes `a`, nyc removes `b`, and sgp adds `c`.
+    /// 2. fra merges nyc's removal first, so its key goes. Then `c` arrives.
+    /// 3. Without the copy, `{c}` would never expire at fra, while it keeps its time at sgp.
     pub fn hold_time(&mut self) -> Option<(Kind, Option<u64>)> {
         let head = self.store.head(self.key);
         if let Some((_, time @ Some(_))) = head
@@ -567,14 +643,21 @@ impl<S: Store> Merge<'_, S> {
         head
     }
 
+    /// Removes the times that the author had seen, as a put removes values.
     pub fn remove_seen_times(&mut self) {
         self.versions.times.retain(|time| !self.author.knew.has(time.by));
         self.versions.times_period = self.period;
     }
 
-    /// Of concurrent times the latest counts, unless it had passed when another site began the key.
+    /// Gives the key in the store the latest of its concurrent times. That time does not count if it had
+    /// passed when another site began the key:
+    ///
+    /// 1. During a partition, fra creates a key with a short time, which passes.
+    /// 2. nyc then creates a key of that name with HSET, which gives no time.
+    /// 3. The sites merge. If fra's time counted, nyc's key would expire at once.
     pub fn show_time(&mut self) {
         let Some((_, shown)) = self.store.head(self.key) else {
+            // The key is missing. Its times wait for an element that is concurrent with this change.
             self.versions.times_period = self.period;
             return;
         };
@@ -584,17 +667,29 @@ impl<S: Store> Merge<'_, S> {
         if latest != shown {
             self.store.set_expiry(self.key, latest);
         }
+        // The store has the key, so the copy that `hold_time` has made is needed no more.
         self.versions.times.retain(|time| time.by != Version::STABLE);
     }
 
-    /// Removes what the author had seen, unless it is of the kind `spared`, and takes the rest out of the store.
+    /// Removes the values that the author had seen, unless they are of the kind `spared`, and deletes the key
+    /// from the store. The remaining values hold their content, for [`Merge::put_back`].
     pub fn take_out(&mut self, spared: Option<Kind>) {
         self.take_out_sparing(|kind| Some(kind) == spared);
     }
 
+    /// Does what [`Merge::take_out`] does, for any number of spared kinds.
     pub fn take_out_sparing(&mut self, is_spared: impl Fn(Kind) -> bool) {
         self.versions.summary = None;
         self.versions.survivors = None;
+        // The values that remain get the current period, and so keep their versions until this removal is
+        // stable too:
+        //
+        // 1. fra sets `x` to 100, while nyc begins it as a counter.
+        // 2. fra deletes its value before it sees the counter. All sites get both values, but sgp lacks the
+        //    delete.
+        // 3. sgp increments fra's value. The increment has to go with that value at every site.
+        // 4. If nyc had dropped the version of its counter, it would take the counter for the value that sgp
+        //    meant, and add to it.
         self.versions.elements.retain(|(kind, name), element| {
             if !is_spared(*kind) {
                 element.remove_seen(self.author);
@@ -607,12 +702,13 @@ impl<S: Store> Merge<'_, S> {
         self.store.delete(self.key);
     }
 
-    /// Shows the elements of the kind of the newest value.
+    /// Puts the elements of the kind of the newest value into the store, from which the key was taken out.
     pub fn put_back(&mut self) {
         self.put_back_summarizing(false);
     }
 
-    /// With `always`, the key gets a summary even if it has only one kind.
+    /// Puts the key back, and gives it a summary if it has several kinds. With `always`, it gets one in any
+    /// case.
     fn put_back_summarizing(&mut self, always: bool) {
         let elements = &mut self.versions.elements;
         let mains = elements.iter().filter_map(|((kind, name), it)| Some((it.main()?.version, *kind, name)));
@@ -629,7 +725,8 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// `is_shown`: the store has the key, and has to show the result.
+    /// Merges a put, a removal, a step or an edit into one element. With `is_shown`, the store gets the
+    /// result. Otherwise only the versions change, because the key is taken out or shows another kind.
     pub fn change_element(&mut self, kind: Kind, name: &[u8], change: Change<'_>, is_shown: bool) {
         let place = (kind, Name::from(name));
         let mut element = self.versions.elements.remove(&place).unwrap_or_default();
@@ -653,6 +750,8 @@ impl<S: Store> Merge<'_, S> {
         if is_shown && is_outdated {
             match &mut element.values[..] {
                 [] => self.store.remove(self.key, name),
+                // A single value leaves its content to the store, unless edits may have to be applied to it
+                // again.
                 [only] if kind != Kind::Whole && element.edits.is_none() => {
                     only.content.take().inspect(|content| self.store.put(self.key, kind, name, content));
                 }
@@ -671,7 +770,15 @@ impl<S: Store> Merge<'_, S> {
         }
     }
 
-    /// True if the element has to be shown anew. A long string is not put together anew for one bit.
+    /// Merges a step that counts on the value with the version `on`. Returns true if the content has to be
+    /// put together anew from the values. Where it can, the step changes the store directly, so that a long
+    /// string is not copied for one bit.
+    ///
+    /// A step goes with its value:
+    ///
+    /// 1. `n` is 10. fra resets it with `SET n 0`, while nyc runs `INCR n`.
+    /// 2. At nyc, fra's SET removes the 10 together with the increment.
+    /// 3. If fra added the increment to the value that it shows, it would have 1, and nyc 0.
     fn step(
         &mut self,
         element: &mut Element,
@@ -680,7 +787,8 @@ impl<S: Store> Merge<'_, S> {
         is_shown: bool,
     ) -> bool {
         if element.edits.is_some() {
-            // Stable values are one with the edits that the author had seen, and the step comes after those.
+            // The author had dropped the versions of these values, and so made one content of them and the
+            // edits that it had seen. This site does the same, and the step comes after those edits.
             if is_shown && on == Version::STABLE && element.is_known_to(self.author) {
                 element.drop_values();
                 self.versions.survivors = None;
@@ -692,6 +800,8 @@ impl<S: Store> Merge<'_, S> {
                 if on == Version::STABLE { element.fold_seen(self.author, self.store) } else { Some(on) };
             let counts = on.is_some_and(|on| element.take_step(on, step));
             *self.conflicts += u64::from(!counts);
+            // A void step changes nothing. A step that counts may do something else to the shown content than
+            // to its own value, for example if that value is hidden.
             if !counts || element.carrier_of(step) != on && !element.shows_bits_of(on, step) {
                 return counts;
             }
@@ -706,24 +816,28 @@ impl<S: Store> Merge<'_, S> {
         false
     }
 
-    /// A put or a removal.
+    /// Merges a put or a removal into the versions of an element. The caller updates the store.
     fn replace(&mut self, element: &mut Element, name: &[u8], change: Change<'_>) {
+        // The orphans have to be found first, because the edits that have added them go with the old value.
         let creates = matches!(change, Change::Put { merging: Merging::First, .. });
         let orphans = if creates { element.orphans_after_creation(Some(self.author.knew)) } else { None };
         element.remove_seen(self.author);
         element.keep_orphans(orphans);
         element.period = self.period;
         if let Change::Put { bytes, expires, merging, .. } = change {
+            // A concurrent value that remains is about to lose its place in the store.
             element.hold(|| self.store.get(self.key, name));
             let content = Some(Box::new(Content { bytes: bytes.to_vec(), expires }));
             let is_rival = |other: &Value| other.merging == Merging::Newest && other.content != content;
             *self.conflicts += u64::from(element.values.iter().any(is_rival));
+            // Nearly every element has one value, and a plain push would make room for four.
             element.values.reserve_exact(1);
             element.values.push(Value { version: self.author.version, merging, content });
         }
     }
 }
 
+/// The two changes of which a SET consists: it puts a string, and replaces the time.
 fn parts_of_set(bytes: &[u8], expires: Option<u64>) -> [Change<'_>; 2] {
     let put =
         Change::Put { kind: Kind::String, element: b"", bytes, expires: None, merging: Merging::Newest };

@@ -1,14 +1,19 @@
-//! What is known of a key that has values of several kinds, so that an effect need not look at all of them.
+//! A summary of a key that has concurrent values of several kinds, such as a string and the members of a set.
+//!
+//! An effect on such a key removes what its author had seen of the other kinds, and may change which kind is
+//! shown. Finding that out from the elements means rebuilding the key. With the summary, most effects touch
+//! only their own element.
 
 use super::name::Name;
 use crate::effect::Kind;
 use crate::version_vector::{Version, VersionVector, Writer};
 
+/// What a merge needs to know about all elements of a key. It is a cache, and is not stored in snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct KindSummary {
-    /// The element with the newest value, whose kind is shown.
+    /// The version, kind and element name of the newest value. The key shows this kind.
     pub newest: (Version, Kind, Name),
-    /// For each kind and writer, a number that none of its values is below.
+    /// For each kind and writer, a lower bound of the batch numbers of its values. Removals do not raise it.
     oldest: Vec<(Kind, Writer, u64)>,
 }
 
@@ -24,7 +29,8 @@ impl KindSummary {
         }
     }
 
-    /// Whether an author may have seen a value of another kind than this one.
+    /// Whether an author who `knew` these batches may have seen a value of another kind than this one. If
+    /// not, its effect removes nothing of the other kinds.
     pub fn may_know_other_kinds(&self, kind: Kind, knew: &VersionVector) -> bool {
         self.oldest.iter().any(|(other, writer, number)| *other != kind && knew.of(*writer) >= *number)
     }

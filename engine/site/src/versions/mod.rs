@@ -1,11 +1,47 @@
-//! The versions of the values that not every site is known to have, and how effects merge by them (observed-remove).
+//! The versions of the values that are not causally stable yet, and how effects merge by them.
+//!
+//! # Terms
+//!
+//! The crate's own page defines writers, effects, batches and stability. This module adds:
+//!
+//! - The **store** ([`Store`]) is what clients see. It has no versions. Whatever is in the store without a
+//!   version here is stable, so every author has seen it.
+//! - An **element** is the unit of merging: a string, a field, a member, an item of a list, an entry of a
+//!   stream, or a whole document. It is a multi-value register with observed-remove semantics.
+//! - A **value** is one content of an element, and its **version** names the batch that has put it.
+//! - The **author** of an effect is the writer of its batch. The author's **causal context**, called `knew`
+//!   in the code, is the version vector of the batches that it had seen. `seen` is the version vector of the
+//!   batches that are applied at this site.
+//! - A **step** is an increment, or the setting of a bit. It changes a value and gives it no new version.
+//! - A **record** is an entry of the replication stream, and may hold a run of many batches.
+//! - A **period** is the time between two records that report stability. Each version belongs to the period
+//!   in which it arrived here or was last needed, and versions are dropped period by period.
 //!
 //! ```text
 //! put v         drop the values that the author had seen; keep v with the concurrent ones
-//! remove        the same without v
-//! add n to p    if p is here, or has no version any more, add n; otherwise nothing
+//! remove        drop the values that the author had seen
+//! add n to p    if p is here, or has no version any more, add n; otherwise do nothing
 //! shown         the newest value, and all concurrent counters
 //! ```
+//!
+//! # The normal course
+//!
+//! 1. A command of this site changes the store. [`Versions::note`] then gives the new value its version.
+//! 2. A batch of another site arrives. [`Versions::merge`] applies each effect to the versions and to the
+//!    store (`key`, `element`).
+//! 3. At the end of the record, [`Versions::put_in_order`] does the work that many effects can share.
+//! 4. When all batches of a period are stable, [`Versions::sweep`] drops its versions. Values that are not
+//!    shown go with them.
+//!
+//! # The other modules
+//!
+//! | subject | modules |
+//! | --- | --- |
+//! | a key with values of several types, and repeated deletes | `kinds`, `survivors`, `deferred` |
+//! | edits within a value | `edits`, `places`, `items`, `ranks`, `ordered`, `sum`, `patches`, `orphans` |
+//! | tentative expiries of keys | `times`, `tentative`, `expired_key`, `history`, `replay`, `additions` |
+//! | tentative expiries of hash fields | `fields`, `one_field`, `removals` |
+//! | keys of one name with different deadlines | `generations`, `contests` |
 
 mod additions;
 mod by_writer;
@@ -56,67 +92,86 @@ use crate::store::{Key, Saved, Store};
 use crate::table::Table;
 use crate::version_vector::{Version, VersionVector};
 
-/// Versions that a sweep looks at in one step: a few milliseconds of work.
+/// How many bytes of versions a sweep looks at in one step. That is a few milliseconds of work.
 const SWEPT_BYTES: usize = 2 << 20;
-/// A larger value is not freed in a sweep.
+/// The largest expired value that a sweep frees itself. Larger ones go to [`Versions::discarded`], so that
+/// freeing them does not stall clients.
 const FREED_VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// The batch that is being merged, and what its author had seen.
+/// The author of the batch that is being merged.
 #[derive(Clone, Copy)]
 pub(crate) struct Author<'a> {
+    /// The version of the batch.
     pub version: Version,
+    /// The causal context: the batches that the author had seen. It includes the batch itself, so that an
+    /// effect replaces what earlier effects of the same batch have put.
     pub knew: &'a VersionVector,
 }
 
-/// The elements with late edits or deferred changes, by database, key, kind and name. True for a HyperLogLog whose values are not united yet.
+/// The elements with work that waits for the end of the record, by database, key, kind and name: late edits,
+/// deferred changes, or the replay of a field. The flag marks a HyperLogLog whose values are not united yet.
 type Unordered = BTreeMap<(usize, Name, (Kind, Name)), bool>;
 
+/// The versions of a dataset, with one row for each key that has unstable writes.
 #[derive(Clone, Debug)]
 pub struct Versions {
     keys: Table<Row>,
     hasher: FixedState,
+    /// The memory of all rows.
     bytes: usize,
+    /// See [`Versions::edit_bytes`].
     edit_bytes: usize,
+    /// The current period. The first is 1, so that 0 can stand for none.
     period: u64,
     sweep: Sweep,
     unordered: Unordered,
-    /// The keys that need a replay.
+    /// The keys that need a replay at the end of the record.
     stale: BTreeSet<(usize, Name)>,
-    /// Whether every site knows generations. Until then none are noted, since an older release could not read them.
+    /// Whether every site knows generations. Until then none are noted, since an older release could not read
+    /// them.
     pub(crate) has_generations: bool,
     contests: Contests,
+    /// The batch of the last expiry in the small form, which the further expiries of that batch share.
     last_expiring_batch: Option<Arc<ExpiringBatch>>,
     /// Large values that have expired for good. The owner frees them in slices.
     pub discarded: Vec<Saved>,
-    /// How many steps it has taken so far to put late edits in order.
+    /// A running count of the work of [`Versions::put_in_order`]. The more a run of batches has needed, the
+    /// longer the next run is made, so that merging stays linear in the number of writes.
     pub ordering_steps: usize,
-    /// With so many rows, small ones are packed.
+    /// The number of rows from which small rows are packed. Tests lower it.
     #[doc(hidden)]
     pub packs_from: usize,
-    /// How often a write has met another one that hides it or that it hides, since this process has had the dataset.
+    /// How often a write has hidden a concurrent one or was hidden by it, since this process has had the
+    /// dataset.
     pub conflicts: u64,
 }
 
-/// The pass over the table that drops versions.
+/// The progress of the pass that drops versions. A pass goes through the table from the last page to the
+/// first, in steps.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sweep {
+    /// The periods whose versions may go.
     until: Horizon,
-    /// The pages before this one are left.
+    /// The pages before this one are still to be visited. Zero between passes.
     end: usize,
-    /// `until` when the pass began, and the number of pages after its last step. If either grows, another pass follows.
+    /// The value of `until` when the pass began. If the two differ at its end, another pass follows.
     until_at_start: Horizon,
+    /// The number of pages after the last step, by which the next step notices that the table has grown.
     pages_after_step: usize,
 }
 
-/// The last periods whose versions go.
+/// The last periods whose versions may go. The two differ only while batches are forced stable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Horizon {
+    /// The last period whose batches are all stable, or forced stable.
     stable: u64,
-    /// For keys with concurrent values or edits. What this site writes after it has forgotten them would merge
-    /// differently at a site that has a write which this one lacks.
+    /// The last period with which no site will merge a concurrent batch any more. Keys with concurrent
+    /// values, edits or histories wait for this one. What this site writes after it has forgotten their
+    /// versions would merge differently at a site that has taken a write which this one lacks.
     agreed: u64,
 }
 
+/// A key and its versions.
 #[derive(Clone, Debug)]
 struct Row {
     db: usize,
@@ -124,21 +179,17 @@ struct Row {
     form: Form,
 }
 
+/// How a row holds the versions of its key. The first three forms save memory in common cases, and each can
+/// be turned into the general one.
 #[derive(Clone, Debug)]
 enum Form {
     /// A string and its expiry time, from one SET. Most keys need no more, and no allocation.
-    Set {
-        version: Version,
-        expires: Option<u64>,
-        period: u64,
-    },
+    Set { version: Version, expires: Option<u64>, period: u64 },
     /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a tenth of the memory.
-    Packed {
-        bytes: Box<[u8]>,
-        oldest_period: u64,
-    },
+    Packed { bytes: Box<[u8]>, oldest_period: u64 },
     /// A tentative expiry, with no other effect on its key since.
     Expired(Box<ExpiredKey>),
+    /// Any other key. A snapshot shares the versions until they change.
     General(Arc<KeyVersions>),
 }
 
@@ -154,6 +205,7 @@ impl Row {
         Table::<Row>::ROW_BYTES + of_name + self.form.heap_bytes()
     }
 
+    /// Encodes the row. The stored format knows only [`Form::Set`] and the general form.
     fn write(&self, out: &mut Vec<u8>) {
         out.number(self.db as u64);
         out.string(&self.name);
@@ -182,6 +234,7 @@ impl Form {
         }
     }
 
+    /// The row's share of [`Versions::edit_bytes`].
     #[inline]
     fn edit_bytes(&self) -> usize {
         match self {
@@ -192,7 +245,8 @@ impl Form {
         }
     }
 
-    /// Whether the key or one of its fields may have an expiry that is cancelled.
+    /// Whether the key or one of its fields has a tentative expiry, or a field has a time that may cancel
+    /// one.
     #[inline]
     fn follows_expiries(&self) -> bool {
         match self {
@@ -209,13 +263,15 @@ impl Form {
             Form::Expired(expired) => Arc::new(expired.to_versions()),
             Form::Set { version, expires, period } => {
                 let mut versions = KeyVersions::default();
+                // The store has the string, so the versions need no bytes.
                 versions.note(Change::Set { bytes: b"", expires }, version, period);
                 Arc::new(versions)
             }
         }
     }
 
-    /// `packs`: the table is so large that its memory matters more than the time of a write.
+    /// Chooses the form for these versions. `packs` says that the table is so large that its memory matters
+    /// more than the time of a write.
     fn of(versions: Arc<KeyVersions>, packs: bool) -> Form {
         if !packs || !versions.is_plain() {
             return Form::General(versions);
@@ -225,7 +281,8 @@ impl Form {
         Form::Packed { bytes: bytes[..].into(), oldest_period: versions.oldest_period() }
     }
 
-    /// False if no version is left.
+    /// Drops the versions up to the horizon, and returns whether any is left. Large values that have expired
+    /// for good go to `discarded`.
     fn drop_until(&mut self, horizon: Horizon, discarded: &mut Vec<Saved>) -> bool {
         let last_stable = horizon.stable;
         match self {
@@ -248,8 +305,11 @@ impl Form {
                 is_left
             }
             Form::General(versions) => {
+                // See `Horizon::agreed` for why such a key keeps versions that are only forced stable.
                 let awaits_agreement = horizon.agreed < last_stable && !versions.has_single_values();
                 let versions = Arc::make_mut(versions);
+                // Histories and generations go first, because a key keeps all its versions while it has
+                // either.
                 versions.fields.drop_until(horizon.agreed);
                 let expired = History::drop_until(&mut versions.history, horizon.agreed, Scope::Key);
                 versions.generations.take_if(|generations| generations.period <= horizon.agreed);
@@ -263,7 +323,7 @@ impl Form {
         }
     }
 
-    /// Looks at an element. `None` if it has no versions.
+    /// Calls `look` with an element. Returns `None` if the element has no versions.
     fn with_element<R>(&self, kind: Kind, name: &[u8], look: impl FnOnce(&Element) -> R) -> Option<R> {
         let place = (kind, name.into());
         match self {
@@ -280,11 +340,13 @@ impl Form {
     }
 }
 
+/// Decodes the bytes of a [`Form::Packed`].
 fn unpack(bytes: &[u8]) -> KeyVersions {
     KeyVersions::read(&mut Reader(bytes), 0).expect("it was written here")
 }
 
 impl Versions {
+    /// Creates an empty table, whose hash function depends on `seed`.
     pub(crate) fn new(seed: u64) -> Versions {
         Versions {
             keys: Table::default(),
@@ -310,20 +372,23 @@ impl Versions {
         self.keys.len()
     }
 
+    /// An estimate of the memory that all versions take.
     pub fn memory_bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The part of [`Versions::memory_bytes`] that grows with the number of writes, and not with the dataset: edits, and
-    /// the histories of tentative expiries.
+    /// The part of [`Versions::memory_bytes`] that grows with the number of writes, and not with the dataset:
+    /// edits, and the histories of tentative expiries.
     pub fn edit_bytes(&self) -> usize {
         self.edit_bytes
     }
 
+    /// The keys that have versions, in no particular order.
     pub fn keys(&self) -> impl Iterator<Item = Key<'_>> {
         self.keys.iter().map(Row::key)
     }
 
+    /// Whether the key has versions.
     pub fn has(&self, key: Key<'_>) -> bool {
         self.find(key).is_some()
     }
@@ -339,7 +404,8 @@ impl Versions {
         self.keys.prefetch(&hashes[..count]);
     }
 
-    /// The version on which a step of this site counts. `None` if the result has to be sent in its place.
+    /// The version of the value on which a step of this site counts, which is [`Version::STABLE`] for a value
+    /// without one. `None` if the site has to send the result in place of the step.
     pub fn base_of(&self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> Option<Version> {
         match self.find(key) {
             None => Some(Version::STABLE),
@@ -350,12 +416,14 @@ impl Versions {
         }
     }
 
-    /// Whether this site may send an edit of an element in place of its result.
+    /// Whether this site may send an edit of an element in place of its result. Each value with a version has
+    /// to hold its first content for that, because a concurrent write may make it necessary to apply the
+    /// edits again.
     pub fn is_editable(&self, key: Key<'_>, kind: Kind, element: &[u8]) -> bool {
         self.find(key).and_then(|form| form.with_element(kind, element, Element::is_held)).unwrap_or(true)
     }
 
-    /// Looks at an element. `None` if it has no versions.
+    /// Calls `look` with an element. Returns `None` if the element has no versions.
     pub fn with_element<R>(
         &self,
         key: Key<'_>,
@@ -366,13 +434,14 @@ impl Versions {
         self.find(key)?.with_element(kind, name, look)
     }
 
-    /// Looks at all elements of a key that have versions.
+    /// Calls `look` with the kind, the name and the versions of each element of the key that has versions.
     pub fn for_each_element(&self, key: Key<'_>, mut look: impl FnMut(Kind, &[u8], &Element)) {
         let versions = self.current(key).unwrap_or_default();
         versions.elements.iter().for_each(|((kind, name), element)| look(*kind, name, element));
     }
 
-    /// Whether an author has seen any value of an element that the store has.
+    /// Whether an author who `knew` these batches had seen any value of an element. The element has to exist
+    /// in the store.
     pub(crate) fn has_seen_a_value(
         &self,
         key: Key<'_>,
@@ -384,7 +453,8 @@ impl Versions {
         self.find(key).and_then(|form| form.with_element(kind, name, is_seen)).unwrap_or(true)
     }
 
-    /// Whether a batch that `counts` has prolonged the key, and the author of `version`, who `knew` these, had not seen that.
+    /// Whether the key has a time that was still running when the batch `version` expired it, and that the
+    /// author of that batch had not seen. Only the times of the batches that `counts` accepts are considered.
     pub fn is_prolonged(
         &self,
         key: Key<'_>,
@@ -410,7 +480,8 @@ impl Versions {
         Arc::unwrap_or_clone(versions).elements.into_iter().flat_map(values).collect()
     }
 
-    /// An effect of this site, which has `seen` these batches before. The store shows it already.
+    /// Records an effect of this site, which the store shows already. The site has `seen` these batches
+    /// before, and so every value here: its effect replaces them without a merge.
     #[inline]
     pub(crate) fn note(&mut self, effect: &Effect<'_>, version: Version, seen: &VersionVector) {
         let key = effect.key;
@@ -422,7 +493,10 @@ impl Versions {
                 self.note_in_history(key, change, version, seen)
             }
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
+            // A delete needs no tombstone. With causal delivery, no write that it has removed can arrive
+            // again.
             Change::Delete { .. } => drop(self.take(key)),
+            // A step changes no version, and only the general form holds contents that it would change.
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
             change => self.edit(key, |versions| {
                 versions.note_in_generations(change, version, seen);
@@ -431,6 +505,8 @@ impl Versions {
         }
     }
 
+    /// Lets `act` change the versions of a key in their general form, and keeps the row and the counts of
+    /// bytes up to date.
     fn edit<R>(&mut self, key: Key<'_>, act: impl FnOnce(&mut KeyVersions) -> R) -> R {
         let mut versions = self.take(key).map(Form::into_general).unwrap_or_default();
         let result = act(Arc::make_mut(&mut versions));
@@ -438,7 +514,8 @@ impl Versions {
         result
     }
 
-    /// `seen` are the batches here.
+    /// Merges an effect into the versions and the store. `seen` are the batches that are applied here.
+    /// [`Versions::put_in_order`] has to follow before a client sees the store.
     pub(crate) fn merge(
         &mut self,
         effect: &Effect<'_>,
@@ -454,6 +531,7 @@ impl Versions {
         };
         match effect.change {
             Change::Flush => self.flush(key.db, author, store),
+            // The most common effect, a SET that meets no concurrent write, needs no general form.
             Change::Set { bytes, expires } if has_seen_all() => {
                 store.set_string(key, bytes, expires);
                 self.insert(key, Form::Set { version: author.version, expires, period: self.period });
@@ -464,10 +542,11 @@ impl Versions {
             }
             change @ (Change::Expired(_) | Change::GenerationExpired { .. }) => {
                 if !self.has_tentative_expiry(key) {
+                    // A checkpoint does not record the work that is still pending for its key.
                     self.put_key_in_order(key, store);
                     self.begin_history(key, store.save(key), seen);
                 }
-                // Otherwise the replay decides whether the key goes.
+                // If the key needs a replay, that decides whether the expiry is in force.
                 if !self.log(key, change, author) {
                     self.merge_key(key, author, store, |merge| merge.apply(change));
                 }
@@ -479,6 +558,7 @@ impl Versions {
         }
     }
 
+    /// Lets `act` merge into one key, and keeps the row and the counts of bytes up to date.
     fn merge_key<S: Store>(
         &mut self,
         key: Key<'_>,
@@ -500,7 +580,8 @@ impl Versions {
         self.keep(key, versions);
     }
 
-    /// Does what is worth doing only once for many effects: orders late edits, unites HyperLogLogs, replays keys.
+    /// Finishes the merges of a record: orders late edits, unites HyperLogLogs, and replays keys and fields.
+    /// Doing that after each effect would take quadratic time.
     pub fn put_in_order(&mut self, store: &mut impl Store) {
         while let Some((db, name, _)) = self.unordered.keys().next().cloned() {
             self.put_key_in_order(Key { db, name: &name }, store);
@@ -510,8 +591,10 @@ impl Versions {
         }
     }
 
+    /// Does the pending work of one key, except for the replay of the whole key.
     fn put_key_in_order(&mut self, key: Key<'_>, store: &mut impl Store) {
         if !self.unordered.is_empty() {
+            // This work is no effect, so it has no author.
             let nobody = Author { version: Version::STABLE, knew: &VersionVector::default() };
             let mut steps = 0;
             self.merge_key(key, nobody, store, |merge| steps = merge.put_in_order());
@@ -519,10 +602,13 @@ impl Versions {
         }
     }
 
-    /// Only what has a version can be unseen, so the other keys need no look.
+    /// Merges a flush, which deletes what its author had seen in the database. Only a value with a version
+    /// can be unseen. So those values are taken out of the store, the store is flushed as a whole, and the
+    /// unseen ones are put back.
     fn flush(&mut self, db: usize, author: Author<'_>, store: &mut impl Store) {
         let mut names: Vec<Name> =
             self.keys.iter().filter(|row| row.db == db).map(|row| row.name.clone()).collect();
+        // The order in which the keys return must not depend on the seed of the table.
         names.sort_unstable();
         for name in &names {
             self.log(Key { db, name }, Change::DELETE, author);
@@ -542,30 +628,34 @@ impl Versions {
         }
     }
 
-    /// Returns the period that has ended.
+    /// Begins the next period, and returns the one that has ended.
     pub(crate) fn end_period(&mut self) -> u64 {
         self.period += 1;
         self.period - 1
     }
 
-    /// The versions of the periods up to this one go, in steps of [`Versions::sweep`].
+    /// Notes that the periods up to this one are stable. Their versions go in steps of [`Versions::sweep`].
     pub(crate) fn sweep_until(&mut self, period: u64) {
         self.sweep.until.stable = period;
     }
 
-    /// No batch that is concurrent with those periods will be merged, here or with what this site writes.
+    /// Notes that no batch which is concurrent with the stable periods will be merged any more, neither here
+    /// nor with what this site writes.
     pub(crate) fn agree(&mut self) {
         self.sweep.until.agreed = self.sweep.until.stable;
     }
 
+    /// The last agreed period and the last stable one, for a snapshot.
     pub(crate) fn swept_periods(&self) -> [u64; 2] {
         [self.sweep.until.agreed, self.sweep.until.stable]
     }
 
+    /// Whether [`Versions::sweep`] has work to do.
     pub fn is_sweeping(&self) -> bool {
         self.sweep.end > 0 || self.sweep.until_at_start != self.sweep.until
     }
 
+    /// Takes one step of the pass that drops stable versions, and begins a pass if one is due.
     pub fn sweep(&mut self) {
         if !self.is_sweeping() {
             return;
@@ -577,6 +667,7 @@ impl Versions {
             *until_at_start = *until;
             *pages_after_step = pages;
         }
+        // A pass may miss rows when the table grows under it, so another one has to follow.
         if pages > *pages_after_step {
             *until_at_start = Horizon::default();
         }
@@ -591,7 +682,7 @@ impl Versions {
         *pages_after_step = self.keys.pages_len();
     }
 
-    /// Forgets the versions of all other keys.
+    /// Forgets the versions of the keys that `keeps` rejects.
     pub fn retain(&mut self, keeps: impl Fn(Key<'_>) -> bool) {
         self.keys.retain(|row| {
             let is_kept = keeps(row.key());
@@ -605,7 +696,8 @@ impl Versions {
         self.keys.get(hash(&self.hasher, key), |row| row.key() == key).map(|row| &row.form)
     }
 
-    /// The versions of the values and times that the key has now.
+    /// The versions of the values and times that the key has now. A key with a small expiry has none, because
+    /// its versions belong to the old value.
     fn current(&self, key: Key<'_>) -> Option<Arc<KeyVersions>> {
         match self.find(key)? {
             Form::Expired(_) => None,
@@ -613,6 +705,7 @@ impl Versions {
         }
     }
 
+    /// Removes the row of a key from the table and from the counts of bytes.
     fn take(&mut self, key: Key<'_>) -> Option<Form> {
         let row = self.keys.remove(hash(&self.hasher, key), |row| row.key() == key)?;
         self.bytes -= row.memory_bytes();
@@ -620,12 +713,14 @@ impl Versions {
         Some(row.form)
     }
 
+    /// Stores the versions of a key whose row was taken, unless nothing is left of them.
     fn keep(&mut self, key: Key<'_>, versions: Arc<KeyVersions>) {
         if !versions.is_empty() {
             self.insert(key, Form::of(versions, self.keys.len() >= self.packs_from));
         }
     }
 
+    /// Adds the row of a key, or replaces it.
     #[inline]
     fn insert(&mut self, key: Key<'_>, form: Form) {
         let hash = hash(&self.hasher, key);
@@ -641,26 +736,30 @@ impl Versions {
         }
     }
 
+    /// Encodes the versions for a snapshot: a head, and then the rows in pieces.
     pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
         let head =
             piece(|out| [self.period, self.keys.len() as u64].into_iter().for_each(|it| out.number(it)));
         head.chain(self.keys.into_pieces(|out, row| row.write(out)))
     }
 
-    /// Returns the number of rows that follow.
+    /// Reads the head that [`Versions::into_pieces`] has written, and returns the number of rows that follow.
     pub(crate) fn read_head(&mut self, from: &mut Reader<'_>) -> Option<u64> {
+        // The bound keeps a damaged file from making the count of periods overflow.
         let period = from.number().filter(|period| *period < 1 << 62)?;
         let rows = from.number()?;
         self.period = period;
         Some(rows)
     }
 
+    /// Reads one row of a snapshot, and adds it to the table.
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let key = Key { db: from.index()?, name: from.string()? };
         let is_general = from.flag()?;
         let form = if is_general {
             let mut versions = KeyVersions::read(from, 0)?;
             versions.count_bytes();
+            // Without this, a restart would turn each small expiry into a history of several times its size.
             match ExpiredKey::of_versions(&versions) {
                 Some(expired) => Form::Expired(expired),
                 None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),

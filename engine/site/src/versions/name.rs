@@ -1,12 +1,15 @@
-//! The name of a key or an element in the table of versions. A short one needs no allocation.
+//! The name of a key or an element in the table of versions. A short name needs no allocation.
 
 use std::cmp::Ordering;
 use std::ops::Deref;
 
+/// The longest name that is stored inline. With its length and the tag of the enum, it takes 32 bytes.
 const INLINE_BYTES_MAX: usize = 30;
 
+/// A byte string that is ordered like a slice. Equal strings always have the same variant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Name {
+    /// The length of the name, and its bytes padded with zeros.
     Short(u8, [u8; INLINE_BYTES_MAX]),
     Long(Box<[u8]>),
 }

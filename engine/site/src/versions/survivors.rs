@@ -1,5 +1,15 @@
-//! The elements that have outlasted a delete of their key. The next delete of an author who has still seen none of them
-//! looks only at those that were put since.
+//! The elements of a collection that have outlasted a delete of their key, because its author had not seen
+//! them.
+//!
+//! A delete looks at every element with a version. Without this cache, repeated deletes would take quadratic
+//! time:
+//!
+//! 1. During a partition, fra adds many members to a set, and nyc keeps adding one member and deleting the
+//!    key.
+//! 2. The sites merge. Each delete of nyc would visit all members of fra, and remove none of them.
+//!
+//! As long as the author of a delete has seen none of the survivors, the delete looks only at the elements
+//! that were put since the last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +18,20 @@ use super::name::Name;
 use crate::effect::Kind;
 use crate::version_vector::{VersionVector, Writer};
 
+/// What the next delete needs to know about the survivors of the last one. It is not stored in snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct Survivors {
+    /// The kind of all survivors.
     pub kind: Kind,
-    /// For each writer, a number that none of their values is below.
+    /// For each writer, a lower bound of the batch numbers of its surviving values.
     oldest: BTreeMap<Writer, u64>,
+    /// The elements that were put since the last delete, and that `oldest` does not cover.
     pub put_since: BTreeSet<Name>,
-    /// They are shown until the end of the record, also beside a newer value of another kind.
+    /// Whether the survivors stay shown until the end of the record, even beside a newer value of another
+    /// kind. See [`super::deferred`].
     pub are_deferred: bool,
-    /// The period of the record that has deferred them last, as long as none of them has changed since.
+    /// The period of the last record in which the survivors were deferred. `None` once one of them has
+    /// changed.
     pub paused_in: Option<u64>,
 }
 
@@ -31,6 +46,7 @@ impl Survivors {
         }
     }
 
+    /// Counts the values of an element among the survivors.
     pub fn add(&mut self, element: &Element) {
         for version in element.values.iter().map(|value| value.version) {
             let oldest = self.oldest.entry(version.writer).or_insert(version.number);
@@ -38,6 +54,7 @@ impl Survivors {
         }
     }
 
+    /// Whether an author who `knew` these batches is sure to have seen none of the survivors.
     pub fn are_unknown_to(&self, knew: &VersionVector) -> bool {
         self.oldest.iter().all(|(writer, number)| knew.of(*writer) < *number)
     }
