@@ -1,57 +1,79 @@
-//! The edited items of a sequence, in a B-tree. An index counts the items that its author had, so each node caches its counts
-//! for the last few authors. A walk passes such a node in one step.
+//! The edited items of a sequence, and how an author's index is translated into a position here (RGA).
+//!
+//! An index counts the items that its author had, from the end of the sequence. Concurrent inserts and
+//! removals make that differ from the items here:
+//!
+//! 1. An array is `[1, 2, 3]`. fra appends 4, while nyc sets the last item, which is 3 there.
+//! 2. If fra took the index as it is, it would set 4, and the sites would differ.
+//!
+//! # Terms
+//!
+//! - An item is **untouched** if it has no unstable edit. Every author has it, so such items are only
+//!   counted.
+//! - A **gap** is a position between two items.
+//! - A **walk** goes from the end to the front, until it has passed as many of the author's items as the
+//!   index says.
+//!
+//! Walking past each edited item would make merging quadratic. So the items lie in a B-tree, and each node
+//! caches its counts for the last few authors. A walk passes such a node in one step.
 
 use std::ops::Range;
 
 use super::places::{Place, Rank};
 use crate::version_vector::{VersionVector, Writer};
 
+/// A node is split when it has so many items or children.
 const CHILDREN_MAX: usize = 16;
-/// One for each site.
+/// How many summaries a node caches. Each site that edits the sequence needs about one.
 const SUMMARIES_MAX: usize = 8;
 
+/// An item with unstable edits, which may be a tombstone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Item {
     pub place: Place,
-    /// How many items without edits follow it, up to the next one with edits or the end.
+    /// How many untouched items follow this one, up to the next edited item or the end.
     pub untouched: usize,
 }
 
 /// Where a walk from the end of a sequence has stopped.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Gap {
-    /// The items from this one on are behind it.
+    /// The edited items from this index on are behind the gap.
     pub index: usize,
-    /// So many untouched ones after the item before `index` are behind it, too.
+    /// How many of the untouched items that follow the item before `index` are behind the gap, too.
     pub untouched: usize,
-    /// How many items behind it are shown.
+    /// How many items behind the gap are shown here. This is the index that the store needs.
     pub shown: usize,
 }
 
+/// A node of the B-tree. The root stands for all edited items of the sequence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Items {
+    /// The number of edited items in this node and below it.
     len: usize,
     /// A leaf has only items, any other node only children.
     items: Vec<Item>,
     children: Vec<Items>,
-    /// The one that was used last is the last.
+    /// The cached counts, with the most recently used one last. Any change below the node clears them.
     summaries: Vec<Summary>,
 }
 
-/// Of some items, with the untouched ones that follow them.
+/// The counts for a run of edited items, including the untouched ones that follow them.
 #[derive(Clone, Copy, Debug)]
 struct Counts {
-    /// How many an author had.
+    /// How many of the items an author had.
     had: usize,
+    /// How many of the items are shown here.
     shown: usize,
-    /// The earliest insert, if all are new.
+    /// The lowest rank among their inserts. `None` unless all items are new, and none is untouched.
     earliest: Option<Rank>,
 }
 
+/// The counts of a node, for all authors who had seen the same inserts and removals in it.
 #[derive(Clone, Debug)]
 struct Summary {
     counts: Counts,
-    /// It holds for authors whose last batch of each of these writers is in the range.
+    /// The counts hold for an author whose last batch of each of these writers is in the range.
     bounds: Vec<(Writer, Range<u64>)>,
 }
 
@@ -67,12 +89,14 @@ impl Item {
 
 impl Counts {
     fn plus(self, other: Counts) -> Counts {
+        // `None` is less than any rank, so one item that is not new makes the result `None`.
         let earliest = self.earliest.min(other.earliest);
         Counts { had: self.had + other.had, shown: self.shown + other.shown, earliest }
     }
 }
 
 impl Summary {
+    /// Restricts the summary to authors whose last batch of `writer` is in the range `to`.
     fn narrow(&mut self, writer: Writer, to: Range<u64>) {
         match self.bounds.iter_mut().find(|(other, _)| *other == writer) {
             Some((_, range)) => *range = range.start.max(to.start)..range.end.min(to.end),
@@ -82,7 +106,8 @@ impl Summary {
 }
 
 impl Gap {
-    /// During a walk, `untouched` is the number of the author's items that are yet to be passed.
+    /// Moves the gap past `len` edited items with these counts. During a walk, `untouched` is the number of
+    /// the author's items that are yet to be passed.
     fn pass(&mut self, len: usize, counts: Counts) {
         self.index -= len;
         self.untouched = self.untouched.saturating_sub(counts.had);
@@ -90,6 +115,7 @@ impl Gap {
     }
 }
 
+/// Whether the walk is for an insert, and an item was inserted with a greater rank than that.
 fn is_later(born: Option<Rank>, insert: Option<Rank>) -> bool {
     insert.is_some() && born > insert
 }
@@ -116,17 +142,24 @@ impl Items {
         self.len == 0
     }
 
-    /// Walks from the end past so many of the items that an author had. An `insert` also passes the later ones at its place.
+    /// Finds the gap that had `behind` items after it for an author who `knew` these batches.
+    ///
+    /// An `insert` also passes the items of greater rank at that gap. So concurrent inserts end in the order
+    /// of their ranks at every site, in whichever order they arrive.
     pub fn gap(&mut self, behind: usize, knew: &VersionVector, insert: Option<Rank>) -> Gap {
         let mut gap = Gap { index: self.len, untouched: behind, shown: 0 };
         self.walk(&mut gap, knew, insert);
+        // What the walk has left to pass are untouched items, which are all shown.
         Gap { shown: gap.shown + gap.untouched, ..gap }
     }
 
-    /// True if the walk has passed all items.
+    /// Moves the gap through this node. Returns true if it has passed all items, so that the walk goes on in
+    /// the node before.
     fn walk(&mut self, gap: &mut Gap, knew: &VersionVector, insert: Option<Rank>) -> bool {
         for child in self.children.iter_mut().rev() {
             match child.cached_counts(knew) {
+                // The gap lies before this child: either more items are left to pass than the author had in
+                // it, or it holds only inserts of greater rank.
                 Some(all)
                     if gap.untouched > all.had || gap.untouched == 0 && is_later(all.earliest, insert) =>
                 {
@@ -147,6 +180,7 @@ impl Items {
         true
     }
 
+    /// The counts of this node for an author who `knew` these batches, if a summary holds for that author.
     fn cached_counts(&mut self, knew: &VersionVector) -> Option<Counts> {
         let holds = |it: &Summary| it.bounds.iter().all(|(writer, range)| range.contains(&knew.of(*writer)));
         let at = self.summaries.iter().rposition(holds)?;
@@ -156,13 +190,15 @@ impl Items {
         self.summaries.last().map(|summary| summary.counts)
     }
 
-    /// After a walk of this author has passed all children.
+    /// Caches the counts of this node for an author whose walk has just passed all of it. That walk has left
+    /// the author's summary as the last one of each child.
     fn summarize(&mut self, knew: &VersionVector) {
         let parts = self.children.iter().map(|child| child.summaries.last().expect("it was passed"));
         let counts = parts.clone().map(|it| it.counts).chain(self.items.iter().map(|it| it.counts(knew)));
         let counts = counts.reduce(Counts::plus).expect("no child is empty");
         let mut summary = Summary { counts, bounds: Vec::new() };
         parts.flat_map(|it| &it.bounds).for_each(|(writer, range)| summary.narrow(*writer, range.clone()));
+        // The counts hold for any author who has seen the same of these inserts and removals.
         let marks = self.items.iter().flat_map(|item| item.place.born.iter().chain(&item.place.removals));
         for by in marks.map(|mark| mark.version) {
             summary.narrow(by.writer, if knew.has(by) { by.number..u64::MAX } else { 0..by.number });
@@ -174,7 +210,8 @@ impl Items {
         self.summaries.push(summary);
     }
 
-    /// The child with the item before a gap, or else the first, and the index of the gap there.
+    /// The position of the child that has the item before a gap, and the index of the gap within that child.
+    /// The first gap is in the first child. `None` for a leaf.
     fn child_at(&self, mut gap: usize) -> Option<(usize, usize)> {
         for (at, child) in self.children.iter().enumerate() {
             if gap <= child.len {
@@ -185,7 +222,8 @@ impl Items {
         None
     }
 
-    /// The item before the gap with this index. The first gap has none.
+    /// The item before the gap with this index. The first gap has none. The caller may change the item, so
+    /// the summaries on the way to it are cleared.
     pub fn before_mut(&mut self, gap: usize) -> Option<&mut Item> {
         self.summaries.clear();
         match self.child_at(gap) {
@@ -194,13 +232,14 @@ impl Items {
         }
     }
 
+    /// Inserts an item at the gap with this index. The tree grows at its root.
     pub fn insert(&mut self, gap: usize, item: Item) {
         if let Some(second) = self.insert_or_split(gap, item) {
             *self = Items::of(Vec::new(), vec![std::mem::take(self), second]);
         }
     }
 
-    /// Returns the second half of a node that has become full.
+    /// Inserts an item below this node. If that fills the node, it is split, and the second half is returned.
     fn insert_or_split(&mut self, gap: usize, item: Item) -> Option<Items> {
         self.summaries.clear();
         self.len += 1;
@@ -226,7 +265,8 @@ impl Items {
         self.items.iter().for_each(visit);
     }
 
-    /// `visit` may change only the content of items.
+    /// Visits the items from the last to the first. `visit` may change only the content of an item, because
+    /// the summaries stay.
     pub fn for_each_from_end<'i>(&'i mut self, visit: &mut impl FnMut(&'i mut Item)) {
         self.children.iter_mut().rev().for_each(|child| child.for_each_from_end(visit));
         self.items.iter_mut().rev().for_each(visit);

@@ -1,15 +1,19 @@
-//! Edits that count in the order of their stamps. One that comes late is first applied like the last one. The list is put
-//! in order once for many of them, since that takes time for each edit after the earliest.
+//! A list of edits that do not commute, and so count in the order of their ranks at every site.
+//!
+//! An edit is **late** if it arrives after one with a greater rank. Giving it its place means redoing all
+//! edits after it, which would take quadratic time after a partition. So a late edit is first applied as if
+//! it were the last, and the list is put in order once for many of them.
 
 use std::ops::Deref;
 
 use super::places::Mark;
 
+/// The unstable increments of a number, or the unstable patches of a string.
 #[derive(Clone, Debug)]
 pub(super) struct Ordered<T> {
-    /// As they were applied.
+    /// The edits in the order in which they were applied.
     edits: Vec<(Mark, T)>,
-    /// The first that came late. Those before it are in order.
+    /// The index of the first edit that came late. Those before it are in order among themselves.
     late: Option<usize>,
 }
 
@@ -39,20 +43,24 @@ impl<T> Ordered<T> {
         self.late.is_none()
     }
 
-    /// The first edit that is not in its place.
+    /// The index from which the edits have to be redone: the place where the earliest late one belongs.
+    /// `None` if all are in order.
     pub fn first_misplaced(&self) -> Option<usize> {
         let (early, late) = self.edits.split_at(self.late?);
         let earliest = late.iter().map(|(mark, _)| mark.rank()).min()?;
         Some(early.partition_point(|(mark, _)| mark.rank() <= earliest))
     }
 
-    /// Sorts the edits from `first` on, which is no later than [`Ordered::first_misplaced`], and returns them.
+    /// Sorts the edits from `first` on, and returns them. `first` must be no later than
+    /// [`Ordered::first_misplaced`].
     pub fn sort_from(&mut self, first: usize) -> &mut [(Mark, T)] {
         self.late = None;
         self.edits[first..].sort_by_key(|(mark, _)| mark.rank());
         &mut self.edits[first..]
     }
 
+    /// Forgets the stable edits at the front. A stable edit behind an unstable one stays, since it has to be
+    /// redone whenever that one is.
     pub fn drop_while(&mut self, is_stable: impl Fn(&Mark) -> bool) {
         let in_order = &self.edits[..self.late.unwrap_or(self.edits.len())];
         let stable = in_order.iter().take_while(|(mark, _)| is_stable(mark)).count();

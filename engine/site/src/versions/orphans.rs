@@ -1,5 +1,14 @@
-//! Removing the last member of a value deletes its key. A site that then creates the key again replaces the old value, and
-//! the members that other sites have added to that meanwhile become orphans. Their sites add them to the new value.
+//! Members that would be lost when an emptied value is replaced.
+//!
+//! Removing the last member of a document, a vector set or an array deletes its key. Creating the key again
+//! then replaces the old value, although no client has deleted it:
+//!
+//! 1. A document is `{"a":1}`. During a partition, nyc adds the member `b`.
+//! 2. fra removes `a`, which deletes the key there, and creates the key again as `{"c":3}`.
+//! 3. The sites merge. fra's value replaces the old one, and nyc's edit goes with that.
+//!
+//! `b` is then an **orphan**. The site that has added an orphan adds it to the new value, with an ordinary
+//! edit. This module only tells which members those are.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +20,11 @@ use crate::effect::Kind;
 use crate::store::Key;
 use crate::version_vector::{Version, VersionVector};
 
-/// By name, each with the batch that has added it.
+/// The orphans of an element by name, each with the batch that has added it.
 pub(super) type Orphans = BTreeMap<Name, Version>;
 
-/// The member that an edit adds to the value itself. A path begins with the type.
+/// The name of the member that an edit adds at the top level of its value. The first segment of a path names
+/// the type.
 pub(super) fn added_member<'a>(edit: &Edit<'a>) -> Option<&'a [u8]> {
     match (&edit.path[..], edit.operation) {
         ([_, Segment::Name(name)], Operation::Put(_) | Operation::Add(..)) => Some(name),
@@ -23,12 +33,17 @@ pub(super) fn added_member<'a>(edit: &Edit<'a>) -> Option<&'a [u8]> {
 }
 
 impl Element {
+    /// The added members that an author who `knew` these batches had not seen.
     fn members_unknown_to(&self, knew: &VersionVector) -> impl Iterator<Item = (&Name, Version)> {
         self.edits.iter().flat_map(|edits| edits.added_members()).filter(|(_, by)| !knew.has(*by))
     }
 
-    /// The orphans once an author has created the key. `None` unless that follows an emptied value: a delete leaves no
-    /// versions. Without `knew`, the author is this site.
+    /// Takes the orphans that the element has once an author has created the key. Without `knew`, the author
+    /// is this site, which has seen all members.
+    ///
+    /// A creation makes orphans only if it follows an emptied value, which shows in that its author had seen
+    /// a value that is still here: a delete would have removed that. Otherwise the earlier orphans are
+    /// returned, if there are any.
     pub(super) fn orphans_after_creation(&mut self, knew: Option<&VersionVector>) -> Option<Orphans> {
         let earlier = self.edits.as_mut().and_then(|edits| edits.orphans.take());
         if self.is_empty() || knew.is_some_and(|knew| !self.is_partly_known(knew)) {
@@ -40,6 +55,8 @@ impl Element {
         Some(orphans)
     }
 
+    /// Gives the orphans to the new value. Even an empty list is kept, because it collects the members that
+    /// arrive later.
     pub(super) fn keep_orphans(&mut self, orphans: Option<Orphans>) {
         if orphans.is_some() {
             self.edits.get_or_insert_default().orphans = orphans;
@@ -58,7 +75,8 @@ impl Versions {
         form.with_element(Kind::Whole, b"", members).unwrap_or_default()
     }
 
-    /// Each orphan with its key, the version of the key's value, and its own.
+    /// All orphans of the dataset, for a site that gets the new values by a full sync. Each comes as its key,
+    /// the version of the key's value, its name, and the batch that has added it.
     pub fn orphans(&self) -> impl Iterator<Item = (Key<'_>, Version, &[u8], Version)> {
         let of_keys = self.keys.iter().filter_map(|row| {
             let Form::General(versions) = &row.form else { return None };

@@ -1,5 +1,8 @@
-//! The patches of a string that are not stable. Every site applies them in the order of their stamps: one that comes
-//! late is applied after the later ones were undone.
+//! The unstable patches of a string, from APPEND, SETRANGE and SETBIT.
+//!
+//! Patches do not commute: if fra and nyc append to one string, each gets the other's bytes after its own. So
+//! every site applies patches in the order of their ranks. Each patch keeps what undoes it, and a late one
+//! gets its place by undoing the later ones and applying them again.
 
 use super::edits::EDIT_BYTES;
 use super::ordered::Ordered;
@@ -11,6 +14,7 @@ use crate::version_vector::VersionVector;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Patches(Ordered<Applied>);
 
+/// An encoded patch, with what undoes it at this site.
 #[derive(Clone, Debug)]
 struct Applied {
     patch: Box<[u8]>,
@@ -25,6 +29,7 @@ impl Applied {
         }
     }
 
+    /// Applies the patch, and records anew what undoes it, which depends on the patches before it.
     fn apply(&mut self, string: &mut Vec<u8>) {
         if let Some(patch) = Patch::read(&mut Reader(&self.patch)) {
             let Undo { len, overwritten } = patch.undo_for(string);
@@ -48,7 +53,8 @@ impl Patches {
         self.0.iter().map(|(_, it)| EDIT_BYTES + it.patch.len() + it.overwritten.len()).sum()
     }
 
-    /// `string` is `None` for a patch of this site, which is applied already.
+    /// Applies a patch as the last one, even if it is late. `string` is `None` for a patch of this site,
+    /// which is applied already. Only then does the author's `undo` count.
     pub fn add(&mut self, mark: Mark, (patch, undo): (Patch<'_>, Undo<'_>), string: Option<&mut Vec<u8>>) {
         let mut bytes = Vec::new();
         patch.write(&mut bytes);
@@ -60,7 +66,7 @@ impl Patches {
         self.0.push(mark, applied);
     }
 
-    /// Returns how many patches were applied again.
+    /// Gives late patches their places in the string, and returns how many patches were applied again.
     pub fn put_in_order(&mut self, string: &mut Vec<u8>) -> usize {
         let Some(first) = self.0.first_misplaced() else { return 0 };
         self.0[first..].iter().rev().for_each(|(_, later)| later.undo(string));
@@ -68,12 +74,15 @@ impl Patches {
         self.0.len() - first
     }
 
-    /// For a string that is not here.
+    /// Puts the list in order without applying anything, for a string that the store does not have.
     pub fn sort(&mut self) {
         self.0.sort_from(self.0.first_misplaced().unwrap_or(self.0.len()));
     }
 
-    /// A change without a stamp. Its author had seen only stable patches, so it comes before all others.
+    /// Makes the `change` of a step, which has no stamp.
+    ///
+    /// A site sends a step only while it has no unstable patches of the string. So those that the author
+    /// `knew` are stable and stay applied, and the step comes before all others.
     pub fn add_first(
         &mut self,
         knew: &VersionVector,
@@ -87,6 +96,7 @@ impl Patches {
         self.0.sort_from(0).iter_mut().for_each(|(_, patch)| patch.apply(string));
     }
 
+    /// Takes the string back to what it was before all these patches.
     pub fn undo(&self, string: &mut Vec<u8>) {
         self.0.iter().rev().for_each(|(_, patch)| patch.undo(string));
     }
@@ -104,6 +114,8 @@ impl Patches {
         });
     }
 
+    /// Decodes the patches. Snapshots are taken between records, so patches that are out of order mean
+    /// damage.
     pub fn read(from: &mut Reader<'_>) -> Option<Patches> {
         let mut patches = Ordered::default();
         for _ in 0..from.number()? {

@@ -1,5 +1,8 @@
-//! Counts the members of an object that were added later than another one. A site's members arrive in order, so each count
-//! goes on from the last one.
+//! Counts the members of an object that were added with a greater rank than a late one, which goes before
+//! them.
+//!
+//! Counting from the end for each late member would take quadratic time after a partition. But a site's
+//! members arrive in the order of their ranks, so each count goes on from where the last one stopped.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};
@@ -8,9 +11,11 @@ use super::places::Rank;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ranks {
+    /// How many members have each rank.
     members: BTreeMap<Rank, usize>,
+    /// The rank that was asked about last.
     cursor: Rank,
-    /// How many members are later than the cursor.
+    /// How many members have a greater rank than the cursor.
     later: usize,
 }
 
@@ -28,6 +33,7 @@ impl Ranks {
         self.later -= usize::from(rank > self.cursor);
     }
 
+    /// Returns how many members have a greater rank than this one, and moves the cursor there.
     pub fn count_later(&mut self, rank: Rank) -> usize {
         let between = (Excluded(rank.min(self.cursor)), Included(rank.max(self.cursor)));
         let passed: usize = self.members.range(between).map(|(_, count)| count).sum();
