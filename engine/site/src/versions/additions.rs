@@ -1,5 +1,14 @@
-//! An author who has found a key expired begins it anew. If that expiry is cancelled, a value that the author has begun would
-//! replace the old one. So a replay turns it into what the command would have done to the old value:
+//! Adds to an old value, in a replay, what an author has written in the belief that the value had expired.
+//!
+//! An author who has found a key expired begins it anew. If that expiry is cancelled, the new value would
+//! replace the old one:
+//!
+//! 1. `n` is 50. During a partition, fra prolongs it.
+//! 2. `n` expires at nyc, where INCR then begins a new counter at 1.
+//! 3. The sites merge, and the expiry is cancelled. nyc had seen the 50, so its put would remove that.
+//!
+//! So a replay turns such an effect into an **addition**: what the command would have done to the old value.
+//! Here that gives 51.
 //!
 //! | the effect begins | it becomes |
 //! | --- | --- |
@@ -7,9 +16,9 @@
 //! | a HyperLogLog or a short bitmap | the union of both |
 //! | a bitmap beside a long one | patches that set its bits |
 //! | a value with edits | edits that add its members |
-//! | anything, by a command with NX | nothing. Its time, its increments and its edits count for the old value |
+//! | anything, by a command with NX | nothing. Its time, increments and edits count for the old value |
 //!
-//! The result must not depend on which stable versions a site has dropped.
+//! Sites drop stable versions at different moments, so the result must not depend on which ones are left.
 
 use std::collections::BTreeSet;
 
@@ -24,25 +33,31 @@ use crate::effect::{Change, Kind, Merging, Step};
 use crate::store::{Content, Store};
 use crate::version_vector::Version;
 
-/// The origins of a key that every site has seen.
+/// An encoded empty version vector: the origins of a key that every site has seen.
 const NO_ORIGINS: &[u8] = &[0];
 
+/// What one replay has to remember in order to turn effects into additions.
 #[derive(Default)]
 pub(super) struct Additions {
-    /// The values that were added to old ones. Their steps count on those.
+    /// The new values that were added to old ones or have yielded to them. They do not exist in the replay,
+    /// so the steps that name them count on the old values.
     added: BTreeSet<(Version, Kind, Name)>,
-    /// The stamps of the expiries, and of the edits since the last one. A new edit gets the last that its author had seen.
+    /// The stamps of the expiries so far.
     expiries: ByWriter<Stamp>,
+    /// The stamps of the edits since the last expiry.
     edits: ByWriter<Stamp>,
     /// The cancelled expiries of the current round.
     cancelled: Vec<Cancelled>,
     /// The batch and the element of a [`Change::IfMissing`], if that was the last effect.
     if_missing: Option<(Version, Kind, Name)>,
-    /// The current round, if the field is prolonged by an edit that comes later in the replay.
+    /// The current round, if the field is prolonged by an edit that comes later in the replay. The time that
+    /// the field has until then says nothing about whether it is alive.
     pub time_to_come: Option<u64>,
+    /// The work of the additions, in the units of [`super::Versions::ordering_steps`].
     pub steps: usize,
 }
 
+/// An expiry that the replay has left out.
 struct Cancelled {
     round: u64,
     expiry: Version,
@@ -51,7 +66,8 @@ struct Cancelled {
 }
 
 impl Additions {
-    /// Notes an expiry. If it is cancelled, `prolonged_until_ms` says for how long.
+    /// Notes that the replay has passed an expiry. If that is cancelled, `prolonged_until_ms` says how long
+    /// the old value lives.
     pub fn pass_expiry(&mut self, expiry: &Logged, stamp: Stamp, prolonged_until_ms: Option<u64>) {
         self.expiries.push(expiry.version, stamp);
         self.edits = ByWriter::default();
@@ -74,6 +90,7 @@ impl Additions {
                 // The history of a field needs it too.
                 merge.apply(change);
             }
+            // A SET NX that yields still gives its time to the old value.
             Change::Set { expires, .. } if self.yields(merge, if_missing.as_ref(), (Kind::String, b"")) => {
                 self.apply(merge, Change::Expire(expires))
             }
@@ -83,6 +100,7 @@ impl Additions {
             Change::Begin if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
                 merge.apply_as(change, Some(Event::Writes))
             }
+            // A plain put would have replaced the old value too, so it stays what it is.
             Change::Put { kind, element, bytes, merging, .. } => {
                 self.added.remove(&(version, kind, element.into()));
                 if merging == Merging::Newest || self.add(merge, (kind, element), bytes, merging).is_none() {
@@ -92,7 +110,8 @@ impl Additions {
             Change::Step { kind, element, on, step } if self.added.contains(&(on, kind, element.into())) => {
                 self.step(merge, (kind, element), step)
             }
-            // The old value holds the new one, so an expiry of that has to heed this time.
+            // The old value now contains the new one, so an expiry of the old value has to heed this time.
+            // With the origins of the new value, the time would pass for that of a namesake.
             Change::Expire(expires) | Change::Prolong { expires, .. } if knew_cancelled_expiry => {
                 merge.apply(Change::Prolong { expires, origins: NO_ORIGINS })
             }
@@ -104,7 +123,8 @@ impl Additions {
         }
     }
 
-    /// Whether a put was made with NX, and would have found the old value if its author had known of the cancellation:
+    /// Whether a put was made with NX, and would have found the old value if its author had known of the
+    /// cancellation:
     ///
     /// 1. During a partition, fra prolongs `used = 50`.
     /// 2. At nyc the key seems to have expired, so `SET used 0 NX` succeeds, and INCR follows.
@@ -120,6 +140,7 @@ impl Additions {
         };
         let author = merge.author;
         let still_lived = |it: &Cancelled| author.knew.has(it.expiry) && it.until_ms > author.version.unix_ms;
+        // If the longer time had passed too, NX would have found no key in any case.
         if !self.cancelled.iter().any(still_lived) || !self.shows_seen_value(merge, (kind, element)) {
             return false;
         }
@@ -141,18 +162,20 @@ impl Additions {
         merge: &mut Merge<'_, S>,
         (kind, element): (Kind, &[u8]),
     ) -> bool {
+        // The store is about to be read, so it has to show all effects so far.
         self.steps += merge.put_in_order();
         let versions = merge.versions.elements.get(&(kind, element.into()));
         let is_seen = versions.is_none_or(|it| it.is_partly_known(merge.author.knew));
         is_seen && merge.store.head(merge.key).is_some_and(|(shown, _)| shown == kind)
     }
 
-    /// Whether a field had not expired by itself when this batch was written.
+    /// Whether the old content of a field had not expired by its own time when this batch was written.
     fn is_alive(&self, old: &Content, batch: Version) -> bool {
         self.time_to_come.is_some() || old.expires.is_none_or(|at| at >= batch.unix_ms)
     }
 
-    /// `None`, and nothing is done, if the author has seen no value that can take this one.
+    /// Adds a new value to the old one, by the table at the top of this module. Returns `None`, and does
+    /// nothing, if the author had seen no value that can take this one.
     fn add<S: Store>(
         &mut self,
         merge: &mut Merge<'_, S>,
@@ -193,16 +216,19 @@ impl Additions {
         Some(())
     }
 
+    /// Applies to the old value a step that its author has made on the new one.
     fn step<S: Store>(&self, merge: &mut Merge<'_, S>, place @ (kind, element): (Kind, &[u8]), step: Step) {
         match (kind, step) {
             (_, Step::SetBit(bit)) => self.patch(merge, Patch::Bit(bit, true)),
-            // The old score may have a fraction.
+            // The old score may have a fraction, and floats have to be added in the order of stamps.
             (Kind::SortedSet, Step::Add(by)) => {
                 let operation =
                     Operation::Increment { from: Number::Float(0.0), by: Number::Float(by as f64) };
                 self.edit(merge, place, &Edit { path: Vec::new(), operation }.to_bytes());
             }
             _ => {
+                // The step counts on a value that its author had seen: the main one, or else the newest such
+                // counter, or else the stable value.
                 let base = merge.versions.elements.get(&(kind, element.into())).and_then(|it| {
                     let counters =
                         it.values.iter().filter(|it| it.merging == Merging::Counter).map(|it| it.version);
@@ -214,11 +240,15 @@ impl Additions {
         }
     }
 
+    /// Applies a patch to the old string. The merge works out what undoes the patch, so the edit needs no
+    /// real undo.
     fn patch<S: Store>(&self, merge: &mut Merge<'_, S>, patch: Patch<'_>) {
         let operation = Operation::Patch(patch, patch.undo_for(b""));
         self.edit(merge, (Kind::String, b""), &Edit { path: Vec::new(), operation }.to_bytes());
     }
 
+    /// Applies an edit that stands for an addition. The author has sent no stamp for it, so it gets the
+    /// greatest among the expiries and edits that the author had seen, which is the same at every site.
     fn edit<S: Store>(&self, merge: &mut Merge<'_, S>, (kind, element): (Kind, &[u8]), edit: &[u8]) {
         let known =
             self.expiries.last_known(merge.author.knew).chain(self.edits.last_known(merge.author.knew));

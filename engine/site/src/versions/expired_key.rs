@@ -1,8 +1,9 @@
-//! The small form of a tentative expiry: the old value, and who has expired it.
+//! The small form of a tentative expiry: the old value, and the batches that have expired it.
 //!
-//! Nearly every expiry becomes stable without another effect on its key. A [`History`] for each would take ten allocations
-//! and 1.5 kB, so a million keys that expire together would fill `site-log-max-size`. An [`ExpiredKey`] holds just enough to
-//! build that history, which happens when any other effect on the key arrives.
+//! Nearly every expiry becomes stable without another effect on its key. A [`History`] for each would take
+//! ten allocations and 1.5 kB, so a million keys that expire together would fill `site-log-max-size`. An
+//! [`ExpiredKey`] holds just enough to build that history, which happens when any other effect on the key
+//! arrives.
 
 use std::sync::Arc;
 
@@ -16,19 +17,23 @@ use crate::effect::Change;
 use crate::store::{Key, Saved};
 use crate::version_vector::{Version, VersionVector};
 
-/// A key that has been deleted by expiries whose authors had seen all of it, and on which nothing else has happened since.
+/// A key that has been deleted by expiries whose authors had seen all of it, and on which nothing else has
+/// happened since.
 #[derive(Clone, Debug)]
 pub(super) struct ExpiredKey {
+    /// The value that the key had, in case the expiry is cancelled.
     pub value: Saved,
     /// The versions that the key had, if it had any.
     before: Option<Form>,
+    /// The expiry that has deleted the key here.
     first: Expiry,
-    /// Sites expire a key at about the same time, so several may have done so.
+    /// The further expiries. Sites expire a key at about the same time, so several may have done so.
     later: Vec<Expiry>,
-    /// What all of this takes on the heap.
+    /// The heap memory of this row, including the old value.
     pub bytes: usize,
 }
 
+/// One expiry of the key, with all that a history would log about it.
 #[derive(Clone, Debug)]
 struct Expiry {
     batch: Arc<ExpiringBatch>,
@@ -36,13 +41,14 @@ struct Expiry {
     period: u64,
 }
 
-/// A batch with expiries. All its keys share this.
+/// A batch with expiries. All keys that it has expired share one of these, so that they need no version
+/// vectors of their own.
 #[derive(Debug)]
 pub(super) struct ExpiringBatch {
     version: Version,
-    /// What its author had seen.
+    /// The causal context of the batch.
     knew: VersionVector,
-    /// What was here when it was applied.
+    /// The batches that were here when this one was applied, for [`Checkpoint::seen`].
     seen: VersionVector,
 }
 
@@ -65,12 +71,12 @@ impl ExpiredKey {
         self.bytes += allocation_bytes(size_of::<Expiry>());
     }
 
-    /// The period of its last expiry. The row goes when that is stable.
+    /// The period of the last expiry. The row goes when that period is stable.
     pub fn period(&self) -> u64 {
         self.later.last().unwrap_or(&self.first).period
     }
 
-    /// The same state in its general form.
+    /// Builds the history that the key would have had without the small form.
     pub fn to_versions(&self) -> KeyVersions {
         let before = self.before.clone().map(Form::into_general).unwrap_or_default();
         let mut history = History::after(Checkpoint {
@@ -88,7 +94,8 @@ impl ExpiredKey {
         KeyVersions::of_history(history)
     }
 
-    /// The small form of versions from a snapshot, which has only the general one. `None` if they need the general one.
+    /// Restores the small form from the general one, which is the only one in a snapshot. `None` if the
+    /// versions hold more than the small form can.
     pub fn of_versions(versions: &KeyVersions) -> Option<Box<ExpiredKey>> {
         let history = versions.history.as_deref()?;
         let Checkpoint { value, versions: before, seen } = &history.checkpoint;
@@ -122,8 +129,8 @@ impl ExpiredKey {
 }
 
 impl KeyVersions {
-    /// Whether the key is small, and an expiry by an author who `knew` these batches leaves nothing of it. No time that it
-    /// has can cancel such an expiry.
+    /// Whether the key is small, and an expiry by an author who `knew` these batches leaves nothing of it.
+    /// The author has then seen all its times too, so none of them can cancel the expiry.
     fn goes_with_an_expiry_by(&self, knew: &VersionVector) -> bool {
         self.is_plain()
             && self.survivors.is_none()
@@ -146,8 +153,8 @@ impl Form {
 }
 
 impl Versions {
-    /// Stores an expiry in the small form, after the batches `seen`. The caller deletes the key, whose value `save` returns.
-    /// False, and nothing is done, if the expiry needs a history.
+    /// Stores an expiry in the small form, after the batches `seen`. `save` returns the value of the key,
+    /// which the caller then deletes. Returns false, and does nothing, if the expiry needs a history.
     pub(super) fn add_small_expiry(
         &mut self,
         key: Key<'_>,

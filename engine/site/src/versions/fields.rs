@@ -1,5 +1,22 @@
-//! Tentative expiries of the fields of a hash. Prolonging a text writes it anew, which outlasts a concurrent expiry. A number
-//! keeps its value, so that concurrent increments count. Such a field has times and a history as if it were a key.
+//! Tentative expiries of the fields of a hash.
+//!
+//! Prolonging a field with a text writes it anew, and that value outlasts a concurrent expiry like any unseen
+//! one. A field with a number keeps its value instead, so that concurrent increments still count on it. An
+//! expiry would then remove it:
+//!
+//! 1. During a partition, fra prolongs a field that holds a counter.
+//! 2. The old time runs out at nyc, which removes the field.
+//! 3. The sites merge. nyc had seen the value, so the counter would be lost.
+//!
+//! So such a field has times and a history as if it were a key.
+//!
+//! # The normal course
+//!
+//! 1. A prolongation gives the field a time, and an expiry gives it a history.
+//! 2. [`Fields::log`] translates each effect on the key into what it does to the field, and logs that.
+//! 3. At the end of the record, each field that needs it is replayed apart from the others, in a
+//!    [`OneField`]. The result replaces the field in the hash.
+//! 4. The times and the history go when they are stable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,20 +36,25 @@ use crate::effect::{Change, Kind};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
-/// About what a field takes besides its history.
+/// An estimate of the memory that a field takes besides its history.
 const FIELD_BYTES: usize = 200;
 
+/// The fields of one hash that have unstable prolongations or expiries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fields {
     by_name: BTreeMap<Name, Field>,
+    /// An estimate of the memory of all these fields and their histories.
     pub bytes: usize,
-    /// Only after the whole key has been removed while a field had a history.
+    /// Which fields the next delete has to visit. This exists only after the whole key has been removed while
+    /// a field had a history.
     removals: Option<Box<Removals>>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Field {
+    /// The concurrent prolongations of the field.
     times: Vec<Time>,
+    /// The period in which the times have changed last.
     period: u64,
     history: Option<Arc<History>>,
     needs_replay: bool,
@@ -43,7 +65,8 @@ impl Field {
         FIELD_BYTES + self.history.as_ref().map_or(0, |history| history.bytes)
     }
 
-    /// Returns by how many bytes it has grown.
+    /// Applies a translated change to the times and the history of the field. Returns by how many bytes the
+    /// field has grown.
     fn log(&mut self, change: Change<'_>, author: Author<'_>, period: u64) -> usize {
         let before = self.bytes();
         if matches!(change, Change::Prolong { .. } | Change::Expired(_) | Change::GenerationExpired { .. }) {
@@ -75,6 +98,8 @@ impl Fields {
         self.by_name.get(&name.into()).map_or(&[], |field| &field.times)
     }
 
+    /// Whether any field has a history. Only histories take more than [`FIELD_BYTES`], so no field has to be
+    /// visited.
     pub fn have_history(&self) -> bool {
         self.bytes > self.by_name.len() * FIELD_BYTES
     }
@@ -86,9 +111,11 @@ impl Fields {
         })
     }
 
-    /// Tells the fields what an effect on the key does to them. `stale` gets those that need a replay.
+    /// Tells the fields what an effect on the key does to them. `stale` is called with each field that needs
+    /// a replay.
     pub fn log(&mut self, change: Change<'_>, author: Author<'_>, period: u64, mut stale: impl FnMut(&[u8])) {
-        // In its history a field stands for the whole key.
+        // In its own history a field stands for the whole key, so effects on fields become their counterparts
+        // for keys.
         let (name, change) = match change {
             Change::FieldExpired(name) => (name, Change::Expired(Stamp(0))),
             Change::FieldValuesExpired { element, context } => {
@@ -111,11 +138,13 @@ impl Fields {
             }
             _ => match change.element() {
                 Some((Kind::Hash, name)) => (name, change),
+                // A write of another kind removes the fields that its author had seen.
                 Some(_) => return self.log_removal(author, period, stale),
                 None => return,
             },
         };
         let has_history = self.history(name).is_some();
+        // Without a history, only the times of a field are tracked.
         if !has_history && !matches!(change, Change::Prolong { .. } | Change::Expired(_)) {
             return;
         }
@@ -172,6 +201,7 @@ impl Fields {
         }
     }
 
+    /// Drops the times and histories of the periods up to `period`, and prunes the other histories.
     pub fn drop_until(&mut self, period: u64) {
         self.by_name.retain(|_, field| {
             History::drop_until(&mut field.history, period, Scope::Field);
@@ -179,7 +209,7 @@ impl Fields {
         });
         let bytes = self.by_name.values().map(Field::bytes).sum();
         if bytes < self.bytes {
-            // They may name changes that are gone, and would otherwise only grow.
+            // The cached removals may name changes that are gone, and would otherwise only grow.
             self.removals = None;
         }
         self.bytes = bytes;
@@ -216,7 +246,8 @@ impl Fields {
 }
 
 impl KeyVersions {
-    /// Before a field expires. `shown` has no content if the key shows another kind.
+    /// Gives a field a history before it expires, unless it has one. `shown` has the field as it is in the
+    /// store, and no content if the key shows another kind.
     pub fn begin_field_history(&mut self, key: Key<'_>, name: &[u8], mut shown: OneField) {
         let field = self.fields.entry(name);
         if field.history.is_some() {
@@ -228,6 +259,7 @@ impl KeyVersions {
         field.times.iter().for_each(|time| seen.raise(time.by.writer, time.by.number));
         if let Some(mut element) = self.elements.get(&(Kind::Hash, name.into())).cloned() {
             element.values.iter().for_each(|value| seen.raise(value.version.writer, value.version.number));
+            // A hidden field is put together from the contents that its values hold.
             if shown.content.is_none() {
                 element.show(&mut Stored { store: &mut shown, key, kind: Kind::Hash, name });
             }
@@ -245,7 +277,8 @@ impl KeyVersions {
 }
 
 impl<S: Store> Merge<'_, S> {
-    /// Before the change merges.
+    /// Logs a change in the histories of the fields. This has to precede the merge of the change, because the
+    /// checkpoint of an expiring field needs its old content.
     pub fn log_in_fields(&mut self, change: Change<'_>) {
         let key = self.key;
         if let Change::FieldExpired(name) | Change::FieldValuesExpired { element: name, .. } = change {
@@ -273,7 +306,8 @@ impl<S: Store> Merge<'_, S> {
         };
         let mut steps = 0;
         let mut is_incomplete = false;
-        // Beside another kind, the key is rebuilt. That happens once for all fields, or it would take quadratic time.
+        // Beside another kind, the key is rebuilt. That happens once for all fields, or it would take
+        // quadratic time.
         let mut is_taken_out = false;
         for name in names {
             let Some(field) = self.versions.fields.by_name.get_mut(name).filter(|it| it.needs_replay) else {
@@ -287,10 +321,13 @@ impl<S: Store> Merge<'_, S> {
             field.needs_replay = false;
             let place = (Kind::Hash, name.clone());
             let element = versions.elements.remove(&place);
+            // A cache that has evicted the key has only a part of it after the replay, and must not show
+            // that. While the key is taken out, its absence says nothing about an eviction.
             is_incomplete |= result.is_incomplete || !is_taken_out && self.store.may_lack(key);
             let head = self.hold_time();
             if !self.versions.has_other_kind(Kind::Hash) && head.is_none_or(|(shown, _)| shown == Kind::Hash)
             {
+                // The key is a plain hash or is missing, so the result goes straight into the store.
                 self.versions.summary = None;
                 self.versions.survivors = None;
                 self.versions.elements.remove(&place);
@@ -302,6 +339,8 @@ impl<S: Store> Merge<'_, S> {
             } else if self.versions.has_other_kind(Kind::Hash)
                 && (element.is_some() || self.versions.elements.contains_key(&place))
             {
+                // The result may change which kind has the newest value, so it goes into the versions, and
+                // the key is put back below.
                 if !is_taken_out {
                     steps += self.versions.elements.len() * STEPS_PER_REBUILT_ELEMENT;
                     self.take_out_sparing(|_| true);

@@ -1,4 +1,7 @@
-//! A hash with at most one field, in which that field is replayed.
+//! A [`Store`] that is a hash with at most one field.
+//!
+//! The history of a field is replayed here by the same code as that of a key. The other fields of the real
+//! hash are neither copied nor touched.
 
 use std::sync::Arc;
 
@@ -7,10 +10,11 @@ use crate::edit::{Edit, Number, Operation, Segment};
 use crate::effect::{Kind, Merging, Step};
 use crate::store::{Content, Key, Saved, Store};
 
+/// The store for the replay of one field. It ignores the names of keys and elements.
 #[derive(Default)]
 pub(super) struct OneField {
     pub content: Option<Content>,
-    /// See [`Store::may_lack`].
+    /// Whether this site may have evicted the hash when the checkpoint was taken. See [`Store::may_lack`].
     pub is_incomplete: bool,
 }
 
@@ -36,6 +40,7 @@ impl Store for OneField {
     }
 
     fn edit(&mut self, _: Key<'_>, _: &[u8], edit: &Edit<'_>, _: &mut Vec<u8>) -> bool {
+        // The only edit of a field gives it a time.
         let Operation::Set(time) = edit.operation else { return false };
         let Some(content) = &mut self.content else { return false };
         let Some(expires) = Reader(time).time() else { return false };

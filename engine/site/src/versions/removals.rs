@@ -1,9 +1,14 @@
 //! Which fields with tentative expiries a delete of their whole key has to visit.
 //!
-//! A delete, or a write of another type, removes every field that its author had seen. A field with a history needs that in
-//! its log. Visiting all fields each time would take quadratic time: 8,000 fields expire at nyc during a partition, and then
-//! nyc deletes the key 8,000 times. But a writer's next removal takes nothing from a field unless the writer has seen
-//! another change of it since its last one. So each writer that has removed the key has a set of such changes.
+//! A delete, or a write of another type, removes every field that its author had seen. A field with a history
+//! needs that **removal** in its log. Visiting all fields each time would take quadratic time:
+//!
+//! 1. During a partition, 8,000 fields expire at nyc.
+//! 2. nyc then deletes the key 8,000 times, and each delete is logged for each field.
+//!
+//! But a writer's next removal takes nothing from a field unless the writer has seen another change of that
+//! field since its last removal. So each writer that has removed the key has a set of the changes that it has
+//! not removed yet.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +18,8 @@ use crate::version_vector::{Version, VersionVector, Writer};
 /// The writer and the number of a batch, and the field that it has changed.
 type FieldChange = (Writer, u64, Name);
 
-/// For each writer that has removed the key, the changes of fields that it had not seen then. This is only a cache: a
-/// writer without an entry visits all fields.
+/// For each writer that has removed the key, the changes of fields that it had not seen then. This is only a
+/// cache: the removal of a writer without an entry visits all fields.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removals(Vec<(Writer, BTreeSet<FieldChange>)>);
 
@@ -31,10 +36,12 @@ impl Removals {
         self.0.push((remover, unseen));
     }
 
-    /// The fields that a further removal has to visit, whose author `knew` these batches. `None` for a writer's first one.
+    /// The fields that a further removal has to visit, whose author `knew` these batches. Their changes are
+    /// forgotten for that writer. `None` for a writer's first removal, which visits all fields.
     pub fn take_fields(&mut self, remover: Writer, knew: &VersionVector) -> Option<BTreeSet<Name>> {
         let (_, unseen) = self.0.iter_mut().find(|(writer, _)| *writer == remover)?;
         let mut fields = BTreeSet::new();
+        // A stable value is in no version vector, but every author has seen it.
         let known_to_all = (Version::STABLE.writer, Version::STABLE.number);
         for (writer, last) in knew.iter().chain([known_to_all]) {
             let no_name = Name::from(&b""[..]);

@@ -1,9 +1,19 @@
-//! Computes a key anew from its history, in an order that is the same at every site: round by round, each with its
-//! expiries first, and otherwise causally. Checkpoints differ between sites, but only by effects from before the first expiry,
-//! and those commute.
+//! Computes a key anew from its history, without the expiries that are cancelled.
 //!
-//! An expiry is left out if a concurrent time cancels it. An author who had not seen that time may have begun the key anew:
-//! `additions` makes such effects add to the old value.
+//! No site decides a cancellation for the others. Each replays its own log, so the result must not depend on
+//! the order in which the effects have arrived. The order of a replay is therefore the same at every site:
+//! round by round, each with its expiries first, and otherwise causally. Checkpoints differ between sites,
+//! but only by effects from before the first expiry, and those commute.
+//!
+//! # The normal course
+//!
+//! 1. The key goes back to its checkpoint, in the store and in the versions.
+//! 2. Each expiry is merged, unless a concurrent time cancels it. The batch of that time is a **canceller**.
+//! 3. Each other effect merges as usual if its author had seen all cancellers so far. Otherwise the author
+//!    may have found the key expired and begun it anew, and `additions` makes the effect add to the old
+//!    value.
+//! 4. The history notes which batches had to be put in order, so that it can tell which later effects need
+//!    another replay.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,12 +29,12 @@ use crate::effect::{Change, Merging};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
-/// Merging an effect again, in [`super::Versions::ordering_steps`].
+/// The cost of merging an effect again, in the units of [`super::Versions::ordering_steps`].
 const STEPS_PER_EFFECT: usize = 8;
-/// The same for copying a value.
+/// How many bytes of a value are copied for the cost of one such step.
 pub(super) const BYTES_PER_STEP: usize = 256;
 
-/// What a history is about.
+/// Whether a history is that of a whole key, or of one field of a hash.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Key,
@@ -44,17 +54,19 @@ pub(super) struct Replay<'a> {
 /// Why an expiry is left out.
 #[derive(Clone, Copy)]
 struct Cancellation {
+    /// The canceller.
     by: Version,
     /// The old value lives at least until then.
     until_ms: u64,
-    /// The time that cancels it is in force at its place in the replay, and does not come later.
+    /// Whether the key has the cancelling time at the expiry's place in the replay. Otherwise the canceller
+    /// comes later.
     is_in_force: bool,
 }
 
-/// The log in its order.
+/// The log of a history in the order of a replay.
 struct Sequence<'a> {
     effects: Vec<&'a Logged>,
-    /// The places of the effects that prolong the key.
+    /// The positions of the effects that prolong the key.
     prolongations: ByWriter<usize>,
     /// For each expiry that a [`Change::ExpiryCancelled`] names, the first batch that does so.
     cancelled_for_good: BTreeMap<Version, Version>,
@@ -63,7 +75,9 @@ struct Sequence<'a> {
 impl<'a> Sequence<'a> {
     fn of(log: &'a [Logged]) -> Sequence<'a> {
         let mut effects = Vec::from_iter(log);
-        // The latest expiry of a round goes first, and takes the times that it has seen run out.
+        // The latest expiry of a round goes first, and takes the times that it has seen run out. An effect
+        // has a larger causal context than any that it follows, so the size of that gives a causal order. The
+        // sort is stable, which keeps the effects of one batch in their order.
         effects.sort_by_cached_key(|it| {
             let depth = it.knew().count_beyond(&VersionVector::default());
             (it.round, Reverse(it.is_expiry().then_some(it.version)), depth, it.version)
@@ -82,7 +96,14 @@ impl<'a> Sequence<'a> {
         Sequence { effects, prolongations, cancelled_for_good }
     }
 
-    /// A concurrent time comes behind the expiry if its author had seen another one, which was cancelled.
+    /// Finds a time that cancels the expiry at position `at`, although it comes later in the replay. That
+    /// happens if its author had seen another expiry, which was cancelled:
+    ///
+    /// 1. nyc is cut off. fra prolongs a key, and so cancels a concurrent expiry by sgp.
+    /// 2. fra merges sgp's expiry, and prolongs the key again. That time comes after all expiries of the
+    ///    first round.
+    /// 3. nyc expires the key when fra's first time has run out too. Its expiry is in the first round.
+    /// 4. Only fra's second time cancels it. Without this search, the key would be lost.
     fn canceller_behind(&self, at: usize, expiry: Expiry<'_>) -> Option<Version> {
         let Author { version, knew } = expiry.author;
         self.prolongations.unknown(knew).find_map(|rows| {
@@ -95,7 +116,8 @@ impl<'a> Sequence<'a> {
         })
     }
 
-    /// Whether it puts a HyperLogLog that the next write replaces. Uniting each would take long.
+    /// Whether the effect at this position puts a HyperLogLog that the next write of the same writer
+    /// replaces. The replay skips such a put, because uniting each with the old value would take long.
     fn is_superseded(&self, at: usize) -> bool {
         let is_sketch = |it: &Logged| matches!(it.change(), Change::Put { merging: Merging::Sketch, .. });
         let mut writes =
@@ -106,7 +128,8 @@ impl<'a> Sequence<'a> {
                 .is_some_and(|it| is_sketch(it) && it.version.writer == self.effects[at].version.writer)
     }
 
-    /// The batches up to the last effect whose author had not seen all of `batches`, and those.
+    /// Extends `batches` by those of all effects up to the last one whose author had not seen all of
+    /// `batches`.
     fn up_to_concurrent(&self, mut batches: VersionVector) -> VersionVector {
         let last = self.effects.iter().rposition(|it| !batches.iter().all(|batch| it.has_seen(batch)));
         for Logged { version, .. } in &self.effects[..last.map_or(0, |at| at + 1)] {
@@ -117,14 +140,15 @@ impl<'a> Sequence<'a> {
 }
 
 impl History {
-    /// Returns the versions of the key, and how many steps it took.
+    /// Computes the key anew in the store. Returns its versions, and how many steps that took.
     pub fn replay(&mut self, replay: Replay<'_>, store: &mut impl Store) -> (KeyVersions, usize) {
         let Replay { key, scope, period, has_generations } = replay;
         let sequence = Sequence::of(&self.log);
         let shown = store.save(key);
         let mut versions = self.checkpoint.versions.clone();
         let mut unordered = Unordered::new();
-        // The effects have opened their contests when they arrived.
+        // The effects have opened their contests and counted their conflicts when they arrived, so the replay
+        // discards both.
         let mut old_contests = Contests::new();
         store.restore(key, self.checkpoint.value.as_ref());
         let mut additions = Additions::default();
@@ -166,6 +190,9 @@ impl History {
             }
         }
         store.finish_replay(key, self.checkpoint.value.as_ref(), &shown);
+        // A later effect merges without a replay only if its author had seen all of these batches: first all
+        // that has decided about the additions, and then the effects whose authors had seen only a part of
+        // that.
         let mut ordered = cancellers;
         if !cancelled.is_empty() {
             ordered = sequence.up_to_concurrent(ordered);
@@ -174,12 +201,14 @@ impl History {
         }
         self.ordered = ordered;
         self.cancelled = cancelled.len();
+        // Only the protocol with generations has the effect that makes a cancellation permanent.
         cancelled.retain(|expiry| has_generations && !sequence.cancelled_for_good.contains_key(expiry));
         self.revocable = cancelled;
         (versions, self.log.len() * STEPS_PER_EFFECT + self.bytes / BYTES_PER_STEP + additions.steps)
     }
 
-    /// Whether the expiry at this place of the sequence is cancelled, where the key has these times.
+    /// Why the expiry at position `at` is cancelled, where the key has these `times`. `None` if it is in
+    /// force.
     fn cancellation_of(
         &self,
         sequence: &Sequence<'_>,
@@ -206,12 +235,14 @@ impl History {
             });
         }
         let behind = if self.may_be_cancelled(author) { sequence.canceller_behind(at, expiry) } else { None };
-        // The time that has cancelled an expiry may be replaced afterwards, by a site that knows of no expiry:
+        // The time that has cancelled an expiry may be replaced afterwards, by a site that knows of no
+        // expiry. A permanent cancellation prevents this loss:
         //
         // 1. fra prolongs a key, and sgp learns of that. Then sgp shortens the time again, and is cut off.
         // 2. nyc, which has heard of neither, expires the key.
         // 3. fra and nyc meet. The key is back, and a client makes it persistent.
-        // 4. sgp's shorter time arrives and takes the place of fra's. The expiry would be in force again, and the key lost.
+        // 4. sgp's shorter time arrives and takes the place of fra's. The expiry would be in force again, and
+        //    the key lost.
         let for_good = sequence.cancelled_for_good.get(&author.version).copied();
         let by = behind.or(for_good)?;
         Some(Cancellation { by, until_ms: u64::MAX, is_in_force: false })

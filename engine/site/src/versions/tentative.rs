@@ -1,4 +1,16 @@
-//! The keys with tentative expiries among the [`Versions`]: their histories begin, get the effects, and are replayed.
+//! The part of [`Versions`] that deals with tentative expiries.
+//!
+//! An expiry is tentative until it is stable, because a concurrent prolongation may still cancel it
+//! (`times`).
+//!
+//! # The normal course
+//!
+//! 1. A key expires here or at another site. If the author had seen all of a small key, the row keeps little
+//!    more than the old value (`expired_key`). Otherwise the key gets a history (`history`).
+//! 2. Each further effect on the key is logged in its history, and merges as usual.
+//! 3. If an effect may cancel an expiry, or does not commute with a cancellation, the key becomes **stale**.
+//!    At the end of the record it is computed anew from its history (`replay`).
+//! 4. When the last expiry or replay is stable, a sweep drops the history and the old value.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,10 +26,10 @@ use crate::store::{Content, Key, Saved, Store};
 use crate::version_vector::{Version, VersionVector};
 
 impl Versions {
-    /// The row of a key, if it or one of its fields may have an expiry that is cancelled.
+    /// The row of a key, if the key or one of its fields may have an expiry that can be cancelled.
     #[inline]
     fn with_expiries(&self, key: Key<'_>) -> Option<&Form> {
-        // They count as edits, so most datasets need no lookup.
+        // Such rows count in `edit_bytes`, so most datasets need no lookup.
         if self.edit_bytes == 0 {
             return None;
         }
@@ -39,10 +51,12 @@ impl Versions {
         }
     }
 
+    /// Whether the key as a whole has an expiry that is not stable, be it cancelled or in force.
     #[inline]
     pub fn has_tentative_expiry(&self, key: Key<'_>) -> bool {
         match self.with_expiries(key) {
             Some(Form::General(versions)) => versions.history.is_some(),
+            // The only other form with expiries is the small one.
             form => form.is_some(),
         }
     }
@@ -60,7 +74,8 @@ impl Versions {
         self.history(key, field).map(|history| history.revocable.clone()).unwrap_or_default()
     }
 
-    /// Whether an expired value of the key may yet come back. Then each element that the key shows has a version.
+    /// Whether an expiry of the key is in force, so that the old value may yet come back. Each element that
+    /// the key shows has a version then.
     pub fn hides_a_value(&self, key: Key<'_>) -> bool {
         match self.with_expiries(key) {
             Some(Form::General(versions)) => versions.history.as_deref().is_some_and(History::hides_a_value),
@@ -68,12 +83,12 @@ impl Versions {
         }
     }
 
-    /// The origins of a [`Change::Prolong`] of this site.
+    /// The origins for a [`Change::Prolong`] of this site: the batches that have begun the key.
     pub fn origins(&self, key: Key<'_>, now_ms: u64, stable: &VersionVector) -> VersionVector {
         self.current(key).map(|it| origins_after(&it.times, now_ms, stable)).unwrap_or_default()
     }
 
-    /// The origins of a [`Change::ProlongField`].
+    /// The origins for a [`Change::ProlongField`] of this site: the batches that have put the field's values.
     pub fn field_origins(&self, key: Key<'_>, field: &[u8], stable: &VersionVector) -> VersionVector {
         let values = self.with_element(key, Kind::Hash, field, |element| {
             element.values.iter().map(|it| (it.version.writer, it.version.number)).collect()
@@ -81,7 +96,7 @@ impl Versions {
         origins_of(values.unwrap_or_default(), stable)
     }
 
-    /// An expiry of this site, which has `seen` these batches before. The key has had this value.
+    /// Records an expiry by this site, which has `seen` these batches before. `value` is what the key had.
     pub(crate) fn note_expiry(
         &mut self,
         key: Key<'_>,
@@ -98,7 +113,8 @@ impl Versions {
         }
     }
 
-    /// Before an expiry. The key has this value, after the batches `seen`.
+    /// Gives a key a history before an expiry, unless it has one. The checkpoint is `value`, which the key
+    /// has after the batches `seen`.
     pub(super) fn begin_history(&mut self, key: Key<'_>, value: Saved, seen: &VersionVector) {
         self.edit(key, |versions| {
             if versions.history.is_none() {
@@ -109,13 +125,15 @@ impl Versions {
         });
     }
 
-    /// Before a [`Change::FieldExpired`] of this site, which removes this content.
+    /// Gives a field a history, unless it has one, before a [`Change::FieldExpired`] of this site removes
+    /// this content.
     pub fn begin_field_history(&mut self, key: Key<'_>, field: &[u8], content: Content) {
         let shown = OneField { content: Some(content), is_incomplete: false };
         self.edit(key, |versions| versions.begin_field_history(key, field, shown));
     }
 
-    /// An effect of this site. Its author has seen all, so it needs no replay.
+    /// Records an effect of this site in the histories and the versions of its key. The site has seen all
+    /// that is here, so the effect needs no replay.
     pub(super) fn note_in_history(
         &mut self,
         key: Key<'_>,
@@ -137,7 +155,8 @@ impl Versions {
         });
     }
 
-    /// Histories outlast a flush of this site.
+    /// Records a flush of this site. Histories outlast it and log it as a delete, as they do for DEL, so that
+    /// a replay has the same effects at every site.
     pub(super) fn note_flush(&mut self, db: usize, version: Version, seen: &VersionVector) {
         let kept = self.keys.iter().filter(|row| row.db == db && row.form.follows_expiries());
         let names = BTreeSet::from_iter(kept.map(|row| row.name.clone()));
@@ -145,7 +164,8 @@ impl Versions {
         names.iter().for_each(|name| self.note_in_history(Key { db, name }, Change::DELETE, version, seen));
     }
 
-    /// Adds an effect to the history of its key, if there is one. True if that needs a replay.
+    /// Adds an effect to the history of its key, if there is one. Returns true if the key needs a replay,
+    /// which then follows at the end of the record.
     #[inline]
     pub(super) fn log(&mut self, key: Key<'_>, change: Change<'_>, author: Author<'_>) -> bool {
         let period = self.period;
@@ -158,6 +178,7 @@ impl Versions {
         needs_replay
     }
 
+    /// Computes a stale key anew from its history, in the versions and in the store.
     pub(super) fn replay(&mut self, key: Key<'_>, store: &mut impl Store) {
         let row = self.take(key).map(Form::into_general).unwrap_or_default();
         let mut history = Arc::unwrap_or_clone(row).history.expect("only such keys are stale");

@@ -1,21 +1,42 @@
 //! The concurrent expiry times of a key, and which of them cancel an expiry.
+//!
+//! # Terms
+//!
+//! - A **time** is an update of a key's time to live. It replaces the times that its author had seen, and
+//!   lies beside the concurrent ones.
+//! - A **prolongation** is a time for a key that existed already, whether it is longer or shorter than
+//!   before.
+//! - The **origins** of a prolongation are the batches that have begun its key. They tell that key from a
+//!   namesake. An empty list means that one of them is stable, so that every author knows the key.
+//!
+//! A prolongation **cancels** a concurrent expiry if it was still running then, and if the expiry took the
+//! key of its origins:
+//!
+//! 1. During a partition, fra prolongs a session.
+//! 2. The old time runs out at nyc, which deletes the session as expired.
+//! 3. The sites merge. If the delete stood, the session would be lost although it was prolonged in time.
 
 use super::Author;
 use crate::codec::{Put, Reader};
 use crate::effect::Change;
 use crate::version_vector::{Version, VersionVector, Writer};
 
-/// Stands for [`Change::Begin`] among the times.
+/// The value of [`Time::at`] that stands for a [`Change::Begin`]. It is earlier than any real time, so it
+/// never wins against one.
 pub(super) const BEGUN: Option<u64> = Some(0);
 
+/// One of the concurrent expiry times of a key or of a hash field.
 #[derive(Clone, Debug)]
 pub(super) struct Time {
+    /// The batch that has given the time.
     pub by: Version,
-    /// None is the longest.
+    /// The deadline in Unix milliseconds. `None` means that the key does not expire, which is the longest
+    /// time.
     pub at: Option<u64>,
-    /// See [`Change::Prolong`]. `None` for the first time of a value.
+    /// The origins of a [`Change::Prolong`] or a union. `None` for the first time of a value, which cancels
+    /// no expiry.
     pub origins: Option<VersionVector>,
-    /// It stands for a [`Change::Unite`]. Such a time is never shown, and only cancels expiries.
+    /// Whether this stands for a [`Change::Unite`]. Such a time is never shown, and only cancels expiries.
     pub is_union: bool,
 }
 
@@ -23,14 +44,15 @@ pub(super) struct Time {
 #[derive(Clone, Copy)]
 pub(super) struct Expiry<'a> {
     pub author: Author<'a>,
-    /// The batches whose values it takes. For an expiry of the whole key, these are all that its author had seen.
+    /// The batches whose values the expiry takes. For an expiry of the whole key, these are all that its
+    /// author had seen.
     pub context: &'a VersionVector,
-    /// The generations that it takes had passed by then.
+    /// The time by which the generations that the expiry takes had passed.
     pub deadline_ms: u64,
 }
 
 impl Time {
-    /// `None` unless the change gives nothing but a time.
+    /// The time that a change gives. `None` unless the change gives nothing but a time.
     pub fn of(change: Change<'_>, by: Version) -> Option<Time> {
         let (at, origins) = match change {
             Change::Begin => (BEGUN, None),
@@ -55,6 +77,7 @@ impl Time {
         origins.write(out);
     }
 
+    /// Reads what [`Time::write_origins`] has written.
     pub fn read_origins(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let sort = from.number()?;
         if sort > 0 {
@@ -64,11 +87,13 @@ impl Time {
         Some(())
     }
 
+    /// The deadline as a number, which is `u64::MAX` for a key that does not expire.
     pub fn end_ms(&self) -> u64 {
         self.at.unwrap_or(u64::MAX)
     }
 
-    /// Whoever has seen one of these batches has seen the key that this time prolongs.
+    /// The origins as batches: an author who has seen one of them has seen the key that this time prolongs.
+    /// An empty list yields [`Version::STABLE`], which every author has seen.
     pub fn origins(&self) -> impl Iterator<Item = (Writer, u64)> {
         self.origins.iter().flat_map(|origins| {
             let stable = (Version::STABLE.writer, Version::STABLE.number);
@@ -76,7 +101,8 @@ impl Time {
         })
     }
 
-    /// The batches that have begun the generation of this time. The first time of a key comes with its beginning.
+    /// The batches that have begun the generation of this time. The first time of a key has no origins,
+    /// because it comes in the batch that begins the key.
     fn beginnings(&self) -> impl Iterator<Item = (Writer, u64)> {
         self.origins().chain(self.origins.is_none().then_some((self.by.writer, self.by.number)))
     }
@@ -94,22 +120,29 @@ impl Time {
 
     /// Whether this time of a field was given to the value with this version.
     pub fn prolongs(&self, value: Version) -> bool {
+        // The number 0 is that of a stable origin, which may have been any of the values.
         let is_value = |(writer, number)| number == 0 || writer == value.writer && number == value.number;
         self.origins().any(is_value)
     }
 
-    /// Whether the author of an expiry had not seen this time, which still ran.
+    /// Whether this time was still running when an author expired the key without having seen it.
     pub fn outlasts(&self, expiry: Author<'_>) -> bool {
         !expiry.knew.has(self.by) && self.end_ms() > expiry.version.unix_ms
     }
 
-    /// Whether this time outlasts an expiry, and belongs to a generation which that takes. The time of a namesake must not
-    /// cancel it, or the windows of a rate limiter at two sites would prolong each other.
+    /// Whether this time outlasts an expiry, and belongs to a generation that the expiry takes. The time of a
+    /// namesake must not cancel it:
+    ///
+    /// 1. During a partition, fra and nyc each create the counter `rate:7` of a rate limiter.
+    /// 2. fra's counter expires, while nyc gives its own a time that runs longer.
+    /// 3. If that time cancelled fra's expiry, the old count would return, and the windows of the two sites
+    ///    would add up.
     pub fn cancels(&self, expiry: Expiry<'_>) -> bool {
         let is_taken = |(writer, number)| expiry.context.of(writer) >= number;
         if self.is_union {
-            // An expiry that takes all of the union has heeded it. And a union is void if a part of it had passed before:
-            // its author had merged the creation of that part, but not yet the shorter time that followed.
+            // An expiry that takes all of the union has heeded it. And a union is void if a part of it had
+            // passed before: its author had merged the creation of that part, but not yet the shorter time
+            // that followed.
             if !self.unites_with_others(expiry.context) || self.by.unix_ms > expiry.deadline_ms {
                 return false;
             }
@@ -118,7 +151,8 @@ impl Time {
     }
 }
 
-/// The origins of a time that replaces these.
+/// The origins for a new time that replaces these. Times that have passed by `now_ms` are left out, because
+/// the new time must not cancel the expiry of their generations.
 pub(super) fn origins_after(times: &[Time], now_ms: u64, stable: &VersionVector) -> VersionVector {
     let running = times.iter().filter(|time| !time.is_union && (time.at == BEGUN || time.end_ms() >= now_ms));
     origins_of(running.flat_map(Time::beginnings).collect(), stable)
@@ -129,7 +163,9 @@ pub(super) fn all_origins(times: &[Time]) -> VersionVector {
     origins_after(times, 0, &VersionVector::default())
 }
 
-/// Keeps the first of each writer's batches, and none if one is stable.
+/// Reduces a list of batches to origins. The first batch of each writer is enough, since an author who has
+/// seen a later one has seen that too. If any batch is stable, every author knows the key, and the result is
+/// empty.
 pub(super) fn origins_of(mut all: Vec<(Writer, u64)>, stable: &VersionVector) -> VersionVector {
     all.sort_unstable();
     all.dedup_by_key(|(writer, _)| *writer);
