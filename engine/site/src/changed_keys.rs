@@ -51,12 +51,10 @@ fn append_id(id: u64) -> u64 {
 
 /// Whether the change surely came first. A batch does not name all that its author had seen.
 fn is_before(change: Version, batch: &Batch) -> bool {
-    match change.writer == batch.version.writer {
-        true => change.number < batch.version.number,
-        false => {
-            batch.learned.has(change) || change.unix_ms < batch.version.unix_ms.saturating_sub(SKEW_MS_MAX)
-        }
+    if change.writer == batch.version.writer {
+        return change.number < batch.version.number;
     }
+    batch.learned.has(change) || change.unix_ms < batch.version.unix_ms.saturating_sub(SKEW_MS_MAX)
 }
 
 impl ChangedKeys {
@@ -156,7 +154,8 @@ impl ChangedKeys {
     }
 
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
-        let (id, version) = (from.number()?, Version::read(from)?);
+        let id = from.number()?;
+        let version = Version::read(from)?;
         self.raise(id, version);
         Some(())
     }

@@ -61,7 +61,8 @@ pub struct Reader<'a>(pub &'a [u8]);
 impl<'a> Reader<'a> {
     #[inline]
     pub fn number(&mut self) -> Option<u64> {
-        let (mut number, mut shift) = (0, 0);
+        let mut number = 0;
+        let mut shift = 0;
         while shift < 64 {
             let byte = *self.0.split_off_first()?;
             number |= u64::from(byte & 0x7f) << shift;
@@ -98,7 +99,10 @@ impl<'a> Reader<'a> {
     /// Text that may stand in a line of the log.
     pub fn text(&mut self) -> Option<String> {
         let text = std::str::from_utf8(self.string()?).ok()?;
-        (!text.contains(char::is_control)).then(|| text.to_owned())
+        if text.contains(char::is_control) {
+            return None;
+        }
+        Some(text.to_owned())
     }
 
     pub fn list<T, L: FromIterator<T>>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<L> {

@@ -109,9 +109,10 @@ impl Number {
     pub fn plus(self, amount: Number) -> Number {
         match (self, amount) {
             (Number::Int(one), Number::Int(other)) => Number::Int(one.wrapping_add(other)),
-            _ => Some(self.to_f64() + amount.to_f64())
-                .filter(|sum| sum.is_finite())
-                .map_or(self, Number::Float),
+            _ => {
+                let sum = self.to_f64() + amount.to_f64();
+                if sum.is_finite() { Number::Float(sum) } else { self }
+            }
         }
     }
 
@@ -132,12 +133,12 @@ impl Number {
     }
 
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Number> {
-        match from.flag()? {
-            false => from.signed().map(Number::Int),
-            true => Some(f64::from_bits(from.number()?.swap_bytes()))
-                .filter(|it| it.is_finite())
-                .map(Number::Float),
+        let is_float = from.flag()?;
+        if !is_float {
+            return from.signed().map(Number::Int);
         }
+        let number = f64::from_bits(from.number()?.swap_bytes());
+        if number.is_finite() { Some(Number::Float(number)) } else { None }
     }
 }
 
@@ -149,7 +150,7 @@ impl<'a> Patch<'a> {
     pub(crate) fn uniting(string: &[u8], bitmap: &[u8]) -> impl Iterator<Item = Patch<'static>> {
         let is_set = |bit: &usize| bitmap[bit / 8] & 0x80 >> (bit % 8) != 0;
         let bytes = (0..bitmap.len()).filter(|at| bitmap[*at] != 0);
-        let last = (bitmap.len() > string.len()).then(|| bitmap.len() * 8 - 1);
+        let last = if bitmap.len() > string.len() { Some(bitmap.len() * 8 - 1) } else { None };
         let bits = bytes.flat_map(|at| at * 8..at * 8 + 8).filter(is_set).chain(last);
         bits.map(move |bit| Patch::Bit(bit as u32, is_set(&bit)))
     }
@@ -163,7 +164,8 @@ impl<'a> Patch<'a> {
     }
 
     pub fn undo_for(self, string: &[u8]) -> Undo<'_> {
-        let (len, range) = (string.len(), self.range(string.len()));
+        let len = string.len();
+        let range = self.range(len);
         Undo { len, overwritten: &string[range.start.min(len)..range.end.min(len)] }
     }
 
@@ -261,6 +263,9 @@ impl<'a> Edit<'a> {
             8 => Operation::Emptied(from.0),
             _ => return None,
         };
-        (path.len() <= PATH_MAX).then_some(Edit { path, operation })
+        if path.len() > PATH_MAX {
+            return None;
+        }
+        Some(Edit { path, operation })
     }
 }

@@ -28,7 +28,8 @@ impl Ledger {
 impl Versions {
     /// Only concurrent values lie side by side, and a writer has seen its own.
     pub fn check_invariants(&self, key: Key<'_>) -> Checked {
-        let (mut kinds, mut are_concurrent) = (BTreeMap::new(), true);
+        let mut kinds = BTreeMap::new();
+        let mut are_concurrent = true;
         self.for_each_element(key, |kind, _, Element { values, .. }| {
             for (at, writer) in values.iter().map(|value| value.version.writer).enumerate() {
                 are_concurrent &= *kinds.entry(writer).or_insert(kind) == kind
@@ -61,14 +62,19 @@ impl LastValues {
             self.0.retain(|value| value.version.writer != writer);
             let is_short =
                 ledger.logged(writer, number).is_some_and(|(bytes, _)| bytes.len() <= BATCH_BYTES_MAX);
-            let Some(batch) = is_short.then(|| ledger.batch(writer, number)).flatten() else { continue };
+            if !is_short {
+                continue;
+            }
+            let Some(batch) = ledger.batch(writer, number) else { continue };
             let Some(effect) = batch.effects().last() else { continue };
             let (kind, element, merging) = match effect.change {
                 Change::Set { .. } => (Kind::String, &b""[..], Merging::Newest),
                 Change::Put { kind, element, merging, .. } => (kind, element, merging),
                 _ => continue,
             };
-            let (db, key, element) = (effect.key.db, effect.key.name.to_vec(), element.to_vec());
+            let db = effect.key.db;
+            let key = effect.key.name.to_vec();
+            let element = element.to_vec();
             let is_conditional = batch
                 .effects()
                 .any(|it| it.key == effect.key && it.change == Change::IfMissing { kind, element: &element });

@@ -34,8 +34,9 @@ impl Batch {
     /// `None` unless all of it can be read.
     pub fn read(bytes: Bytes) -> Option<Batch> {
         let mut from = Reader(&bytes);
-        let (version, site, learned) =
-            (Version::read(&mut from)?, from.text()?, VersionVector::read(&mut from)?);
+        let version = Version::read(&mut from)?;
+        let site = from.text()?;
+        let learned = VersionVector::read(&mut from)?;
         let effects_at = bytes.len() - from.0.len();
         while !from.0.is_empty() {
             Effect::read(&mut from)?;
@@ -203,11 +204,13 @@ impl Ledger {
     /// What `dropped` becomes when about `bytes` of the batches `within` leave the log. Those of other sites than `site`
     /// go first, since their authors keep them.
     pub fn dropping(&self, within: &VersionVector, site: &str, bytes: u64) -> VersionVector {
-        let (mut dropped, mut freed) = (self.dropped.clone(), 0);
+        let mut dropped = self.dropped.clone();
+        let mut freed = 0;
         for is_own in [false, true] {
             for (writer, account) in self.accounts.iter().filter(|(_, it)| (it.site == site) == is_own) {
                 let before = self.dropped.of(*writer);
-                let (mut count, count_max) = (0, within.of(*writer).saturating_sub(before));
+                let count_max = within.of(*writer).saturating_sub(before);
+                let mut count = 0;
                 while let Some((batch, _)) =
                     account.log.get(count as usize).filter(|_| freed < bytes && count < count_max)
                 {
@@ -223,7 +226,8 @@ impl Ledger {
     /// What `dropped` becomes when the oldest of the batches `stable` leave the log, until at most `kept_bytes` of them are
     /// left, or about `bytes_max` have gone.
     pub(crate) fn keeping(&self, stable: &VersionVector, kept_bytes: u64, bytes_max: u64) -> VersionVector {
-        let (mut dropped, mut freed) = (self.dropped.clone(), 0);
+        let mut dropped = self.dropped.clone();
+        let mut freed = 0;
         let excess = self.bytes_within(stable).saturating_sub(kept_bytes).min(bytes_max);
         let head = |writer, number| {
             let (batch, _) = self.logged(writer, number).filter(|_| number <= stable.of(writer))?;
@@ -262,9 +266,12 @@ impl Ledger {
 
     /// The batches that `other` lacks, writer by writer. `None` if the log has not all of them.
     pub fn batches_beyond(&self, other: &VersionVector) -> Option<impl Iterator<Item = Batch>> {
-        let of =
+        if !other.covers(&self.dropped) {
+            return None;
+        }
+        let batches_of =
             move |(writer, last)| (other.of(writer) + 1..=last).filter_map(move |at| self.batch(writer, at));
-        other.covers(&self.dropped).then(|| self.seen.iter().flat_map(of))
+        Some(self.seen.iter().flat_map(batches_of))
     }
 
     /// The next batch that the dataset `source` lacks and can take, if it lacks any. With `rebase` it may be a late one,
@@ -351,14 +358,18 @@ impl Ledger {
     }
 
     pub(crate) fn read_head(from: &mut Reader<'_>) -> Option<Ledger> {
-        let (origin, stable, dropped) =
-            (from.number()?, VersionVector::read(from)?, VersionVector::read(from)?);
+        let origin = from.number()?;
+        let stable = VersionVector::read(from)?;
+        let dropped = VersionVector::read(from)?;
         Some(Ledger { agreed: stable.clone(), stable, dropped, ..Ledger::new(origin) })
     }
 
     /// Returns the writer, and the number of its batches that follow.
     pub(crate) fn read_writer(&mut self, from: &mut Reader<'_>) -> Option<(Writer, u64)> {
-        let writer = Some(Writer(from.number()?)).filter(|writer| !self.accounts.contains_key(writer))?;
+        let writer = Writer(from.number()?);
+        if self.accounts.contains_key(&writer) {
+            return None;
+        }
         let account = Account { site: from.text()?, knew: VersionVector::read(from)?, log: Log::default() };
         let batches = from.number()?;
         self.accounts.insert(writer, account);

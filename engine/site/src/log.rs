@@ -52,14 +52,17 @@ impl Log {
 
     /// Drops the oldest batches, and returns their size.
     pub fn pop(&mut self, count: usize) -> u64 {
-        let (size, mut left) = (self.bytes_of(count), count);
+        let size = self.bytes_of(count);
+        let mut left = count;
         while let Some(chunk) = self.chunks.front_mut().filter(|_| left > 0) {
             if let Some(rest) = left.checked_sub(chunk.len() - self.gone) {
                 self.chunks.pop_front();
-                (self.gone, left) = (0, rest);
+                self.gone = 0;
+                left = rest;
             } else {
                 Arc::make_mut(chunk)[self.gone..][..left].iter_mut().for_each(|it| it.0 = Bytes::new());
-                (self.gone, left) = (self.gone + left, 0);
+                self.gone += left;
+                left = 0;
             }
         }
         size

@@ -118,7 +118,9 @@ impl Record {
                 b"copy-end"
             }
             Record::Upgrade(protocol) => {
-                out.extend((*protocol > Protocol::Second).then_some(*protocol as u8));
+                if *protocol > Protocol::Second {
+                    out.push(*protocol as u8);
+                }
                 b"upgrade"
             }
             Record::Run(batches) => {

@@ -17,7 +17,8 @@ impl SlotRange {
     }
 
     pub fn of(first: u64, last: u64) -> Option<SlotRange> {
-        Some(SlotRange { first: Slot::checked(first)?, last: Slot::checked(last)? }).filter(|_| first <= last)
+        let range = SlotRange { first: Slot::checked(first)?, last: Slot::checked(last)? };
+        if first <= last { Some(range) } else { None }
     }
 
     /// Reads what `Display` writes.
@@ -45,8 +46,12 @@ impl SlotRange {
 
     /// The slots before `at`, and the others. `None` if either has none.
     pub fn split(self, at: Slot) -> Option<[SlotRange; 2]> {
-        (self.first < at && at <= self.last)
-            .then(|| [SlotRange { last: Slot::at(at.index() - 1), ..self }, SlotRange { first: at, ..self }])
+        if at <= self.first || self.last < at {
+            return None;
+        }
+        let lower = SlotRange { last: Slot::at(at.index() - 1), ..self };
+        let upper = SlotRange { first: at, ..self };
+        Some([lower, upper])
     }
 }
 

@@ -43,15 +43,13 @@ pub struct State {
 impl State {
     /// `seed` is for the table of versions.
     pub fn new(origin: u64, seed: u64) -> State {
-        let (ledger, versions) = (Ledger::new(origin), Versions::new(seed));
-        let (changed, discarded, periods) = Default::default();
         State {
-            ledger,
-            versions,
-            changed,
-            discarded,
+            ledger: Ledger::new(origin),
+            versions: Versions::new(seed),
+            changed: ChangedKeys::default(),
+            discarded: ChangedKeys::default(),
             clock: Stamp(0),
-            periods,
+            periods: VecDeque::new(),
             open: None,
             written: Vec::new(),
             last_sketch: None,
@@ -98,13 +96,16 @@ impl State {
     /// Adds a HyperLogLog to the open batch. If the effect before it has put one under the same key, no site will show that
     /// one. It becomes `empty`, and stays for its keyspace event. Returns the bytes that this saves.
     pub fn note_sketch(&mut self, key: Key<'_>, sketch: &[u8], empty: impl FnOnce() -> Vec<u8>) -> usize {
-        let (kind, merging) = (Kind::String, Merging::Sketch);
+        let kind = Kind::String;
+        let merging = Merging::Sketch;
         let blank;
         let put =
             |bytes| Effect { key, change: Change::Put { kind, element: b"", bytes, expires: None, merging } };
-        let (version, end) = (self.open_version().expect("a batch is open"), self.written.len());
+        let version = self.open_version().expect("a batch is open");
+        let end = self.written.len();
         if let Some((batch, last)) = &self.last_sketch
-            && (*batch, last.end) == (version, end)
+            && *batch == version
+            && last.end == end
             && Effect::read(&mut Reader(&self.written[last.start..])).is_some_and(|it| it.key == key)
         {
             self.written.truncate(last.start);
@@ -125,12 +126,8 @@ impl State {
         effects: impl Iterator<Item = Effect<'a>>,
     ) -> Batch {
         let version = Version { unix_ms, writer, number: self.ledger.seen.of(writer) + 1 };
-        Batch::new(
-            version,
-            if version.number == 1 { site } else { "" },
-            &self.ledger.news_for(writer),
-            effects,
-        )
+        let site = if version.number == 1 { site } else { "" };
+        Batch::new(version, site, &self.ledger.news_for(writer), effects)
     }
 
     pub fn open_version(&self) -> Option<Version> {

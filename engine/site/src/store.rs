@@ -39,10 +39,11 @@ impl Content {
 
     /// A whole score as text, any other as `f` and its bits.
     pub fn of_score(score: f64) -> Content {
-        match score.abs() < WHOLE_SCORE_MAX && score.fract() == 0.0 && score.to_bits() != (-0.0_f64).to_bits()
-        {
-            true => Content::of((score as i64).to_string()),
-            false => Content::of([&b"f"[..], &score.to_be_bytes()].concat()),
+        let is_whole = score.abs() < WHOLE_SCORE_MAX && score.fract() == 0.0;
+        if is_whole && score.to_bits() != (-0.0_f64).to_bits() {
+            Content::of((score as i64).to_string())
+        } else {
+            Content::of([&b"f"[..], &score.to_be_bytes()].concat())
         }
     }
 
@@ -56,8 +57,9 @@ impl Content {
     /// The number, if the bytes are its only spelling.
     pub fn number(&self) -> Option<i64> {
         let number: i64 = std::str::from_utf8(&self.bytes).ok()?.parse().ok()?;
-        (self.bytes == b"0" || matches!(self.bytes[..], [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]))
-            .then_some(number)
+        let is_canonical =
+            self.bytes == b"0" || matches!(self.bytes[..], [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+        if is_canonical { Some(number) } else { None }
     }
 
     /// The number in units of 10^-17, if it is written without an exponent. Sums of such are exact.

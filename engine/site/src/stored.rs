@@ -80,7 +80,8 @@ impl StateReader {
         let State { ledger, versions, changed, clock, periods, .. } = &mut self.state;
         self.next = match self.next {
             Item::Ledger => {
-                let (head, writers) = (Ledger::read_head(from)?, from.number()?);
+                let head = Ledger::read_head(from)?;
+                let writers = from.number()?;
                 *ledger = head;
                 Item::Writers(writers)
             }
@@ -101,10 +102,15 @@ impl StateReader {
             }
             Item::Versions(left) => versions.read_row(from).map(|()| Item::Versions(left - 1))?,
             Item::SecondPart => {
-                let (protocol, stamp, agreed) =
-                    (Protocol::read(from)?, from.number()?, VersionVector::read(from)?);
-                let (last_agreed, last_stable, keys) = (from.number()?, from.number()?, from.number()?);
-                ledger.stable.covers(&agreed).then_some(())?;
+                let protocol = Protocol::read(from)?;
+                let stamp = from.number()?;
+                let agreed = VersionVector::read(from)?;
+                let last_agreed = from.number()?;
+                let last_stable = from.number()?;
+                let keys = from.number()?;
+                if !ledger.stable.covers(&agreed) {
+                    return None;
+                }
                 clock.0 = stamp;
                 ledger.agreed = agreed;
                 versions.sweep_until(last_agreed);

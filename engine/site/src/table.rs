@@ -72,11 +72,14 @@ impl<T> Page<T> {
     }
 
     fn retain(&mut self, mut keeps: impl FnMut(&mut T) -> bool) {
-        let (hashes, mut seen, mut kept) = (&mut self.hashes, 0, 0);
+        let hashes = &mut self.hashes;
+        let mut seen = 0;
+        let mut kept = 0;
         self.rows.retain_mut(|row| {
             let is_kept = keeps(row);
             hashes[kept] = hashes[seen];
-            (seen, kept) = (seen + 1, kept + usize::from(is_kept));
+            seen += 1;
+            kept += usize::from(is_kept);
             is_kept
         });
         if kept < seen {
@@ -111,9 +114,8 @@ impl<T: Clone> Table<T> {
     #[inline]
     fn page_of(&self, hash: u32) -> usize {
         let mask = self.pages.len().next_power_of_two() - 1;
-        Some(hash as usize & mask)
-            .filter(|page| *page < self.pages.len())
-            .unwrap_or(hash as usize & mask >> 1)
+        let page = hash as usize & mask;
+        if page < self.pages.len() { page } else { hash as usize & (mask >> 1) }
     }
 
     #[inline]
@@ -186,7 +188,8 @@ impl<T: Clone> Table<T> {
         budget: usize,
         mut keeps: impl FnMut(&mut T) -> (bool, usize),
     ) -> usize {
-        let (mut end, mut looked_at) = (end.min(self.pages.len()), 0);
+        let mut end = end.min(self.pages.len());
+        let mut looked_at = 0;
         while end > 0 && looked_at < budget {
             end -= 1;
             let page = Arc::make_mut(&mut self.pages[end]);

@@ -121,9 +121,12 @@ impl VersionVector {
     }
 
     pub fn read(from: &mut Reader<'_>) -> Option<VersionVector> {
-        let seen = VersionVector(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
-        let is_possible = seen.iter().all(|(_, number)| (1..1 << 62).contains(&number));
-        (is_possible && seen.0.is_sorted_by(|one, next| one.0 < next.0)).then_some(seen)
+        let vector = VersionVector(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
+        let is_possible = vector.iter().all(|(_, number)| (1..1 << 62).contains(&number));
+        if !is_possible || !vector.0.is_sorted_by(|one, next| one.0 < next.0) {
+            return None;
+        }
+        Some(vector)
     }
 
     fn find(&self, writer: Writer) -> Result<usize, usize> {

@@ -38,7 +38,10 @@ impl Exchange {
             *peer = Peer { snapshot, dialed: peer.dialed, sent_before: peer.sent_before, ..Peer::default() };
         }
         match connection {
-            Connection::Dialed(_) => (peer.is_answering, peer.trouble) = (true, None),
+            Connection::Dialed(_) => {
+                peer.is_answering = true;
+                peer.trouble = None;
+            }
             Connection::Accepted(_) => peer.accepted = Some(connection),
         }
         peer.heard_at = Some(now.mono);
@@ -69,7 +72,8 @@ impl Exchange {
         ledger: Option<&Ledger>,
         now: Now,
     ) -> Option<String> {
-        let (own, site) = (&self.options.site, &status.site);
+        let own = &self.options.site;
+        let site = &status.site;
         if site == own {
             return Some(format!(
                 "two servers that are no replicas have the site-id {own}: each site needs its own"
@@ -107,9 +111,12 @@ impl Exchange {
             peer.accepted == Some(connection) || peer.is_answering && peer.dialed == Some(connection);
         let is_alive = (peer.is_answering || peer.accepted.is_some())
             && peer.heard_at.is_some_and(|at| now.mono < at + SILENCE);
-        (known != status.writer && (is_admitted || is_alive && status.writer.era() <= known.era())).then(
-            || format!("two primaries have the site-id {site}, and {own} stays with the one that it knows"),
-        )
+        if known != status.writer && (is_admitted || is_alive && status.writer.era() <= known.era()) {
+            return Some(format!(
+                "two primaries have the site-id {site}, and {own} stays with the one that it knows"
+            ));
+        }
+        None
     }
 
     /// Ends a connection, and tells the reason at both ends.

@@ -67,11 +67,13 @@ impl Exchange {
 
     pub(super) fn is_congested(&self, ledger: Option<&Ledger>) -> bool {
         let Some(ledger) = self.shared(ledger) else { return false };
-        let (bytes_max, log_bytes) = (self.memory.log_room_bytes() / 4 * 3, ledger.log_and_backlog_bytes());
-        // Edits go only after a write that each absent site surely lacks.
+        let bytes_max = self.memory.log_room_bytes() / 4 * 3;
+        let log_bytes = ledger.log_and_backlog_bytes();
+        if log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max {
+            return true;
+        }
         let needs_a_write = |peer: &Peer| peer.left_at.as_ref().is_some_and(|had| had.covers(&ledger.seen));
-        log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max
-            || self.awaits_stability(ledger) && !self.peers.values().any(needs_a_write)
+        self.awaits_stability(ledger) && !self.peers.values().any(needs_a_write)
     }
 
     /// Whether the versions are above the limit, and will go once the connected sites have answered.
@@ -93,7 +95,9 @@ impl Exchange {
             delivered.intersect(&has);
         }
         let snapshot = self.sync.as_ref().map(|sync| &sync.snapshot).filter(|it| it.covers(&ledger.dropped));
-        snapshot.into_iter().for_each(|snapshot| delivered.intersect(snapshot));
+        if let Some(snapshot) = snapshot {
+            delivered.intersect(snapshot);
+        }
         delivered
     }
 }

@@ -71,7 +71,8 @@ impl Exchange {
         }
         let mut has_more = false;
         for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {
-            let (Some(connection), Some(status)) = (peer.dialed, &peer.status) else { continue };
+            let Some(connection) = peer.dialed else { continue };
+            let Some(status) = &peer.status else { continue };
             for (writer, last) in leaving.iter().filter(|_| status.origin.is_some()) {
                 let is_needed =
                     writer == self.writer || writer != status.writer && !status.hears.contains(&writer);
@@ -160,7 +161,9 @@ fn take_run(batches: &mut VecDeque<Batch>, ledger: &Ledger, bytes: usize) -> Opt
     if first.bytes.len() >= bytes {
         return Some(Record::Batch(first));
     }
-    let (writer, mut seen, mut taken) = (first.version.writer, ledger.seen.clone(), 0);
+    let writer = first.version.writer;
+    let mut seen = ledger.seen.clone();
+    let mut taken = 0;
     let mut run = Vec::new();
     let mut next = Some(first);
     while let Some(batch) = next {

@@ -96,7 +96,8 @@ impl Exchange {
     /// that their statuses tell for good which of its batches they have.
     pub(super) fn update_fence(&mut self, ledger: &Ledger) {
         let is_fenced = self.rebases() || self.joins.is_some() || self.lacks_stable_values(ledger);
-        if !std::mem::replace(&mut self.is_fenced, is_fenced) && is_fenced {
+        let was_fenced = std::mem::replace(&mut self.is_fenced, is_fenced);
+        if is_fenced && !was_fenced {
             let dialed: Vec<Connection> = self.peers.values().filter_map(|peer| peer.dialed).collect();
             dialed.into_iter().for_each(|connection| self.close(connection));
         }
@@ -129,7 +130,10 @@ impl Exchange {
         }
         delivered.intersect(&ledger.seen);
         let has_others = self.is_fenced && !delivered.covers(&ledger.seen);
-        has_others.then(|| Rebase { onto: self.stable_elsewhere(), delivered })
+        if !has_others {
+            return None;
+        }
+        Some(Rebase { onto: self.stable_elsewhere(), delivered })
     }
 
     /// The sites that may still drop versions without this writer's word.
@@ -171,15 +175,19 @@ impl Exchange {
             peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME);
             peer.is_recent = peer.heard_at.is_some_and(|at| now < at + SILENCE_MAX);
             if peer.is_long_gone {
-                (peer.stable, peer.will_fork) = (VersionVector::default(), false);
+                peer.stable = VersionVector::default();
+                peer.will_fork = false;
             }
         }
-        self.shared(ledger).into_iter().for_each(|ledger| self.update_fence(ledger));
+        if let Some(ledger) = self.shared(ledger) {
+            self.update_fence(ledger);
+        }
         self.break_deadlock();
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
         if self.sync.is_some() || waits {
-            return self.peers.values_mut().for_each(|peer| peer.stalled = None);
+            self.peers.values_mut().for_each(|peer| peer.stalled = None);
+            return;
         }
         let ledger = self.shared(ledger);
         let found = self
@@ -196,7 +204,8 @@ impl Exchange {
 
     /// A site whose dataset this one needs, and can take without the loss of a write.
     fn find_source(&mut self, ledger: Option<&Ledger>) -> Option<(String, Recovery)> {
-        let (rebase, stable) = (ledger.and_then(|ledger| self.plan_rebase(ledger)), self.stable_elsewhere());
+        let rebase = ledger.and_then(|ledger| self.plan_rebase(ledger));
+        let stable = self.stable_elsewhere();
         for site in self.options.peers.clone() {
             let needs = ledger.is_some_and(|ledger| self.needs_full_sync_from(&self.peers[&site], ledger));
             let peer = self.peers.get_mut(&site).expect("it is listed");
@@ -249,9 +258,11 @@ impl Exchange {
         let (site, peer) = self.peers.iter().find(is_due)?;
         let mut delivered = peer.connected()?.seen.clone();
         delivered.intersect(&ledger.seen);
-        let recovery = match delivered.covers(&ledger.dropped) {
-            true => Recovery::RebaseAndFork(Rebase { onto: VersionVector::default(), delivered }),
-            false => Recovery::Reconcile,
+        let can_rebase = delivered.covers(&ledger.dropped);
+        let recovery = if can_rebase {
+            Recovery::RebaseAndFork(Rebase { onto: VersionVector::default(), delivered })
+        } else {
+            Recovery::Reconcile
         };
         Some((site.clone(), recovery))
     }
@@ -259,9 +270,12 @@ impl Exchange {
     /// Sites fork one at a time, the last name first. But a site lets the other one go first if only that one has its
     /// writes in its log, or else if that one lacks far more: it would never get anything while the logs keep overflowing.
     fn turn(&self, ledger: &Ledger, other: &Status) -> u64 {
-        let yields = match (other.seen.covers(&ledger.dropped), ledger.seen.covers(&other.dropped)) {
-            (is_logged_here, is_logged_there) if is_logged_here != is_logged_there => is_logged_there,
-            _ => ledger.seen.count_beyond(&other.seen) > 2 * other.seen.count_beyond(&ledger.seen),
+        let is_logged_here = other.seen.covers(&ledger.dropped);
+        let is_logged_there = ledger.seen.covers(&other.dropped);
+        let yields = if is_logged_here != is_logged_there {
+            is_logged_there
+        } else {
+            ledger.seen.count_beyond(&other.seen) > 2 * other.seen.count_beyond(&ledger.seen)
         };
         let later_names = self.peers.keys().filter(|site| **site > self.options.site).count();
         (1 + later_names + if yields { self.peers.len() + 1 } else { 0 }) as u64
@@ -285,7 +299,10 @@ impl Exchange {
             return Some(Record::FullSyncBroken);
         }
         let Some(sync) = &mut self.sync else {
-            return (ledger.is_none() && self.is_founder()).then_some(Record::Found(self.writer.0));
+            if ledger.is_none() && self.is_founder() {
+                return Some(Record::Found(self.writer.0));
+            }
+            return None;
         };
         let part = sync.parts.pop_front()?;
         sync.recorded_bytes += part.len() as u64;
@@ -323,7 +340,8 @@ impl Exchange {
     pub fn take_full_sync_request(&mut self, ledger: &Ledger) -> Option<Connection> {
         let may_serve = self.safe.is_some() && !self.rebases();
         let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && may_serve)?;
-        (peer.wants_full_sync, peer.served) = (false, ledger.seen.clone());
+        peer.wants_full_sync = false;
+        peer.served = ledger.seen.clone();
         peer.snapshot = Some(ledger.seen.clone());
         peer.dialed
     }

@@ -114,7 +114,8 @@ fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &
 
 /// This site has just asked for a dataset.
 fn check_full_sync(exchange: &Exchange, ledger: Option<&Ledger>, now: Mono) -> Checked {
-    let (Some(sync), mut peers) = (&exchange.sync, exchange.peers.values()) else { return Ok(()) };
+    let Some(sync) = &exchange.sync else { return Ok(()) };
+    let mut peers = exchange.peers.values();
     let Some(ledger) = ledger else {
         return ensure(
             peers.all(|peer| peer.answer.is_some()),
@@ -209,7 +210,8 @@ fn check_stability(
             "nothing is forced stable before a fork",
         )?;
     }
-    let (writer, merging) = (exchange.writer, exchange.peers.values().filter(|peer| peer.snapshot.is_none()));
+    let writer = exchange.writer;
+    let merging = exchange.peers.values().filter(|peer| peer.snapshot.is_none());
     let is_left_behind = merging.filter_map(Peer::connected).any(|status| {
         let was_reached =
             status.origin.is_some() && status.seen.covers(&old.dropped) && status.seen.covers(&ledger.stable);

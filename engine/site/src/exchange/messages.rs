@@ -54,10 +54,8 @@ impl Exchange {
     /// To be called after `send_batches`. Messages wait while `has_room` is false for their connection.
     pub fn send_messages(&mut self, has_room: impl Fn(Connection) -> bool) {
         for peer in self.peers.values_mut() {
-            let (Some(connection), Some(status)) = (peer.dialed.filter(|it| has_room(*it)), &peer.status)
-            else {
-                continue;
-            };
+            let Some(connection) = peer.dialed.filter(|it| has_room(*it)) else { continue };
+            let Some(status) = &peer.status else { continue };
             let is_sent = |(writer, number)| peer.sent.of(writer).max(status.seen.of(writer)) >= number;
             while let Some((channel, message)) = peer.outgoing.pop(|after| after.iter().all(is_sent)) {
                 self.actions.push_back(Action::Send(connection, Message::Publish { channel, message }));

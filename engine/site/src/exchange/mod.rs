@@ -226,11 +226,15 @@ impl Exchange {
         if peer.dialed == Some(connection) {
             let served = std::mem::take(&mut peer.served).of(self.writer);
             peer.sent_before = peer.sent_before.max(peer.sent.of(self.writer)).max(served);
-            (peer.dialed, peer.is_answering, peer.sent, peer.wants_full_sync) =
-                (None, false, VersionVector::default(), false);
+            peer.dialed = None;
+            peer.is_answering = false;
+            peer.sent = VersionVector::default();
+            peer.wants_full_sync = false;
             peer.outgoing = MessageQueue::default();
         } else {
-            (peer.accepted, peer.waiting, peer.has_late_batch) = (None, BTreeMap::new(), false);
+            peer.accepted = None;
+            peer.waiting = BTreeMap::new();
+            peer.has_late_batch = false;
             peer.incoming = MessageQueue::default();
             self.has_broken_sync |= self.sync.take_if(|sync| sync.from == site).is_some();
         }
@@ -292,7 +296,8 @@ impl Exchange {
         self.count_congestion(ledger);
         let waits = |ledger| self.keeps_all(ledger) || self.is_patient() && self.awaits_stability(ledger);
         let may_fork = self.shared(ledger).is_some_and(|ledger| ledger.is_upgraded() && !waits(ledger));
-        self.memory.tick(may_fork, is_new, self.peers.values().all(|peer| peer.connected().is_some()));
+        let has_heard_all = self.peers.values().all(|peer| peer.connected().is_some());
+        self.memory.tick(may_fork, is_new, has_heard_all);
         if let Some(ledger) = ledger {
             self.take_reports(ledger);
         }

@@ -123,17 +123,20 @@ impl Exchange {
             self.peers.values().filter(|peer| peer.status.as_ref().is_some_and(|it| !it.may_be_outdated));
         self.is_current |= current.any(|peer| peer.answer.as_ref().is_some_and(is_here));
         for peer in self.peers.values_mut() {
-            peer.left_at = peer
-                .connected()
-                .is_none()
-                .then(|| peer.left_at.take().unwrap_or_else(|| ledger.seen.clone()));
+            if peer.connected().is_some() {
+                peer.left_at = None;
+            } else if peer.left_at.is_none() {
+                peer.left_at = Some(ledger.seen.clone());
+            }
             // Under load the newest report is always early, so an older one has to be kept.
             let newest = peer.status.as_deref().map(Report::of);
             for report in peer.early_report.take().into_iter().chain(newest) {
                 if is_here(&report.after) {
                     peer.settled.clone_from(&report.after);
                     peer.settled_stable.clone_from(&report.stable);
-                    peer.report = Some(report).filter(|report| report.safe.is_some()).or(peer.report.take());
+                    if report.safe.is_some() {
+                        peer.report = Some(report);
+                    }
                 } else {
                     peer.early_report.get_or_insert(report);
                 }
@@ -162,7 +165,8 @@ impl Exchange {
     /// before each [`Exchange::next_record`].
     pub fn set_memory(&mut self, limit_bytes: u64, version_bytes: Option<u64>) {
         let bytes_max = limit_bytes.max(COMMON_LIMIT_BYTES_MIN);
-        (self.memory.bytes_max, self.memory.log_bytes_max) = (bytes_max, limit_bytes);
+        self.memory.bytes_max = bytes_max;
+        self.memory.log_bytes_max = limit_bytes;
         self.memory.version_bytes = version_bytes.unwrap_or(0);
         self.memory.last_version_bytes = version_bytes.unwrap_or(self.memory.last_version_bytes);
         if version_bytes.is_some_and(|bytes| bytes <= bytes_max) {
@@ -190,26 +194,31 @@ impl Exchange {
     /// A site that refuses writes gives up nothing, although its last request may have passed the limit. That ends when other
     /// sites, which do not refuse them, have sent more than their own limits hold.
     pub(super) fn keeps_all(&self, ledger: &Ledger) -> bool {
-        self.options.refuses_at_risk && {
-            let mut own = ledger.agreed.clone();
-            ledger.writers_of(&self.options.site).for_each(|it| own.raise(it, ledger.seen.of(it)));
-            let of_others = ledger.log_and_backlog_bytes() - ledger.bytes_within(&own);
-            of_others <= self.memory.log_bytes_max.saturating_mul(self.peers.len() as u64)
+        if !self.options.refuses_at_risk {
+            return false;
         }
+        let mut own = ledger.agreed.clone();
+        ledger.writers_of(&self.options.site).for_each(|it| own.raise(it, ledger.seen.of(it)));
+        let of_others = ledger.log_and_backlog_bytes() - ledger.bytes_within(&own);
+        of_others <= self.memory.log_bytes_max.saturating_mul(self.peers.len() as u64)
     }
 
     /// Stable is what is safe at every site. It advances once in a tick, since each record ends a period of versions.
     pub(super) fn next_stable_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let mut stable = ledger.agreed.clone();
         if std::mem::take(&mut self.may_stabilize)
-            && let (Some(own), Some(reports)) = (self.own_report(Some(ledger)), self.reports())
+            && let Some(own) = self.own_report(Some(ledger))
+            && let Some(reports) = self.reports()
         {
             let mut safe = own.clone();
             reports.iter().filter_map(|report| report.safe.as_ref()).for_each(|other| safe.intersect(other));
             stable.unite(&safe);
         }
         let dropped = ledger.keeping(&stable, self.memory.backlog_bytes_max, DROPPED_BYTES_MAX);
-        (stable != ledger.agreed || dropped != ledger.dropped).then(|| Record::Stable {
+        if stable == ledger.agreed && dropped == ledger.dropped {
+            return None;
+        }
+        Some(Record::Stable {
             dropped: dropped.beyond(&ledger.dropped),
             stable: stable.beyond(&ledger.agreed),
         })
@@ -258,7 +267,10 @@ impl Exchange {
         let forcing = self.keeping_up(ledger).filter(|(_, it)| acts_together && it.stable != it.agreed);
         forcing.for_each(|(peer, _)| stable.unite(&peer.settled_stable));
         self.keeping_up(ledger).for_each(|(peer, _)| stable.intersect(&peer.settled));
-        (!ledger.stable.covers(&stable)).then_some(Record::ForcedStable(stable))
+        if ledger.stable.covers(&stable) {
+            return None;
+        }
+        Some(Record::ForcedStable(stable))
     }
 
     /// A fork empties the log. If two connected sites forked, neither could rebase its last writes. So the last name goes
@@ -287,7 +299,8 @@ impl Exchange {
     /// What keeps the log and the versions within their limit.
     pub(super) fn next_trimming_record(&mut self, ledger: &Ledger) -> Option<Record> {
         let Memory { log_bytes_max, version_bytes, .. } = self.memory;
-        let (forks, log_bytes) = (self.is_fork_due(ledger), ledger.log_and_backlog_bytes());
+        let forks = self.is_fork_due(ledger);
+        let log_bytes = ledger.log_and_backlog_bytes();
         // A fork looks up the keys of the whole log, so the log is first trimmed in slices. The batch of `nobody` is
         // one that no other site has or can get.
         if forks && log_bytes <= TRIMMED_BYTES_MAX {

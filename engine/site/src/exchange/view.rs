@@ -151,9 +151,10 @@ impl Exchange {
 
     fn state_of(&self, peer: &Peer, ledger: &Ledger, now: Now) -> PeerState {
         let Some(status) = peer.connected() else {
-            let away = match peer.is_answering || peer.accepted.is_some() {
-                true => PeerState::OneWay { is_incoming: peer.accepted.is_some() },
-                false => PeerState::Away(peer.heard_at.map(|at| now.mono.since(at))),
+            let away = if peer.is_answering || peer.accepted.is_some() {
+                PeerState::OneWay { is_incoming: peer.accepted.is_some() }
+            } else {
+                PeerState::Away(peer.heard_at.map(|at| now.mono.since(at)))
             };
             return peer.trouble.clone().map_or(away, PeerState::Refused);
         };
@@ -186,10 +187,8 @@ impl Exchange {
             if clock_offset_ms.abs() <= CLOCK_OFFSET_MS_MAX / 2 {
                 self.told.remove(&subject);
             } else if clock_offset_ms.abs() > CLOCK_OFFSET_MS_MAX && !self.told.contains_key(&subject) {
-                let (seconds, side) = (
-                    clock_offset_ms.abs() as f64 / 1e3,
-                    if clock_offset_ms > 0 { "ahead of" } else { "behind" },
-                );
+                let seconds = clock_offset_ms.abs() as f64 / 1e3;
+                let side = if clock_offset_ms > 0 { "ahead of" } else { "behind" };
                 let line = format!(
                     "The clock of the site {site} is {seconds:.0} s {side} this one. Of values that are written at \
                      once, that of the later clock is shown"
