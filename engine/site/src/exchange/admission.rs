@@ -1,4 +1,6 @@
-//! Whose connections count: those of one writer of each site that is listed, if its data has the same origin.
+//! Admission: whose connections count. This site talks to one writer of each site in `site-peers`, and only
+//! if that writer's settings fit and its dataset has the same origin. Every status is checked, not only the
+//! first.
 
 use squall_base::LogLevel;
 use squall_clock::{Nanos, Now};
@@ -8,10 +10,11 @@ use crate::ledger::Ledger;
 use crate::message::{Message, Status};
 use crate::version_vector::VersionVector;
 
-/// A writer that has been silent for this long gives way to any other of its site.
+/// A writer that has been silent for this long gives way to any other writer of its site.
 const SILENCE: Nanos = Nanos::from_secs(1);
 
 impl Exchange {
+    /// Admits or refuses the sender of a status, and notes what the status says.
     pub(super) fn take_status(
         &mut self,
         connection: Connection,
@@ -26,6 +29,9 @@ impl Exchange {
         let peer = &self.peers[&site];
         let is_successor = peer.status.as_ref().is_some_and(|known| known.writer != status.writer);
         let is_first = matches!(connection, Connection::Accepted(_)) && peer.accepted != Some(connection);
+        // A new writer ends the connections of its predecessor, so that no batch of that one arrives after
+        // this site has answered the new one. A dialled connection that has not answered yet belongs to no
+        // writer, and stays. A newly accepted connection also replaces an older one of the same writer.
         let replaced = [
             peer.dialed.filter(|_| is_successor && peer.is_answering),
             peer.accepted.filter(|_| is_successor || is_first),
@@ -33,7 +39,8 @@ impl Exchange {
         replaced.into_iter().flatten().for_each(|old| self.close(old));
         let peer = self.peers.get_mut(&site).expect("it is listed");
         if is_successor {
-            // The new writer may have lost what the old one has reported.
+            // The new writer may have lost what the old one has reported, so this site starts afresh with it.
+            // The mark of a full sync stays: its end brings a new writer, which still needs the logs.
             let snapshot = peer.snapshot.as_ref().map(|_| VersionVector::default());
             *peer = Peer { snapshot, dialed: peer.dialed, sent_before: peer.sent_before, ..Peer::default() };
         }
@@ -45,6 +52,7 @@ impl Exchange {
             Connection::Accepted(_) => peer.accepted = Some(connection),
         }
         peer.heard_at = Some(now.mono);
+        // A status that was overtaken on the other connection must not replace the newer one.
         if peer.status.as_ref().is_none_or(|known| known.serial < status.serial) {
             peer.lead_ms = status.unix_ms.wrapping_sub(now.unix_ms().0) as i64;
             if peer.answer.is_none() && status.hears.contains(&self.writer) {
@@ -56,6 +64,7 @@ impl Exchange {
             status.snapshot.iter().for_each(|it| peer.snapshot.get_or_insert_default().unite(it));
             peer.status = Some(status);
         }
+        // The writer that follows a full sync is connected, so its status now tells what it needs.
         if peer.connected().is_some_and(|status| status.snapshot.is_none()) {
             peer.snapshot.take_if(|it| *it == VersionVector::default());
         }
@@ -64,7 +73,8 @@ impl Exchange {
         }
     }
 
-    /// Why the sender of a status is not admitted, in words that are right at both ends.
+    /// The reason why the sender of a status is not admitted, if there is one. Both sites may log the text,
+    /// so it names them and never says "this site".
     fn objection(
         &self,
         connection: Connection,
@@ -101,11 +111,17 @@ impl Exchange {
         if ledger.is_some_and(|ledger| ledger.protocol > status.protocol) {
             return Some(format!("{site} runs an older release than {own}, and cannot read its writes"));
         }
+        // The keys that a founder had before it became a site are in no batch. So datasets of different
+        // origins would stay different, even after they had exchanged all batches.
         if self.shared(ledger).zip(status.origin).is_some_and(|(ledger, origin)| ledger.origin != origin) {
             return Some(format!(
                 "{own} and {site} both have data, and have never met. SITES JOIN at one of them gives up its data"
             ));
         }
+        // The rest chooses between two writers of one site, as when an old primary still runs after a
+        // failover. A later era takes over at once. Any other writer has to wait until the known one is
+        // silent, or the two would keep displacing each other. The writer of an admitted connection never
+        // changes.
         let known = peer.status.as_ref()?.writer;
         let is_admitted =
             peer.accepted == Some(connection) || peer.is_answering && peer.dialed == Some(connection);
@@ -119,7 +135,8 @@ impl Exchange {
         None
     }
 
-    /// Ends a connection, and tells the reason at both ends.
+    /// Ends a connection because of an error, and logs the reason. If the other site has dialled the
+    /// connection, it is told the reason too.
     pub fn fail(&mut self, connection: Connection, reason: &str) {
         if let Connection::Accepted(_) = connection {
             self.actions.push_back(Action::Send(connection, Message::Refused(reason.to_owned())));
@@ -136,7 +153,7 @@ impl Exchange {
         }
     }
 
-    /// There is no connection to `site`, and waiting does not mend that.
+    /// Notes why there is no connection to `site`, for a cause that waiting does not mend.
     pub fn troubled(&mut self, site: &str, reason: &str) {
         if let Some(peer) = self.peers.get_mut(site) {
             peer.trouble = Some(reason.to_owned());

@@ -1,5 +1,12 @@
-//! Backpressure. At its limit a site drops nothing that a connected site still needs for merging, and makes its clients wait
-//! instead, for as long as that site makes progress. One that takes nothing in time is treated like one that is away.
+//! Backpressure. At its limit, a site drops nothing that a connected site still needs for merging. It makes
+//! the writes of its clients wait instead. Otherwise a burst of writes could lose data without any failure:
+//!
+//! 1. fra and nyc both write faster than the link between them carries.
+//! 2. Both logs overflow, and drop batches that the other site has not got yet.
+//! 3. The sites have to compare keys, and lose increments.
+//!
+//! The wait lasts for as long as the other site makes progress. A site that takes nothing for
+//! [`Options::patience_ticks`](super::Options::patience_ticks) is treated like one that is away.
 
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
@@ -7,7 +14,9 @@ use crate::message::Protocol;
 use crate::version_vector::VersionVector;
 
 impl Peer {
-    /// The batches that it has, or gets by a full sync. The end of that closes its connections for a moment.
+    /// The batches that the peer has, or is getting by a full sync. Returns `None` for a peer that is not
+    /// waited for. The end of a full sync closes the peer's connections for a moment, so a peer that is
+    /// taking one counts even while it is not connected.
     fn will_have(&self) -> Option<VersionVector> {
         let is_syncing = self.snapshot.is_some() && !self.is_long_gone;
         let status = self.connected().filter(|it| it.origin.is_some());
@@ -24,12 +33,16 @@ impl Exchange {
         self.is_patient() && self.is_congested(ledger)
     }
 
+    /// Whether this site still waits for connected sites, instead of dropping what they need.
     pub(super) fn is_patient(&self) -> bool {
         self.congested_ticks < self.options.patience_ticks
     }
 
-    /// The wait begins anew while a full sync advances: without the batches since its snapshot, another one would follow.
-    /// It also does while a slow site takes batches, since giving that site up would make it reconcile.
+    /// Counts a tick of congestion, unless another site has made progress.
+    ///
+    /// The wait begins anew while a full sync advances: if the batches since its snapshot were dropped,
+    /// another full sync would have to follow, and so on for ever. The wait also begins anew while a slow
+    /// site takes batches, since giving that site up would make it reconcile.
     pub(super) fn count_congestion(&mut self, ledger: Option<&Ledger>) {
         let own = self.sync.as_ref().map_or(0, |sync| sync.recorded_bytes);
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
@@ -44,9 +57,9 @@ impl Exchange {
         }
     }
 
-    /// Whether other sites have taken more of the batches that were here when the congestion began. Later batches do not
-    /// count, or the traffic between two other sites could hold this site's clients for ever. `ledger` is `None` without a
-    /// congestion.
+    /// Whether other sites have taken more of the batches that were here when the congestion began. Later
+    /// batches do not count, or the traffic between two other sites could hold this site's clients for ever.
+    /// `ledger` is `None` without a congestion.
     fn note_progress(&mut self, ledger: Option<&Ledger>) -> bool {
         let Some(ledger) = ledger else {
             self.congesting = None;
@@ -65,13 +78,18 @@ impl Exchange {
         self.peers.values().any(Peer::is_expected)
     }
 
+    /// Whether the log or the versions are full of what has to stay for the sake of connected sites.
     pub(super) fn is_congested(&self, ledger: Option<&Ledger>) -> bool {
         let Some(ledger) = self.shared(ledger) else { return false };
         let bytes_max = self.memory.log_room_bytes() / 4 * 3;
         let log_bytes = ledger.log_and_backlog_bytes();
+        // The first comparison only saves the work of the second.
         if log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max {
             return true;
         }
+        // Edits are dropped only after a batch that each absent site surely lacks (`is_excluded` in
+        // `next_forcing_record`). If nothing was written since a site left, holding the clients back would
+        // prevent the very write that ends the congestion.
         let needs_a_write = |peer: &Peer| peer.left_at.as_ref().is_some_and(|had| had.covers(&ledger.seen));
         self.awaits_stability(ledger) && !self.peers.values().any(needs_a_write)
     }
@@ -83,13 +101,19 @@ impl Exchange {
             && (self.keeping_up(ledger).next().is_some() || self.expects_a_site())
     }
 
-    /// All batches but those of this site that are yet to reach a site which takes them from the log, and those
-    /// that this site has to add to the dataset which it is taking.
+    /// The batches that can leave the log without harm to a site that is waited for. These are all batches,
+    /// except:
+    ///
+    /// - those of this site that have yet to reach a peer which takes them from the log;
+    /// - those that this site will have to add to the dataset which it is taking.
     pub(super) fn delivered(&self, ledger: &Ledger) -> VersionVector {
         let own = || ledger.writers_of(&self.options.site);
+        // A peer that already lacks dropped batches needs a full sync anyway, so keeping more does not help
+        // it.
         let is_reached = |has: &VersionVector| own().all(|it| has.of(it) >= ledger.dropped.of(it));
         let mut delivered = ledger.seen.clone();
         for mut has in self.peers.values().filter_map(Peer::will_have).filter(is_reached) {
+            // The batches of other sites are for their authors to keep.
             let others = ledger.seen.iter().filter(|(it, _)| ledger.site_of(*it) != Some(&self.options.site));
             others.for_each(|(writer, number)| has.raise(writer, number));
             delivered.intersect(&has);

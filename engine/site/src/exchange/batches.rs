@@ -1,6 +1,13 @@
-//! Batches on their way. A writer sends its own to each site. It also sends those of every writer that the site does not
-//! hear: a site that is cut off from that one, or a primary that is gone. So a new primary gets back what its site has
-//! lost.
+//! Sending batches, and choosing the received ones that are applied next.
+//!
+//! A writer sends its own batches to each site. It also forwards those of every writer that the site does not
+//! hear, because the site is cut off from that writer or because the writer is gone. Without forwarding:
+//!
+//! 1. fra's primary sends a batch to nyc, and fails before sgp or its own replica has it.
+//! 2. nyc's later batches have that batch in their causal context.
+//! 3. They wait for ever, at sgp and at fra's new primary.
+//!
+//! So forwarding is also how a new primary gets back what its site has lost.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -12,20 +19,25 @@ use crate::message::{Message, Protocol};
 use crate::record::Record;
 use crate::version_vector::VersionVector;
 
-/// How much of one writer may be on its way to a site, or wait there. Each writer has its own window, so that batches
-/// which wait never keep their causes out.
+/// How many bytes of one writer's batches may be on their way to a site, or wait there. Each writer has its
+/// own window. A shared one could fill up with waiting batches, and keep out those that they wait for.
 const WINDOW_BYTES: u64 = 16 << 20;
-/// How much is sent at a time.
+/// How many bytes of one writer's batches are sent to a site in one turn, so that a reconnect does not pause
+/// clients.
 const SLICE_BYTES: usize = 1 << 20;
 
-/// Putting late edits in order is worth no wait if it takes fewer steps.
+/// If putting late edits in order takes fewer steps than this, batches do not wait to form a run.
 const ORDERING_STEPS_MIN: usize = 1_024;
 const RUN_BYTES_PER_STEP: usize = 6;
-/// Longer runs would make clients wait.
+/// A run is applied in one turn, so longer ones would make clients wait.
 const RUN_BYTES_MAX: usize = 2 << 20;
 
-/// How long the next run of batches should be after one whose late edits took so many steps to put in order. That work is
-/// then a fixed share of the run's, so merging takes time in proportion to the writes.
+/// The size that the next run of batches should have, after one whose late edits took `ordering_steps` to put
+/// in order.
+///
+/// Late edits are put in order once for each run, and that passes all the edits after them. Doing it for
+/// every batch would take quadratic time. If the runs grow with that work, it stays a fixed share of theirs,
+/// so merging takes time in proportion to the writes.
 pub fn run_bytes(ordering_steps: usize) -> usize {
     if ordering_steps < ORDERING_STEPS_MIN {
         0
@@ -34,11 +46,13 @@ pub fn run_bytes(ordering_steps: usize) -> usize {
     }
 }
 
-/// Lets batches gather for a run, up to the second tick. The first may be overdue when a long run ends.
+/// Lets received batches gather until they fill a run, but at most until the second tick. The first tick does
+/// not end the wait, because it may already be overdue when a long run ends.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pace {
+    /// The size of the next run, which shrinks with each tick.
     run_bytes: usize,
-    /// What has yet to arrive before the next run.
+    /// How many bytes have yet to arrive before the next run.
     awaited_bytes: usize,
     has_ticked: bool,
 }
@@ -57,14 +71,14 @@ impl Pace {
 }
 
 impl Exchange {
-    /// True if more may be ready.
+    /// Sends each site a slice of the batches that it needs from this one. Returns true if more may be ready.
     pub fn send_batches(&mut self, ledger: Option<&Ledger>) -> bool {
         let Some(ledger) = self.shared(ledger) else { return false };
         self.update_fence(ledger);
         let leaving = if self.options.sends_only_safe { self.safe.as_ref() } else { Some(&ledger.seen) };
         let Some(mut leaving) = leaving.map(Cow::Borrowed) else { return false };
         if self.holds_batches() {
-            // What another site has will not be rebased.
+            // Batches that some other site already has may still be sent, since they will not be rebased.
             let mut delivered = VersionVector::default();
             self.peers.values().filter_map(Peer::connected).for_each(|status| delivered.unite(&status.seen));
             leaving.to_mut().intersect(&delivered);
@@ -73,7 +87,10 @@ impl Exchange {
         for peer in self.peers.values_mut().filter(|peer| peer.is_answering) {
             let Some(connection) = peer.dialed else { continue };
             let Some(status) = &peer.status else { continue };
+            // A site without a dataset has nothing to apply batches to.
             for (writer, last) in leaving.iter().filter(|_| status.origin.is_some()) {
+                // The test is for the peer's writer and not for its site: a new primary may lack batches of
+                // its predecessors.
                 let is_needed =
                     writer == self.writer || writer != status.writer && !status.hears.contains(&writer);
                 let applied = status.seen.of(writer);
@@ -81,7 +98,8 @@ impl Exchange {
                 if !is_needed || first > last {
                     continue;
                 }
-                // Batches that are on their way may have left the log.
+                // The window begins after what the peer has applied, or at the start of the log if batches
+                // have been dropped while they were on their way.
                 let oldest = applied.max(ledger.dropped.of(writer)) + 1;
                 let Some((_, begin)) = ledger.logged(writer, oldest) else { continue };
                 let mut sent_bytes = 0;
@@ -101,9 +119,13 @@ impl Exchange {
         has_more
     }
 
-    /// A sender's window moves on with its log, also while nothing is applied here. Over a new connection it sends only what
-    /// follows on this site's batches.
+    /// Closes the connections over which far more than a window of batches is waiting.
+    ///
+    /// A sender's window moves on when its log drops batches, even while nothing is applied here. So the
+    /// window alone does not bound the memory of waiting batches. Over a new connection, the sender sends
+    /// only what directly follows this site's batches.
     pub(super) fn close_overrun_connections(&mut self) {
+        // The first batch does not count, since a single batch may be larger than a window.
         let is_overrun = |batches: &VecDeque<Batch>| {
             batches.iter().skip(1).map(|batch| logged_size(&batch.bytes)).sum::<u64>() > 2 * WINDOW_BYTES
         };
@@ -113,7 +135,8 @@ impl Exchange {
         }
     }
 
-    /// The last record has taken so many steps to put late edits in order.
+    /// Notes how many steps the last record took to put late edits in order, which sets the size of the next
+    /// run.
     pub fn ordered(&mut self, steps: usize) {
         let run_bytes = run_bytes(steps);
         if run_bytes > 0 {
@@ -123,9 +146,12 @@ impl Exchange {
         }
     }
 
-    /// Batches whose causes are here. A site that rebases takes none: it would write them again, and their authors not.
+    /// Takes the next received batch, or run of batches, whose causal context has been applied.
     pub(super) fn next_batches(&mut self, ledger: &Ledger) -> Option<Record> {
+        // Runs came with the third protocol.
         let pace = if ledger.protocol >= Protocol::Third { self.pace } else { Pace::default() };
+        // A site that rebases takes no batches. It would rebase them along with its own, while their authors
+        // keep them as they are.
         if self.rebases() || pace.awaited_bytes > 0 {
             return None;
         }
@@ -137,6 +163,7 @@ impl Exchange {
                         Fit::Next => return take_run(batches, ledger, pace.run_bytes),
                         Fit::Early => break,
                         Fit::Late => {
+                            // Only a full sync can bring this batch here. See `needs_full_sync_from`.
                             peer.has_late_batch = true;
                             break;
                         }
@@ -155,7 +182,8 @@ impl Exchange {
     }
 }
 
-/// The first batch, which is the next of its writer, and up to about `bytes` of those that need nothing but it.
+/// Takes the first batch, which has to be the next of its writer. With it go up to about `bytes` of the
+/// following ones, as long as they depend on nothing but the ledger's batches and each other.
 fn take_run(batches: &mut VecDeque<Batch>, ledger: &Ledger, bytes: usize) -> Option<Record> {
     let first = batches.pop_front()?;
     if first.bytes.len() >= bytes {

@@ -1,5 +1,17 @@
-//! Full syncs. A site takes one when it has no dataset, when it has lost data, and when batches cannot bring it up to date.
-//! The writes that the other dataset lacks are kept: see [`Recovery`]. Only an operator makes a site give them up.
+//! Full syncs. A site takes one when it has no dataset, when it has lost data, and when batches cannot bring
+//! it up to date.
+//!
+//! The site keeps the writes that the received dataset lacks, and only an operator makes it give them up. It
+//! uses the first [`Recovery`] that is possible, since each can lose more than the one before:
+//!
+//! 1. Merging loses nothing. The received dataset must still have the versions of all concurrent writes.
+//! 2. Rebasing needs this site's batches in its log, and the dataset must have all of them that any other
+//!    site has.
+//! 3. Rebasing with a fork also works if a third site has some of the batches that the dataset lacks.
+//! 4. Comparing keys needs no batches at all, and also ends in a fork.
+//!
+//! `find_source` looks for a site that allows one of the first two. When none turns up for a while,
+//! `find_stalled` resorts to the others.
 
 use std::collections::VecDeque;
 
@@ -13,27 +25,30 @@ use crate::rebase::Rebase;
 use crate::record::Record;
 use crate::version_vector::VersionVector;
 
-/// How long a site may take to connect, before its log is given up on.
+/// How long a site may take to connect, before this one stops counting on its log.
 pub(super) const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
-/// A site that has been silent for this long is away. Its links time out then, too.
+/// A site that has been silent for this long is away. Its connections time out then, too.
 const SILENCE_MAX: Nanos = Nanos::from_secs(3);
 
-/// How long sites wait for a way without a fork, and then for each site whose turn to fork comes before their own.
+/// How long a site waits for a way without a fork, and then again for each site whose turn to fork comes
+/// before its own.
 const TURN_SECONDS: u64 = 2;
 
 /// What becomes of the writes that a received dataset lacks.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Recovery {
-    /// There are none, or an operator gives them up.
+    /// There are no such writes, or an operator gives them up.
     #[default]
     Discard,
-    /// Their batches are merged into it.
+    /// The batches of those writes are merged into the dataset, like any concurrent ones.
     Merge,
+    /// The batches are rebased, because versions that a merge would need are gone.
     Rebase(Rebase),
-    /// Other sites have some of their batches too. The result is a fork, so that those sites take it in place of them.
+    /// The batches are rebased, although other sites have some of them too. The result is a fork, so that
+    /// those sites take the rebased batches in place of the ones that they have.
     RebaseAndFork(Rebase),
-    /// Their batches are gone. The keys are compared, and the result is a fork.
+    /// The batches have left the log. The keys are compared, and the result is a fork.
     Reconcile,
 }
 
@@ -50,13 +65,18 @@ impl Recovery {
     }
 }
 
+/// A full sync that this site has asked for.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IncomingSync {
     pub from: String,
-    /// The dataset has at least these batches.
+    /// The batches that the source had when it was asked. The dataset has at least these.
     pub snapshot: VersionVector,
+    /// The parts that have arrived and have not become records yet.
     parts: VecDeque<Bytes>,
+    /// The source has sent its last part.
     is_complete: bool,
+    /// The progress that statuses tell: the bytes that have become records, plus one for each slice of the
+    /// recovery.
     pub recorded_bytes: u64,
     pub(super) recovery: Recovery,
 }
@@ -71,12 +91,15 @@ impl IncomingSync {
 }
 
 impl Exchange {
-    /// Whether the site has all that it has once reported.
+    /// Whether the site has a dataset with all that it has once reported. If it has less, as after a restored
+    /// backup, the other sites have dropped the versions of what it lacks, and its writes would be late
+    /// there.
     pub fn may_write(&self, ledger: Option<&Ledger>) -> bool {
         self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.agreed_elsewhere))
     }
 
-    /// The batches whose versions other sites have dropped. A write without them cannot be merged there.
+    /// The batches whose versions other sites have dropped. A write whose author has not seen them cannot be
+    /// merged there.
     pub fn stable_elsewhere(&self) -> VersionVector {
         let mut stable = self.agreed_elsewhere.clone();
         self.peers.values().for_each(|peer| stable.unite(&peer.stable));
@@ -92,8 +115,14 @@ impl Exchange {
         self.sync.as_ref().is_some_and(|sync| sync.recovery.rebase().is_some())
     }
 
-    /// A site that lacks stable values sends no new batch, since it may have to rebase them. It dials all sites again, so
-    /// that their statuses tell for good which of its batches they have.
+    /// Fences a site that lacks stable values or is giving up its dataset: it sends no new batch. Otherwise:
+    ///
+    /// 1. nyc lacks a batch that fra has forced stable, and goes on sending its own batches.
+    /// 2. sgp, which still has the versions, merges one of them as it is.
+    /// 3. nyc rebases that batch on fra's dataset. Now two different batches have one version.
+    ///
+    /// Batches that are already on their way are the same danger. So the site dials all sites again when the
+    /// fence goes up, and the statuses over the new connections tell for good which of its batches they have.
     pub(super) fn update_fence(&mut self, ledger: &Ledger) {
         let is_fenced = self.rebases() || self.joins.is_some() || self.lacks_stable_values(ledger);
         let was_fenced = std::mem::replace(&mut self.is_fenced, is_fenced);
@@ -103,26 +132,34 @@ impl Exchange {
         }
     }
 
+    /// Whether this site announces a fork in its statuses.
     pub(super) fn will_fork(&self) -> bool {
         self.memory.needs_fork()
             || self.sync.as_ref().is_some_and(|sync| sync.recovery.forks())
             || self.peers.values().any(|peer| peer.stalled.is_some())
     }
 
-    /// No new batch leaves before a fork either. Sites that had exchanged what the fork lacks would need another one, and
-    /// two pairs of sites would go on like that for ever.
+    /// Whether new batches are held back, because this site is fenced or another one is about to fork.
+    /// Without the second condition, four sites might never come together:
+    ///
+    /// 1. fra forks, and nyc takes its dataset. Meanwhile sgp and a fourth site exchange new batches.
+    /// 2. The fork lacks those batches, and neither of the two can rebase them alone. So one of them forks
+    ///    too.
+    /// 3. That fork lacks what fra and nyc have exchanged meanwhile, and so on for ever.
     pub(super) fn holds_batches(&self) -> bool {
         self.is_fenced || self.peers.values().any(|peer| peer.will_fork)
     }
 
-    /// What a dataset must have so that this site's other batches can be rebased on it. `None` if there are no others.
+    /// What a dataset must have so that this site's remaining batches can be rebased on it. Returns `None` if
+    /// the site is not fenced, or if each of its batches may already be at another site.
     fn plan_rebase(&self, ledger: &Ledger) -> Option<Rebase> {
         let mut delivered = VersionVector::default();
         for peer in self.peers.values() {
             delivered.unite(&peer.served);
             match peer.connected() {
                 Some(status) => delivered.unite(&status.seen),
-                // It may have anything but the batches of this writer that were never sent.
+                // A peer that is away may have anything, except the batches of this writer that were never
+                // sent to it.
                 None => ledger.seen.iter().for_each(|(writer, number)| {
                     delivered.raise(writer, if writer == self.writer { peer.sent_before } else { number })
                 }),
@@ -136,7 +173,14 @@ impl Exchange {
         Some(Rebase { onto: self.stable_elsewhere(), delivered })
     }
 
-    /// The sites that may still drop versions without this writer's word.
+    /// The sites that may still drop versions without this writer's report. These are the peers that have not
+    /// answered it, and the sites that a peer lists and this site does not. A site that has lost data takes
+    /// no dataset while there are any. Otherwise:
+    ///
+    /// 1. fra reports a batch of sgp, and then loses its disk.
+    /// 2. fra takes the dataset of nyc, which has not got that batch yet, and writes.
+    /// 3. nyc gets the batch and reports it. sgp still goes by fra's old report, and drops the versions.
+    /// 4. fra's new write is late at sgp.
     pub(super) fn unaware_sites(&self) -> Vec<String> {
         let mut sites = Vec::new();
         for (site, peer) in &self.peers {
@@ -157,19 +201,27 @@ impl Exchange {
             };
             self.peers.values().filter_map(Peer::connected).any(has)
         };
+        // There are three such cases. A batch of the peer is late here. Or each of the two sites lacks what
+        // is stable at the other, so that their new batches are late. Or the peer has dropped batches that
+        // this site lacks, and no connected site has them in its log.
         peer.has_late_batch
             || !ledger.seen.covers(&status.stable) && !status.seen.covers(&ledger.stable)
             || status.dropped.beyond(&ledger.seen).iter().any(|(writer, number)| !is_logged(writer, number))
     }
 
-    /// Whether a site is about to connect, whose log may make a full sync needless. Each full sync ends all connections,
-    /// so a site that did not wait would take the dataset of its nearest peer over and over.
+    /// Whether a site is about to connect whose log may make a full sync needless. Without this wait:
+    ///
+    /// 1. fra takes a dataset, which ends all its connections. It reaches nyc again before the distant sgp.
+    /// 2. nyc's full log has dropped the newest batches of sgp, so fra takes nyc's dataset.
+    /// 3. That ends all connections again, and fra never gets to hear sgp.
     fn awaits_a_log(&self, now: Mono) -> bool {
         let is_recent =
             |peer: &Peer| peer.heard_at.or(self.began).is_some_and(|at| now < at + CONNECTING_TIME);
         self.peers.values().any(|peer| peer.connected().is_none() && is_recent(peer))
     }
 
+    /// Notes which peers are away, and asks one for its dataset if this site needs that. It is called once a
+    /// tick.
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
         for peer in self.peers.values_mut() {
             peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME);
@@ -183,6 +235,8 @@ impl Exchange {
             self.update_fence(ledger);
         }
         self.break_deadlock();
+        // A site that has lost data, or has none, must first be known to all others. Any other site only
+        // waits a moment for their logs.
         let waits =
             if self.may_write(ledger) { self.awaits_a_log(now) } else { !self.unaware_sites().is_empty() };
         if self.sync.is_some() || waits {
@@ -202,17 +256,21 @@ impl Exchange {
         }
     }
 
-    /// A site whose dataset this one needs, and can take without the loss of a write.
+    /// Finds a site whose dataset this one needs, and can take without a fork.
     fn find_source(&mut self, ledger: Option<&Ledger>) -> Option<(String, Recovery)> {
         let rebase = ledger.and_then(|ledger| self.plan_rebase(ledger));
         let stable = self.stable_elsewhere();
         for site in self.options.peers.clone() {
             let needs = ledger.is_some_and(|ledger| self.needs_full_sync_from(&self.peers[&site], ledger));
             let peer = self.peers.get_mut(&site).expect("it is listed");
+            // `owed` stays as it was when the need arose. Clients go on writing, so the peer might never have
+            // all that this site has now.
             peer.owed = ledger
                 .filter(|_| needs)
                 .map(|ledger| peer.owed.take().unwrap_or_else(|| ledger.seen.clone()));
             let Some(status) = peer.connected() else { continue };
+            // The source must have the batches that this site will not add to its dataset: those that it owes
+            // the source, or for a rebase those that other sites have, and in any case the dropped ones.
             let is_source = match (ledger, &peer.owed) {
                 (None, _) => self.joins.as_ref().is_none_or(|named| *named == site),
                 (Some(ledger), Some(owed)) => {
@@ -221,6 +279,7 @@ impl Exchange {
                 }
                 (Some(_), None) => false,
             };
+            // A dataset without all that is stable anywhere would leave this site fenced again.
             if is_source && status.origin.is_some() && status.seen.covers(&stable) {
                 let keeps_own = ledger.is_some();
                 let recovery = rebase.map_or(Recovery::Merge, Recovery::Rebase);
@@ -230,9 +289,10 @@ impl Exchange {
         None
     }
 
-    /// A site whose dataset this one needs, and that for some time has come no nearer to being a source.
+    /// Finds a site whose dataset this one needs, and that for some time has come no nearer to being a
+    /// source. The recovery then ends in a fork.
     fn find_stalled(&mut self, ledger: &Ledger, now: Mono) -> Option<(String, Recovery)> {
-        // What a site makes of a dataset that it is taking may help all.
+        // No fork is prepared while another site takes a dataset, since the result of that may help all.
         let is_taking = |peer: &Peer| {
             peer.wants_full_sync || peer.connected().is_some_and(|status| status.synced_bytes > 0)
         };
@@ -240,10 +300,12 @@ impl Exchange {
         let holds_batches = self.holds_batches();
         for peer in self.peers.values_mut() {
             let is_stalled = |status: &&Status| {
+                // A peer that can still merge this site's batches is on its way to becoming a source.
                 let takes_batches = !holds_batches && !status.is_stuck && status.seen.covers(&ledger.dropped);
                 is_quiet && peer.owed.is_some() && !takes_batches
             };
             let lacked = peer.connected().filter(is_stalled).map(|it| ledger.dropped.count_beyond(&it.seen));
+            // The wait begins anew whenever the peer has got some of the dropped batches from elsewhere.
             peer.stalled = lacked.map(|lacked| match peer.stalled {
                 Some((since, before)) if lacked >= before => (since, lacked),
                 _ => (now, lacked),
@@ -258,6 +320,7 @@ impl Exchange {
         let (site, peer) = self.peers.iter().find(is_due)?;
         let mut delivered = peer.connected()?.seen.clone();
         delivered.intersect(&ledger.seen);
+        // Comparing keys loses concurrent increments, so it is only for batches that have left the log.
         let can_rebase = delivered.covers(&ledger.dropped);
         let recovery = if can_rebase {
             Recovery::RebaseAndFork(Rebase { onto: VersionVector::default(), delivered })
@@ -267,8 +330,15 @@ impl Exchange {
         Some((site.clone(), recovery))
     }
 
-    /// Sites fork one at a time, the last name first. But a site lets the other one go first if only that one has its
-    /// writes in its log, or else if that one lacks far more: it would never get anything while the logs keep overflowing.
+    /// How many turns of `TURN_SECONDS` this site waits before it forks from the dataset of `other`.
+    ///
+    /// Two forks that are made at once would have to reconcile again. So sites fork one at a time, the last
+    /// name first. But a site lets the other one go first in two cases:
+    ///
+    /// - Only the other site still has its writes in its log. It can rebase them, where this site would have
+    ///   to compare keys.
+    /// - The logs do not decide, and the other site lacks more than twice as many batches as this one. If the
+    ///   same site always forked while the logs keep overflowing, the other would never get any writes.
     fn turn(&self, ledger: &Ledger, other: &Status) -> u64 {
         let is_logged_here = other.seen.covers(&ledger.dropped);
         let is_logged_there = ledger.seen.covers(&other.dropped);
@@ -281,7 +351,9 @@ impl Exchange {
         (1 + later_names + if yields { self.peers.len() + 1 } else { 0 }) as u64
     }
 
-    /// A site that rebases serves no full sync. Of sites that wait for each other, one with a later name gives way.
+    /// Withdraws this site's request for a dataset if it may be part of a deadlock. A site that rebases
+    /// serves no full sync, so two such sites that ask each other would wait for ever. The one with the later
+    /// name gives way.
     fn break_deadlock(&mut self) {
         let is_awaited =
             self.peers.iter().any(|(site, peer)| peer.wants_full_sync && *site < self.options.site);
@@ -294,6 +366,7 @@ impl Exchange {
         }
     }
 
+    /// The next record that receives, discards or founds a dataset.
     pub(super) fn next_sync_record(&mut self, ledger: Option<&Ledger>) -> Option<Record> {
         if std::mem::take(&mut self.has_broken_sync) {
             return Some(Record::FullSyncBroken);
@@ -309,24 +382,27 @@ impl Exchange {
         Some(Record::FullSyncPart(part))
     }
 
-    /// Once all parts of a full sync are recorded: what is to be done before the dataset replaces this one.
+    /// What is to be done with the received dataset before it replaces this one. Returns `None` until all
+    /// parts of a full sync are recorded.
     pub fn recovery(&self) -> Option<&Recovery> {
         self.sync.as_ref().filter(|sync| sync.is_complete && sync.parts.is_empty()).map(|sync| &sync.recovery)
     }
 
-    /// A slice of the recovery is done. It counts as a byte, so that the other sites see progress.
+    /// Notes that a slice of the recovery is done. The slice counts as a byte of the full sync, so that the
+    /// other sites see progress and keep their batches.
     pub fn recovered_slice(&mut self) {
         self.sync.iter_mut().for_each(|sync| sync.recorded_bytes += 1);
     }
 
-    /// Of sites that all have no data, the first by name begins.
+    /// Whether this site founds the dataset. Two founders would choose different origins and could never
+    /// merge. So a site founds only if it knows that no site has data, and if it is the first by name.
     fn is_founder(&self) -> bool {
         let is_empty = |peer: &Peer| peer.connected().is_some_and(|status| status.origin.is_none());
         self.peers.iter().all(|(site, peer)| *site > self.options.site && is_empty(peer))
             && self.unaware_sites().is_empty()
     }
 
-    /// A record of the full sync could not be applied.
+    /// Ends the full sync, because one of its records could not be applied.
     pub fn refuse_full_sync(&mut self, reason: &str) {
         let Some(peer) = self.sync.as_ref().and_then(|sync| self.peers.get_mut(&sync.from)) else { return };
         peer.owed = None;
@@ -335,8 +411,10 @@ impl Exchange {
         }
     }
 
-    /// A connection over which the dataset is to be sent now. Its origin has to be safe: a founder that lost it would
-    /// choose another one.
+    /// Returns a connection over which the dataset is to be sent now.
+    ///
+    /// The origin has to be safe first, since a founder that lost it would choose another one. A site that
+    /// rebases serves nobody, since its dataset has batches that it is about to rewrite.
     pub fn take_full_sync_request(&mut self, ledger: &Ledger) -> Option<Connection> {
         let may_serve = self.safe.is_some() && !self.rebases();
         let peer = self.peers.values_mut().find(|peer| peer.wants_full_sync && may_serve)?;
@@ -346,7 +424,7 @@ impl Exchange {
         peer.dialed
     }
 
-    /// How much of a full sync has been taken at the other end. `None` if the connection has ended.
+    /// How much of a full sync has been taken at the other end. Returns `None` if the connection has ended.
     pub fn synced_bytes(&self, connection: Connection) -> Option<u64> {
         Some(self.peers[self.owner(connection)?].status.as_ref()?.synced_bytes)
     }

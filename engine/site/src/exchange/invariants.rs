@@ -1,4 +1,5 @@
-//! What holds for a writer between two turns, and from one turn to the next. Tests and the simulator check it.
+//! The invariants of a writer: what holds between two turns, and from one turn to the next. Tests and the
+//! simulator check them.
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
@@ -8,34 +9,37 @@ use super::{Exchange, Peer, Recovery};
 use crate::invariants::LastValues;
 use crate::{Ledger, State, VersionVector, Writer};
 
-/// A site may lack a batch that is not on its way while this writer sends so many statuses for each site.
+/// How long a site may lack a batch that nobody is sending it, in statuses of this writer for each site.
 const UNSERVED_STATUSES_MAX: u64 = 20;
 
 /// What the checks remember of one writer.
 #[derive(Default)]
 pub struct Observed {
     last: Option<Snapshot>,
-    /// Of the ledger.
+    /// This vector and the next three are those of the ledger at the last check.
     seen: VersionVector,
     stable: VersionVector,
     agreed: VersionVector,
     dropped: VersionVector,
     values: LastValues,
-    /// The serial of the last status at which all sites were served.
+    /// The serial of the last status at which no site was waiting for a batch that this writer should
+    /// forward.
     served_at: u64,
 }
 
-/// A writer at the end of a turn.
+/// The condition of a writer at the end of a turn.
 #[derive(Clone, Copy)]
 struct Snapshot {
     writer: Writer,
     serial: u64,
+    /// How many sites are connected.
     connected: usize,
-    /// Its last batch that has left.
+    /// The number of the writer's last batch that has been sent to any site.
     sent: u64,
     is_syncing: bool,
-    /// Another site is about to fork, or this one is.
+    /// Another site has announced a fork.
     awaits_fork: bool,
+    /// This site's versions have been above the limit for so long that it announces a fork.
     needs_fork: bool,
     /// The size of the log, the backlog and the versions.
     used_bytes: u64,
@@ -44,7 +48,8 @@ struct Snapshot {
 }
 
 impl Exchange {
-    /// To call after each turn. It includes the invariants of the ledger. The error states the one that is violated.
+    /// Checks the invariants of the writer and of its ledger. To be called after each turn. The error states
+    /// the invariant that is violated.
     pub fn check_invariants(&self, state: Option<&State>, observed: &mut Observed, now: Mono) -> Checked {
         let peers = || self.peers.values();
         let after = Snapshot {
@@ -60,6 +65,7 @@ impl Exchange {
             kept_bytes: state.map_or(0, |state| kept_bytes(self, state)),
         };
         let state = state.filter(|_| self.joins.is_none());
+        // A new writer has no earlier turn to compare with.
         let Some(before) = observed.last.replace(after).filter(|last| last.writer == self.writer) else {
             *observed = Observed { last: Some(after), ..Observed::default() };
             let Some(State { ledger, .. }) = state else { return Ok(()) };
@@ -103,7 +109,8 @@ impl Observed {
     }
 }
 
-/// Zero where versions may be forced stable, since their batches then leave the log.
+/// The size up to which nothing has to leave the log. It is zero while versions may be forced stable, since
+/// their batches then leave the log whatever its size.
 fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &State) -> u64 {
     let is_forcing = |peer: &Peer| peer.status.as_ref().is_some_and(|it| it.stable != it.agreed);
     if memory.is_half_full(0) || ledger.stable != ledger.agreed || peers.values().any(is_forcing) {
@@ -112,7 +119,7 @@ fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &
     memory.backlog_bytes_max.min(memory.log_room_bytes())
 }
 
-/// This site has just asked for a dataset.
+/// Checks the decision of a site that has just asked for a dataset.
 fn check_full_sync(exchange: &Exchange, ledger: Option<&Ledger>, now: Mono) -> Checked {
     let Some(sync) = &exchange.sync else { return Ok(()) };
     let mut peers = exchange.peers.values();
@@ -137,6 +144,7 @@ fn check_full_sync(exchange: &Exchange, ledger: Option<&Ledger>, now: Mono) -> C
     )
 }
 
+/// Checks the reports in both directions, and that batches are forwarded to the sites that need them.
 fn check_peers(exchange: &Exchange, ledger: &Ledger, served_at: &mut u64) -> Checked {
     ensure(
         exchange.is_whole || exchange.own_report(Some(ledger)).is_none(),
@@ -166,7 +174,7 @@ fn check_peers(exchange: &Exchange, ledger: &Ledger, served_at: &mut u64) -> Che
     )
 }
 
-/// Batches have become stable, or have left the log.
+/// Checks a turn in which batches have become stable or have left the log.
 fn check_stability(
     exchange: &Exchange,
     ledger: &Ledger,
@@ -180,7 +188,7 @@ fn check_stability(
             && ledger.dropped.covers(&old.dropped),
         "what is stable or dropped stays so",
     )?;
-    // The sites are no longer those by which the writer has decided.
+    // The writer may have decided before a site came or went, so the remaining checks would not be fair.
     if before.connected != after.connected {
         return Ok(());
     }

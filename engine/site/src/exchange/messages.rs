@@ -1,5 +1,10 @@
-//! Messages of PUBLISH. Each keeps its place among its author's batches, so a subscriber that hears of a write can read it.
-//! They are sent at most once, to the sites that are connected.
+//! Messages of PUBLISH between sites. They are sent at most once, and only to the sites that are connected.
+//!
+//! Each message keeps its place among its author's batches, at the sender and at the receiver. Otherwise:
+//!
+//! 1. A client of fra writes a key, and publishes that it has done so.
+//! 2. At nyc, the batch waits for one of sgp that fra had seen.
+//! 3. A subscriber at nyc gets the message, reads the key, and finds the old value.
 
 use std::collections::VecDeque;
 
@@ -8,14 +13,14 @@ use crate::ledger::Ledger;
 use crate::message::Message;
 use crate::version_vector::VersionVector;
 
-/// Further messages for or from one site are dropped while so many bytes wait.
+/// Further messages for or from one site are dropped while this many bytes wait.
 const WAITING_BYTES_MAX: usize = 32 << 20;
 const MESSAGE_OVERHEAD_BYTES: usize = 128;
 
 /// A channel, and what is published there.
 pub type Published = (Vec<u8>, Vec<u8>);
 
-/// Messages, each with the batches that come before it.
+/// A queue of messages, each with the batches that have to go before it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MessageQueue {
     messages: VecDeque<(VersionVector, Published)>,
@@ -51,7 +56,8 @@ impl Exchange {
         }
     }
 
-    /// To be called after `send_batches`. Messages wait while `has_room` is false for their connection.
+    /// Sends the messages whose preceding batches have been sent, and so is to be called after
+    /// [`Exchange::send_batches`]. Messages wait while `has_room` is false for their connection.
     pub fn send_messages(&mut self, has_room: impl Fn(Connection) -> bool) {
         for peer in self.peers.values_mut() {
             let Some(connection) = peer.dialed.filter(|it| has_room(*it)) else { continue };
@@ -63,7 +69,7 @@ impl Exchange {
         }
     }
 
-    /// A message of another site, once the batches that came before it are applied.
+    /// Takes the next message of another site whose preceding batches have been applied.
     pub fn next_message(&mut self, ledger: Option<&Ledger>) -> Option<Published> {
         let is_due = |after: &VersionVector| ledger.is_none_or(|ledger| ledger.seen.covers(after));
         self.peers.values_mut().find_map(|peer| peer.incoming.pop(is_due))

@@ -1,4 +1,5 @@
-//! How this site and the others are, for an operator and for the log.
+//! The condition of this site and of the others, as SITES and the server's log show it. No decision of the
+//! protocol is made here.
 
 use std::fmt;
 
@@ -8,51 +9,58 @@ use squall_clock::{Nanos, Now};
 use super::{Exchange, Peer};
 use crate::ledger::Ledger;
 
-/// The log warns of clocks that differ by more.
+/// The server's log warns of clocks that differ by more than this.
 const CLOCK_OFFSET_MS_MAX: i64 = 1_000;
-/// The warnings about the limit are repeated only after this long without a reason for them. Under load, the log fills and
-/// empties several times a second.
+/// The warnings about the limit are repeated only after this long without a reason for them. Under load, the
+/// log fills and empties several times a second.
 const CALM_TIME: Nanos = Nanos::from_secs(60);
 
-/// How this site is.
+/// The condition of this site.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Standing {
+    /// The site has a dataset, and has lost nothing that it has reported.
     Serving,
-    /// It has no dataset, and these sites do not count it yet.
+    /// The site has no dataset, and has yet to meet these sites.
     Joining(Vec<String>),
-    /// The dataset of this site is arriving.
+    /// The site is taking the dataset of the named one.
     Syncing(String),
-    /// It has less than it once reported.
+    /// The site has less than it once reported, and takes no writes until it has the rest.
     Outdated,
 }
 
+/// The condition of another site, as this one sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerState {
     Connected,
-    /// For how long, if it has been heard at all.
+    /// The peer is not connected. The time is that since it was last heard, if it has been heard at all.
     Away(Option<Nanos>),
     /// Only one of the two sites reaches the other.
     OneWay {
         is_incoming: bool,
     },
+    /// The peer is not connected, for this reason.
     Refused(String),
-    /// It has no dataset, or one that the log does not reach.
+    /// The peer has no dataset, or one that this site's log cannot bring up to date.
     Joining,
-    /// It has less than it once reported.
+    /// The peer has less than it once reported.
     Outdated,
-    /// Each of the two has writes that the other cannot take.
+    /// Each of the two sites has writes that the other cannot merge.
     Parted,
 }
 
+/// What an operator is shown of one other site.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PeerView {
     pub site: String,
     pub state: PeerState,
+    /// How many of the batches here the peer is not known to have.
     pub lacks_batches: u64,
-    /// The age of the oldest write of this site that it is not known to have.
+    /// The age of the oldest write of this site that the peer is not known to have.
     pub lag_ms: u64,
+    /// By how much the peer's clock is ahead of this site's, at least. It is negative if that clock is
+    /// behind.
     pub clock_offset_ms: i64,
-    /// Sites that it counts and this one does not. No version goes meanwhile.
+    /// The sites that the peer lists and this site does not. No batch becomes agreed while there are any.
     pub also_counts: Vec<String>,
 }
 
@@ -141,7 +149,8 @@ impl Exchange {
                 lag_ms: own
                     .oldest_beyond(&self.options.site, has)
                     .map_or(0, |at| now.unix_ms().0.saturating_sub(at)),
-                // The offset lies between the two leads, since a message takes time.
+                // A status takes time to arrive, so each lead is less than the true offset in its direction.
+                // Only a positive lead proves that a clock is ahead.
                 clock_offset_ms: status.map_or(0, |status| peer.lead_ms.max(0) - status.lead_ms.max(0)),
                 also_counts: counted.filter(|site| !self.counts(site)).cloned().collect(),
             }
@@ -170,6 +179,7 @@ impl Exchange {
         }
     }
 
+    /// Logs what has changed in the condition of this site, of the others, and of the limit.
     pub(super) fn tell_changes(&mut self, ledger: Option<&Ledger>, now: Now) {
         let standing = self.standing(ledger);
         let level = if standing == Standing::Outdated { LogLevel::Warning } else { LogLevel::Notice };
@@ -184,6 +194,7 @@ impl Exchange {
             };
             self.tell(&site, level, format!("The site {site} {state}"));
             let subject = format!("clock of {site}");
+            // The warning is rearmed only at half the bound, so an offset near the bound is logged once.
             if clock_offset_ms.abs() <= CLOCK_OFFSET_MS_MAX / 2 {
                 self.told.remove(&subject);
             } else if clock_offset_ms.abs() > CLOCK_OFFSET_MS_MAX && !self.told.contains_key(&subject) {
