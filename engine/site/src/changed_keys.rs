@@ -1,9 +1,18 @@
-//! What is left of batches that have left the log before every site had them: for each key that they have changed, and that
-//! exists, the last version of each writer. Sites reconcile by it. One version would not do: the newest one by the clocks
-//! can be the one that the other site has.
+//! What is left of the batches that were dropped before every site had them. Sites that can neither merge nor
+//! rebase compare their keys, and this table tells them which side has changed a key.
 //!
-//! Deleted keys are not bounded by the dataset. So they share a fixed number of rows, which tell only that a key may have
-//! been deleted. So do keys that were deleted as expired. A string that was appended to has a row for that.
+//! For each changed key that exists, the table has the last version of each writer. The newest version alone
+//! would not do:
+//!
+//! 1. fra writes a key. nyc merges that and overwrites the key, but nyc's clock is behind.
+//! 2. The sites are parted before fra gets nyc's write, and both logs overflow.
+//! 3. nyc remembers only fra's version, the newest by the clocks. fra has that one, so nyc takes the key for
+//!    unchanged, and its write is lost.
+//!
+//! The dataset does not bound the number of deleted keys. So these share a fixed number of rows, which tell
+//! only that a key *may* have been deleted. Keys that were deleted as expired share further rows in the same
+//! way. A string that was appended to has an extra row, because equal appends at two sites give equal
+//! strings, and the comparison would otherwise miss that one of them is lost.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -14,18 +23,19 @@ use crate::store::{Key, Store};
 use crate::table::Table;
 use crate::version_vector::Version;
 
-/// Higher databases share this number.
+/// An id has one byte for the database, so all higher databases share this number.
 const DB_MAX: usize = 255;
-/// With more writers of one key, the oldest version goes.
+/// The most rows for one id. A further writer displaces the oldest version.
 const WRITERS_MAX: usize = 8;
-/// The deleted keys of a database have so many rows for each writer. The next id stands for a flush.
+/// How many ids the deleted keys of a database share. The id after them stands for a flush.
 const DELETION_IDS: u64 = 1 << 16;
-/// The keys that were deleted as expired have so many, after that of the flush.
+/// How many ids the expired keys of a database share. They follow the id of the flush.
 const EXPIRY_IDS: u64 = 1 << 10;
-/// The clocks of sites are taken to differ by less.
+/// The clocks of sites are assumed to differ by less than this.
 const SKEW_MS_MAX: u64 = 600_000;
 
-/// Each row has the key's database in its highest byte, and a hash of its name in the others.
+/// The keys that dropped batches have changed. Each row has an id and a version. The id of a key has its
+/// database in the highest byte, and a hash of its name in the others.
 #[derive(Clone, Debug, Default)]
 pub struct ChangedKeys(Table<(u64, Version)>);
 
@@ -49,7 +59,8 @@ fn append_id(id: u64) -> u64 {
     id ^ 1 << 53
 }
 
-/// Whether the change surely came first. A batch does not name all that its author had seen.
+/// Whether `change` surely came before `batch`. A batch has only the delta of its causal context, so where
+/// that does not tell, the clocks have to be far apart.
 fn is_before(change: Version, batch: &Batch) -> bool {
     if change.writer == batch.version.writer {
         return change.number < batch.version.number;
@@ -66,22 +77,22 @@ impl ChangedKeys {
         self.0.len() * Table::<(u64, Version)>::ROW_BYTES
     }
 
-    /// The newest change of the key among the batches that `counts`.
+    /// The newest change of the key among the batches for which `counts` is true.
     pub fn newest(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> Option<Version> {
         self.versions(id_of(key)).filter(|version| counts(*version)).max()
     }
 
-    /// Whether one of the batches that `counts` may have deleted the key.
+    /// Whether a batch for which `counts` is true may have deleted the key.
     pub fn may_have_deleted(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
         self.versions(deletion_id(id_of(key))).chain(self.versions(flush_id(id_of(key)))).any(counts)
     }
 
-    /// Whether one of the batches that `counts` has appended to the key.
+    /// Whether a batch for which `counts` is true has appended to the key.
     pub fn has_appended(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
         self.versions(append_id(id_of(key))).any(counts)
     }
 
-    /// Whether one of the batches that `counts` may have deleted the key as expired.
+    /// Whether a batch for which `counts` is true may have deleted the key as expired.
     pub fn may_have_expired(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
         self.versions(expiry_id(id_of(key))).any(counts)
     }
@@ -95,6 +106,8 @@ impl ChangedKeys {
         self.0.remove(id, |row| *row == (id, oldest))
     }
 
+    /// Notes the keys of a batch that is about to leave the log. `store` shows the keys as they are now, and
+    /// not as the batch left them.
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
         for effect in batch.effects().filter(|effect| store.owns(effect.key)) {
             let id = id_of(effect.key);
@@ -105,11 +118,14 @@ impl ChangedKeys {
                 Change::WithinSite(_) => {}
                 change if change.is_remark() => {}
                 Change::Flush => {
+                    // The flush has ended the changes before it. But the rows of a database that shares its
+                    // number cannot be told from those of the others, so they stay.
                     if effect.key.db < DB_MAX {
                         self.0.retain(|row| row.0 >> 56 != id >> 56 || !is_before(row.1, batch));
                     }
                     self.raise(flush_id(id), batch.version);
                 }
+                // The key is gone, so it gives up its own rows. That keeps the table bounded by the dataset.
                 change if store.head(effect.key).is_none() => {
                     while self.remove_oldest(id).or_else(|| self.remove_oldest(append_id(id))).is_some() {}
                     if matches!(
@@ -134,6 +150,7 @@ impl ChangedKeys {
         self.raise(id_of(key), version);
     }
 
+    /// Notes a version in the row that this id has for the version's writer.
     fn raise(&mut self, id: u64, version: Version) {
         if let Some((_, known)) = self.0.get_mut(id, |row| row.0 == id && row.1.writer == version.writer) {
             known.unix_ms = known.unix_ms.max(version.unix_ms);

@@ -1,5 +1,7 @@
-//! Numbers and strings in batches, messages and snapshots. A number has seven bits a byte, the lowest first, and the high
-//! bit says that more follow. A string or a list follows its length.
+//! The encoding of numbers and strings in batches, messages and snapshots.
+//!
+//! A number is a varint (LEB128): each byte has seven of its bits, the lowest first, and the high bit says
+//! that more bytes follow. A string or a list is preceded by its length.
 
 /// Appends to an encoding.
 pub trait Put {
@@ -10,11 +12,12 @@ pub trait Put {
         self.number(u64::from(flag));
     }
 
+    /// Uses the zigzag encoding, so that small negative numbers are short too.
     fn signed(&mut self, number: i64) {
         self.number(((number << 1) ^ (number >> 63)) as u64);
     }
 
-    /// A time in milliseconds, or none.
+    /// Writes an optional time in milliseconds. Zero stands for none, so a time is stored plus one.
     fn time(&mut self, time: Option<u64>) {
         self.number(time.map_or(0, |time| time.saturating_add(1)));
     }
@@ -47,14 +50,16 @@ impl Put for Vec<u8> {
     }
 }
 
-/// One piece of a long encoding.
+/// Makes one piece of a long encoding, as an iterator that can be chained with the other pieces. Snapshots
+/// are written piece by piece, so that no turn has to encode a whole state.
 pub fn piece(write: impl FnOnce(&mut Vec<u8>)) -> std::iter::Once<Vec<u8>> {
     let mut piece = Vec::new();
     write(&mut piece);
     std::iter::once(piece)
 }
 
-/// The rest of an encoding. Each method returns `None` if the bytes are not what it reads.
+/// The unread rest of an encoding. Each method returns `None` if the bytes are not what it expects, and may
+/// have consumed some of them by then.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a>(pub &'a [u8]);
 
@@ -86,6 +91,7 @@ impl<'a> Reader<'a> {
         self.number().map(|number| (number >> 1) as i64 ^ -((number & 1) as i64))
     }
 
+    /// Reads what [`Put::time`] writes. The inner `None` means that there is no time.
     pub fn time(&mut self) -> Option<Option<u64>> {
         Some(self.number()?.checked_sub(1)).filter(|time| *time <= Some(i64::MAX as u64))
     }
@@ -96,7 +102,8 @@ impl<'a> Reader<'a> {
         self.0.split_off(..len)
     }
 
-    /// Text that may stand in a line of the log.
+    /// Reads UTF-8 without control characters. Such text comes from other servers, and may end up in a line
+    /// of this server's log.
     pub fn text(&mut self) -> Option<String> {
         let text = std::str::from_utf8(self.string()?).ok()?;
         if text.contains(char::is_control) {
@@ -109,7 +116,7 @@ impl<'a> Reader<'a> {
         (0..self.number()?).map(|_| read(self)).collect()
     }
 
-    /// A list of at most one item.
+    /// Reads an `Option`, which is written as a list of at most one item.
     pub fn option<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<Option<T>> {
         if self.flag()? { read(self).map(Some) } else { Some(None) }
     }

@@ -1,4 +1,6 @@
-//! Edits: changes of one place within a value, such as a member of a JSON document or a sample of a time series.
+//! Edits: changes of one place within a value, such as a member of a JSON document or a sample of a time
+//! series. They let concurrent changes of one value merge, where sending the whole value would keep only the
+//! last.
 //!
 //! ```text
 //! edit:  segments of the path | number of the operation | its fields, in their order
@@ -9,13 +11,14 @@ use std::ops::Range;
 use crate::codec::{Put, Reader};
 use crate::effect::{Change, Effect};
 
-/// A path is no longer than a document is deep, with one segment for the type.
+/// The most segments in a path. A path is no longer than a document is deep, plus one segment for the type.
 pub(crate) const PATH_MAX: usize = 520;
 
+/// One step on the path to a place within a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Segment<'a> {
     Name(&'a [u8]),
-    /// The item of a sequence, or the gap in it, that has so many items behind it.
+    /// An item of a sequence, or a gap between items, given by the number of items that follow it.
     FromEnd(usize),
 }
 
@@ -25,28 +28,31 @@ pub enum Number {
     Float(f64),
 }
 
+/// What an [`Edit`] does at its place.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Operation<'a> {
     /// Gives a name a content, whether it had one or not.
     Put(&'a [u8]),
-    /// The same where names keep the order in which they came. So many have come later.
+    /// Works like [`Operation::Put`] where names keep the order in which they were added. The number says how
+    /// many names belong after this one. It is not sent: each site counts them when it merges the edit.
     Add(&'a [u8], usize),
     /// Replaces the content of a place that exists.
     Set(&'a [u8]),
-    /// A new item in a gap.
+    /// Inserts a new item into a gap.
     Insert(&'a [u8]),
     Remove,
-    /// Adds to the number that the author had there.
+    /// Adds `by` to the number at the place, which was `from` at the author.
     Increment {
         from: Number,
         by: Number,
     },
-    /// Commutes with all other edits of its value.
+    /// An edit that commutes with all other edits of its value, such as an addition to a filter or a sketch.
     Commuting(&'a [u8]),
-    /// With what undoes it at its author.
+    /// Changes some bytes of a string. The [`Undo`] reverts that at the author's site.
     Patch(Patch<'a>, Undo<'a>),
-    /// The edits before it have removed the last member, and with it the key. The key is missing for as long as it has no
-    /// member, unless a later edit has seen this one. The bytes are the `remains` of [`crate::Store::edit`].
+    /// Says that the preceding edits have removed the last member, and with it the key. The key is missing
+    /// for as long as it has no member, unless a later edit has seen this one. The bytes are the `remains` of
+    /// [`crate::Store::edit`].
     Emptied(&'a [u8]),
 }
 
@@ -58,32 +64,36 @@ pub enum Patch<'a> {
     Bit(u32, bool),
 }
 
-/// A string before a patch.
+/// What is needed to revert a [`Patch`]: the length of the string before it, and the bytes that it overwrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Undo<'a> {
     pub len: usize,
     pub overwritten: &'a [u8],
 }
 
+/// An operation, and the path to the place at which it applies.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Edit<'a> {
     pub path: Vec<Segment<'a>>,
     pub operation: Operation<'a>,
 }
 
-/// A hybrid logical clock. It orders edits by their time, and never before one that their author had seen.
+/// A reading of a hybrid logical clock. Stamps order edits by their time, but never put an edit before one
+/// that its author had seen, even if the clocks of the sites differ.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Stamp(pub u64);
 
 impl Stamp {
+    /// How many stamps fit into a millisecond before the logical clock runs ahead of the real one.
     const PER_MS: u64 = 1 << 7;
     const MAX: u64 = 1 << 62;
 
-    /// The stamp of an edit whose author has seen none after this one.
+    /// The stamp for a new edit, if `self` is the greatest stamp that its author has seen.
     pub fn next(self, unix_ms: u64) -> Stamp {
         Stamp(self.0.saturating_add(1).max(unix_ms.saturating_mul(Stamp::PER_MS)).min(Stamp::MAX))
     }
 
+    /// Advances the clock to the stamp of `effect`, so that this site's later edits are ordered after it.
     #[inline]
     pub(crate) fn observe(&mut self, effect: &Effect<'_>) {
         if let Change::Edit { stamp, .. } | Change::Expired(stamp) | Change::GenerationExpired { stamp, .. } =
@@ -95,7 +105,8 @@ impl Stamp {
 }
 
 impl Edit<'_> {
-    /// The end of a sequence is the same place for every site. Any other index is not.
+    /// Whether the path has an index, which can name another item at a site with other edits. An insert at
+    /// the end of a sequence does not count, since the end is the same place for every site.
     pub fn has_index(&self) -> bool {
         let path = match (self.operation, &self.path[..]) {
             (Operation::Insert(_), [path @ .., Segment::FromEnd(0)]) | (_, path) => path,
@@ -105,7 +116,8 @@ impl Edit<'_> {
 }
 
 impl Number {
-    /// Whole sums wrap around, so that they commute. An amount that would make a float infinite is left out.
+    /// Adds `amount`. Sums of integers wrap around, so that additions commute. An amount that would make a
+    /// float infinite is left out.
     pub fn plus(self, amount: Number) -> Number {
         match (self, amount) {
             (Number::Int(one), Number::Int(other)) => Number::Int(one.wrapping_add(other)),
@@ -127,7 +139,7 @@ impl Number {
         out.flag(matches!(self, Number::Float(_)));
         match self {
             Number::Int(number) => out.signed(number),
-            // Round numbers end in zeros.
+            // The bits of a round number end in zeros. With the bytes swapped, its varint is short.
             Number::Float(number) => out.number(number.to_bits().swap_bytes()),
         }
     }
@@ -143,18 +155,20 @@ impl Number {
 }
 
 impl<'a> Patch<'a> {
-    /// As far as a bit can be.
+    /// The greatest offset of a [`Patch::Range`]: the last byte that a [`Patch::Bit`] can reach.
     pub const OFFSET_MAX: u32 = u32::MAX / 8;
 
     /// The patches that give `string` the set bits of `bitmap`, and at least its length.
     pub(crate) fn uniting(string: &[u8], bitmap: &[u8]) -> impl Iterator<Item = Patch<'static>> {
         let is_set = |bit: &usize| bitmap[bit / 8] & 0x80 >> (bit % 8) != 0;
         let bytes = (0..bitmap.len()).filter(|at| bitmap[*at] != 0);
+        // A patch of the last bit, set or not, makes the string as long as the bitmap.
         let last = if bitmap.len() > string.len() { Some(bitmap.len() * 8 - 1) } else { None };
         let bits = bytes.flat_map(|at| at * 8..at * 8 + 8).filter(is_set).chain(last);
         bits.map(move |bit| Patch::Bit(bit as u32, is_set(&bit)))
     }
 
+    /// The bytes that the patch writes in a string of length `len`.
     fn range(self, len: usize) -> Range<usize> {
         match self {
             Patch::Append(bytes) => len..len + bytes.len(),
@@ -209,6 +223,7 @@ impl<'a> Patch<'a> {
 impl<'a> Edit<'a> {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(64);
+        // The lowest bit of a segment's first number tells the length of a name from an index.
         out.list(&self.path, |out, segment| match *segment {
             Segment::Name(name) => {
                 out.number(2 * name.len() as u64);

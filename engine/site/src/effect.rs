@@ -1,4 +1,5 @@
-//! What travels between sites: not commands, which would do something else at each site, but what they did.
+//! Effects, the operations of the CRDTs. Sites do not send each other commands, since a command such as SPOP
+//! or SET NX would do something else at each site. They send what the command did.
 //!
 //! ```text
 //! effect:  database | key | number of the change | its fields, in their order
@@ -12,16 +13,17 @@ use crate::version_vector::{Version, VersionVector};
 /// The type of a key, as far as merging tells types apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Kind {
-    /// One element without a name.
+    /// A string is one element without a name.
     String,
     Hash,
     Set,
     SortedSet,
-    /// The names of the elements are ids, which give their order.
+    /// The elements of a list are named by ids, which also give their order.
     List,
-    /// Any other type: one element without a name, which is the whole value. Edits change its parts.
+    /// A key of any other type is one element without a name, which holds the whole value. Edits change its
+    /// parts.
     Whole,
-    /// The names of the entries are their ids. The element without a name is the stream itself.
+    /// The entries of a stream are named by their ids. The element without a name is the stream itself.
     Stream,
 }
 
@@ -30,15 +32,17 @@ pub enum Kind {
 pub enum Merging {
     /// Last writer wins.
     Newest,
-    /// An increment began it. It is added to what is shown.
+    /// An increment has created the value. Concurrent counters are added to the value that is shown.
     Counter,
-    /// SETBIT made it. It is united with others of its sort.
+    /// SETBIT has created the value. Concurrent bitmaps of this sort are united.
     Bits,
-    /// A HyperLogLog. It is united with others of its sort.
+    /// The value is a HyperLogLog. Concurrent ones are united.
     Sketch,
-    /// It has begun a key of a type with edits. It is united with others of its sort, and shares their edits.
+    /// The value has created a key of a type with edits. Concurrent values of this sort are united, and share
+    /// their edits.
     First,
-    /// Only in files of the fourth protocol. It merges like the newest, but counters are added to it even if it has a fraction.
+    /// The value merges like [`Merging::Newest`], but counters are added to it even if it has a fraction.
+    /// Only files of the fourth protocol have such values.
     Decimal,
 }
 
@@ -46,31 +50,37 @@ pub enum Merging {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
     Add(i64),
-    /// In the units of [`crate::Content::decimal`].
+    /// Adds an amount in the units of [`crate::Content::decimal`].
     AddDecimal(i128),
-    /// Only for strings that are longer than [`Step::NUMBER_BYTES_MAX`], so that no value gets steps of both sorts.
+    /// Sets a bit. This step is used only for strings longer than [`Step::NUMBER_BYTES_MAX`], so that no
+    /// value gets both additions and bits, which would not commute.
     SetBit(u32),
 }
 
 impl Step {
+    /// A longer string is never taken for a number.
     pub const NUMBER_BYTES_MAX: usize = 40;
 }
 
+/// What a command has done to one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Effect<'a> {
     pub key: Key<'a>,
     pub change: Change<'a>,
 }
 
-/// Each change replaces or removes only what its author had seen. One that names a kind also removes what its author
-/// had seen of other kinds.
+/// What an [`Effect`] does to its key.
+///
+/// Changes have observed-remove semantics: each replaces or removes only what its author had seen, and leaves
+/// concurrent values. A change that names a kind also removes what its author had seen of other kinds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Change<'a> {
-    /// A string and its expiry time.
+    /// Replaces the key by a string with this expiry time.
     Set {
         bytes: &'a [u8],
         expires: Option<u64>,
     },
+    /// Gives an element a value. `expires` is the expiry time of a field of a hash.
     Put {
         kind: Kind,
         element: &'a [u8],
@@ -78,14 +88,16 @@ pub enum Change<'a> {
         expires: Option<u64>,
         merging: Merging,
     },
-    /// Counts on the value with the version `on`, and goes with it.
+    /// Applies a step to the value with the version `on`. If a concurrent write replaces or removes that
+    /// value, the step is lost with it.
     Step {
         kind: Kind,
         element: &'a [u8],
         on: Version,
         step: Step,
     },
-    /// The bytes of an [`Edit`]. It goes with the values that its author had seen.
+    /// Applies an encoded [`Edit`] to the values that its author had seen. If a concurrent write replaces or
+    /// removes them, the edit is lost with them.
     Edit {
         kind: Kind,
         element: &'a [u8],
@@ -96,25 +108,33 @@ pub enum Change<'a> {
         kind: Kind,
         element: &'a [u8],
     },
-    /// The key's expiry time. None is the longest.
+    /// Sets the key's expiry time. Among concurrent times the longest counts, and `None` is the longest of
+    /// all.
     Expire(Option<u64>),
-    /// The same for a key that exists, from the fifth version on. It cancels a concurrent expiry of that key. `origins` is an
-    /// encoded [`VersionVector`] with the first batch of each writer that has begun the key. It is empty once one is stable.
+    /// Sets the expiry time of a key that exists, and cancels a concurrent expiry of that key. It is used
+    /// from the fifth protocol on.
+    ///
+    /// `origins` tells that key from others of the same name. It is an encoded [`VersionVector`] with the
+    /// first batch of each writer that has begun the key, and is empty once one of those is stable.
     Prolong {
         expires: Option<u64>,
         origins: &'a [u8],
     },
-    /// Deletes a key that has expired, unless that is cancelled. From the fifth version on.
+    /// A tentative expiry: deletes a key that has expired, unless a concurrent longer time cancels that. It
+    /// is used from the fifth protocol on.
     Expired(Stamp),
-    /// The same two for a field with a number. Its origins are its values, and an edit gives it the time.
+    /// Does for a field with a number what [`Change::Prolong`] does for a key. The origins of a field are its
+    /// values, and a separate edit gives it the time.
     ProlongField {
         element: &'a [u8],
         expires: Option<u64>,
         origins: &'a [u8],
     },
+    /// A tentative expiry of the field with this name, which holds a number.
     FieldExpired(&'a [u8]),
-    /// A tentative expiry of some generations of a key, which leaves their namesakes. It takes the values and times among
-    /// the batches `context`, an encoded [`VersionVector`]. This and the next five are used from the sixth version on.
+    /// A tentative expiry of some generations of a key, which leaves their namesakes. It takes the values and
+    /// times among the batches `context`, an encoded [`VersionVector`]. This change and the next five are
+    /// used from the sixth protocol on.
     GenerationExpired {
         stamp: Stamp,
         deadline_ms: u64,
@@ -130,37 +150,43 @@ pub enum Change<'a> {
         element: &'a [u8],
         context: &'a [u8],
     },
-    /// Says that namesakes were alive together, and so all live until `expires`. It cancels a concurrent expiry of only some
-    /// of them. `origins` is an encoded [`VersionVector`] with one batch of each.
+    /// Says that namesakes were alive together, and so all live until `expires`. The union cancels a
+    /// concurrent expiry of only some of them. `origins` is an encoded [`VersionVector`] with one batch of
+    /// each.
     Unite {
         expires: Option<u64>,
         origins: &'a [u8],
     },
-    /// Says that the next effect puts this element only because it was missing, as SET NX does. If an expired value comes
-    /// back, that put yields to it.
+    /// Says that the next effect puts this element only because it was missing, as SET NX does. If an expired
+    /// value comes back, that put yields to it.
     IfMissing {
         kind: Kind,
         element: &'a [u8],
     },
-    /// Makes the cancellation of an expiry of the key or of a field permanent. Its author has seen the value come back, and
-    /// is about to prolong it.
+    /// Makes the cancellation of an expiry of the key or of a field permanent. Its author has seen the value
+    /// come back, and is about to prolong it.
     ExpiryCancelled {
         field: Option<&'a [u8]>,
         expiry: Version,
     },
-    /// Removes the key's expiry time without a word about a new one: the key begins or ends.
+    /// Removes the expiry times that the author had seen, because the key begins or ends. Unlike
+    /// `Expire(None)`, it sets no time that would outlast concurrent ones.
     DropExpiry,
-    /// The same for a key that begins, from the third version on. Concurrent times that have passed by then do not count.
+    /// Replaces [`Change::DropExpiry`] for a key that begins, from the third protocol on. Concurrent expiry
+    /// times that have passed by then do not count for the new key.
     Begin,
+    /// Deletes what the author had seen of the key.
     Delete {
-        /// Before the fifth version.
+        /// The key is deleted because it has expired. Unlike [`Change::Expired`], which the fifth protocol
+        /// has added, such a delete is final.
         has_expired: bool,
-        /// Only rebasing reads them: without versions, nothing else tells what the author had seen.
+        /// The elements that the author had. Only a rebase reads them: it has no versions, so nothing else
+        /// tells it which elements the delete may take.
         elements: Option<Elements<'a>>,
     },
     /// Deletes every key of the database.
     Flush,
-    /// Commands that only the servers of the author's site run. They change no element.
+    /// Commands that only the servers of the author's site run, such as an eviction. They change no element.
     WithinSite(&'a [u8]),
 }
 
@@ -182,7 +208,7 @@ impl<'a> Change<'a> {
     pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
     pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
 
-    /// Whether it deletes the whole key as expired.
+    /// Whether the change deletes the whole key as expired.
     pub fn is_expiry(self) -> bool {
         matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
     }
@@ -194,18 +220,18 @@ impl<'a> Change<'a> {
         )
     }
 
-    /// Whether it only tells how other effects merge, and changes no key by itself.
+    /// Whether the change only tells how other effects merge, and changes no key by itself.
     pub fn is_remark(self) -> bool {
         matches!(self, Change::Unite { .. } | Change::IfMissing { .. } | Change::ExpiryCancelled { .. })
     }
 
-    /// Whether it refers to particular earlier batches, and so means nothing without their versions.
+    /// Whether the change refers to particular earlier batches, and so means nothing without their versions.
     pub(crate) fn names_versions(self) -> bool {
         self.narrowed().is_some() || matches!(self, Change::Unite { .. } | Change::ExpiryCancelled { .. })
     }
 
-    /// For a change that takes only some values: the plain change that does the same if its author has seen only the
-    /// returned batches.
+    /// Splits a change that takes only some values into a plain change and a causal context. The plain change
+    /// does the same if its author is taken to have seen only that context.
     pub(crate) fn narrowed(self) -> Option<(Change<'a>, VersionVector)> {
         let (plain, context) = match self {
             Change::GenerationExpired { stamp, context, .. } => (Change::Expired(stamp), context),
@@ -218,12 +244,13 @@ impl<'a> Change<'a> {
         Some((plain, VersionVector::read(&mut Reader(context))?))
     }
 
+    /// Whether the change is an edit that appends to a string.
     pub fn is_append(self) -> bool {
         let Change::Edit { kind: Kind::String, edit, .. } = self else { return false };
         Edit::read(edit).is_some_and(|edit| matches!(edit.operation, Operation::Patch(Patch::Append(_), _)))
     }
 
-    /// The one element that it changes.
+    /// The kind and the name of the element, if the change puts, modifies or removes exactly one.
     pub fn element(self) -> Option<(Kind, &'a [u8])> {
         match self {
             Change::Put { kind, element, .. }
@@ -263,6 +290,7 @@ impl<'a> Effect<'a> {
     pub fn write(&self, out: &mut Vec<u8>) {
         out.number(self.key.db as u64);
         out.string(self.key.name);
+        // The numbers of the changes are part of the format of batches and files, and must never change.
         let mut begin = |number: u8, kind: Kind, element: &[u8]| {
             out.extend([number, kind as u8]);
             out.string(element);
@@ -366,6 +394,8 @@ impl<'a> Effect<'a> {
     #[inline]
     pub(crate) fn read(from: &mut Reader<'a>) -> Option<Effect<'a>> {
         let key = Key { db: from.index()?, name: from.string()? };
+        // Encoded version vectors and edits are validated here, so that a batch with a damaged one is refused
+        // as a whole, before any of its effects is applied.
         let batches =
             |from: &mut Reader<'a>| from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some());
         let change = match from.number()? {
@@ -430,7 +460,7 @@ impl<'a> Effect<'a> {
     }
 }
 
-/// The effects of a batch.
+/// An iterator over the encoded effects of a batch.
 #[derive(Clone, Debug)]
 pub struct Effects<'a>(pub(crate) Reader<'a>);
 

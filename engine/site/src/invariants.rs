@@ -1,4 +1,5 @@
-//! What holds for the ledger of a dataset, and for the versions of what was written last. Tests and the simulator check it.
+//! The invariants of a dataset's ledger, and of the versions of the values that were written last. Tests and
+//! the simulator check them.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +7,12 @@ use squall_base::invariants::{Checked, ensure};
 
 use crate::{Change, Element, Key, Kind, Ledger, Merging, State, Version, VersionVector, Versions};
 
-/// Longer batches are not read.
+/// Longer batches are skipped, since the check runs after each turn and has to stay cheap.
 const BATCH_BYTES_MAX: usize = 1_024;
 
 impl Ledger {
-    /// The error states the invariant that is violated.
+    /// Checks that the version vectors and the log fit together. The error states the invariant that is
+    /// violated.
     pub fn check_invariants(&self) -> Checked {
         ensure(self.is_consistent(), "only batches that are here become stable or leave the log")?;
         ensure(self.stable.covers(&self.agreed), "what all sites have reported is stable")?;
@@ -26,7 +28,8 @@ impl Ledger {
 }
 
 impl Versions {
-    /// Only concurrent values lie side by side, and a writer has seen its own.
+    /// Checks that only concurrent values lie side by side. A writer has seen its own values, so no two of
+    /// them can be concurrent.
     pub fn check_invariants(&self, key: Key<'_>) -> Checked {
         let mut kinds = BTreeMap::new();
         let mut are_concurrent = true;
@@ -40,7 +43,8 @@ impl Versions {
     }
 }
 
-/// The last value that each writer has put, until a batch comes whose author had seen it.
+/// The last value that each writer has put. A value is watched until it is stable, or until a batch arrives
+/// whose author had seen it, and so may have replaced it.
 #[derive(Default)]
 pub(crate) struct LastValues(Vec<LastValue>);
 
@@ -50,13 +54,14 @@ struct LastValue {
     key: Vec<u8>,
     kind: Kind,
     element: Vec<u8>,
-    /// Whether it is added or yields to an expired value that comes back, and does not replace that.
+    /// Whether the value is added to an expired value that comes back, or yields to it, instead of replacing
+    /// it.
     respects_old_value: bool,
 }
 
 impl LastValues {
-    /// Observed remove: a write replaces all that its author had seen, and nothing else. `news` has the writers with new
-    /// batches.
+    /// Checks the observed-remove semantics: a write replaces all that its author had seen, and nothing else.
+    /// `news` has the writers with new batches.
     pub fn check(&mut self, State { ledger, versions, .. }: &State, news: &VersionVector) -> Checked {
         for (writer, number) in news.iter() {
             self.0.retain(|value| value.version.writer != writer);
@@ -88,6 +93,8 @@ impl LastValues {
             !is_seen && !ledger.stable.has(*version)
         });
         self.0.iter().try_for_each(|LastValue { version, db, key, kind, element, respects_old_value }| {
+            // The replay after a cancelled expiry may have folded this value into the old one, or left it
+            // out.
             if *respects_old_value && versions.has_cancelled_expiry(Key { db: *db, name: key }, element) {
                 return Ok(());
             }

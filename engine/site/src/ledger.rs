@@ -1,9 +1,12 @@
-//! Which batches a dataset has, which of them every site has, and the log: those that some site may lack, behind a
-//! backlog of those that all had.
+//! The ledger of a dataset: which batches it has, which of them are stable, and the log. The ledger enforces
+//! causal delivery, in [`Ledger::fit`].
 //!
 //! ```text
-//! batch: version | name of the site, in a writer's first batch | what the writer has learned since its last | effects
+//! batch:  version | name of the site | what the writer has learned since its last batch | effects
 //! ```
+//!
+//! The name of the site is empty except in a writer's first batch. The causal context is sent as a delta, so
+//! the ledger keeps the whole context of each writer's last batch.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -17,21 +20,26 @@ use crate::message::Protocol;
 use crate::rebase::Rebase;
 use crate::version_vector::{Version, VersionVector, Writer};
 
-/// What a writer had seen is forgotten when a writer of its site that is this many eras younger is stable.
+/// The causal context of a writer is forgotten once a writer of its site that is more than this many eras
+/// younger has a stable batch. Otherwise each past writer would keep a whole version vector for ever.
 const ERAS_KEPT: u64 = 8;
 
-/// The effects of one turn of a writer.
+/// The effects of one turn of a writer, which every site applies atomically.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Batch {
     pub version: Version,
+    /// The author's site. It is empty except in the first batch of a writer.
     pub(crate) site: String,
+    /// See [`Batch::learned`].
     pub(crate) learned: VersionVector,
+    /// Where the effects begin in `bytes`.
     pub(crate) effects_at: usize,
+    /// The whole encoded batch, as it is logged and sent.
     pub bytes: Bytes,
 }
 
 impl Batch {
-    /// `None` unless all of it can be read.
+    /// Decodes a batch. Returns `None` unless every effect can be read, so that no batch is applied in part.
     pub fn read(bytes: Bytes) -> Option<Batch> {
         let mut from = Reader(&bytes);
         let version = Version::read(&mut from)?;
@@ -44,7 +52,7 @@ impl Batch {
         Some(Batch { version, site, learned, effects_at, bytes })
     }
 
-    /// The first batch of a writer needs `site`.
+    /// Encodes a batch. Only the first batch of a writer needs `site`.
     pub fn new<'a>(
         version: Version,
         site: &str,
@@ -64,7 +72,7 @@ impl Batch {
         learned.write(out);
     }
 
-    /// What its author had seen since its last batch.
+    /// The part of the causal context that is new since the author's previous batch.
     pub fn learned(&self) -> &VersionVector {
         &self.learned
     }
@@ -74,42 +82,47 @@ impl Batch {
     }
 }
 
-/// Whether a batch can be applied.
+/// Whether a batch can be applied to a dataset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fit {
-    /// It has been applied before.
+    /// The batch has been applied before.
     Known,
+    /// The batch can be applied now.
     Next,
-    /// Something is missing that its author had seen.
+    /// The batch has to wait for another one that its author had seen.
     Early,
-    /// Its author had not seen values whose versions are gone. It would merge in another way than at other sites.
+    /// The author had not seen values whose versions are gone here. The batch would merge differently than at
+    /// the sites that still have them, so it must not be applied.
     Late,
 }
 
+/// The batches of one dataset. `seen` covers `stable` and `dropped`, and `stable` covers `agreed`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Ledger {
-    /// The same at all sites that come from one dataset.
+    /// Identifies the dataset with which the first site began. Only sites with the same origin can merge.
     pub origin: u64,
+    /// The batches that have been applied.
     pub seen: VersionVector,
-    /// The batches whose versions are gone.
+    /// The batches whose versions are dropped.
     pub stable: VersionVector,
-    /// Those of them that every site has reported. The others were forced stable.
+    /// The stable batches that every site has reported. The other stable ones were forced stable.
     pub agreed: VersionVector,
-    /// The batches that have left the log.
+    /// The batches that have left the log and the backlog.
     pub dropped: VersionVector,
-    /// Every site has said that it knows this version.
+    /// The protocol in use, which every site has said that it knows.
     pub protocol: Protocol,
     pub(crate) accounts: BTreeMap<Writer, Account>,
+    /// The size of the log together with the backlog.
     log_bytes: u64,
 }
 
-/// What is kept of one writer.
+/// What the ledger keeps for one writer.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Account {
     site: String,
-    /// What it had seen at its last batch, with that batch.
+    /// The causal context of the writer's last batch, including that batch.
     pub(crate) knew: VersionVector,
-    /// Its batches after those that were dropped.
+    /// The writer's batches that follow the dropped ones.
     pub(crate) log: Log,
 }
 
@@ -118,26 +131,44 @@ impl Ledger {
         Ledger { origin, ..Ledger::default() }
     }
 
+    /// Whether all sites know edits, forced stability and forks, which the first protocol lacks.
     pub fn is_upgraded(&self) -> bool {
         self.protocol >= Protocol::Second
     }
 
+    /// Decides whether `batch` can be applied now.
     pub fn fit(&self, batch: &Batch) -> Fit {
         let Version { writer, number, .. } = batch.version;
         let last = self.seen.of(writer);
+        // A batch can arrive twice, from its author and from a site that forwards it. Applying it again would
+        // count its increments twice.
         if number <= last {
             return Fit::Known;
         }
+        // Causal delivery. Without it:
+        //
+        // 1. fra adds a member to a set. nyc merges that, and removes the member.
+        // 2. sgp gets nyc's batch first, and finds nothing to remove.
+        // 3. fra's batch arrives, and the member stays at sgp alone.
         if number > last + 1 || !self.seen.covers(&batch.learned) {
             return Fit::Early;
         }
         let knew = self.accounts.get(&writer).map(|account| &account.knew);
         let had = |other| batch.learned.of(other).max(knew.map_or(0, |knew| knew.of(other)));
+        // A value without a version is taken to be seen by every author, so the author must really have seen
+        // all stable batches. Otherwise:
+        //
+        // 1. fra adds a member to a set, and forces that stable while nyc is away.
+        // 2. nyc, which has its own value of that member, removes it.
+        // 3. fra merges the removal and loses its member, which a site with the versions would keep.
         let had_all_stable = self.stable.iter().all(|(other, number)| had(other) >= number);
+        // The context is complete only if it reaches the author's previous batch. It does not if a fork has
+        // counted that batch without entering it, or if the context has been forgotten.
         if had_all_stable && had(writer) == last { Fit::Next } else { Fit::Late }
     }
 
-    /// Enters the next batch of its writer. Returns what its author had seen, and what is here, both with the batch itself.
+    /// Enters the next batch of its writer into the log. Returns the batch's causal context and the batches
+    /// that are here, both including the batch itself.
     pub(crate) fn enter(&mut self, batch: &Batch) -> [&VersionVector; 2] {
         let Version { writer, number, .. } = batch.version;
         self.seen.raise(writer, number);
@@ -149,26 +180,29 @@ impl Ledger {
         [&account.knew, &self.seen]
     }
 
-    /// What a writer had seen at its last batch.
+    /// The causal context of the last batch of `writer`, including that batch.
     pub fn knew(&self, writer: Writer) -> VersionVector {
         self.accounts.get(&writer).map(|account| account.knew.clone()).unwrap_or_default()
     }
 
-    /// What the author of the next batch of its writer had seen.
+    /// The causal context of `batch`, which has to be the next one of its writer.
     pub fn knew_at(&self, batch: &Batch) -> VersionVector {
         let mut knew = self.knew(batch.version.writer);
         knew.unite(&batch.learned);
         knew
     }
 
-    /// What has been applied here since the last batch of `writer`.
+    /// The delta of the causal context for the next batch of `writer`: what has been applied here since its
+    /// last one.
     pub(crate) fn news_for(&self, writer: Writer) -> VersionVector {
         self.accounts
             .get(&writer)
             .map_or_else(|| self.seen.clone(), |account| self.seen.beyond(&account.knew))
     }
 
+    /// Adds `stable` to the stable batches, and takes `dropped` out of the log.
     pub(crate) fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) {
+        // Only a writer's first stable batch can make older writers obsolete. See `ERAS_KEPT`.
         for (successor, _) in stable.iter().filter(|(writer, _)| self.stable.of(*writer) == 0) {
             let site = self.accounts.get(&successor).map(|account| account.site.clone());
             for (writer, account) in &mut self.accounts {
@@ -190,7 +224,8 @@ impl Ledger {
         self.accounts.iter().map(|(writer, it)| (*writer, it.site.clone(), self.seen.of(*writer))).collect()
     }
 
-    /// Counts the batches of these [`Ledger::writers`] as here, and as dropped. The log has to be empty.
+    /// Counts the batches of these [`Ledger::writers`] as applied and as dropped, for a fork. The log has to
+    /// be empty, since it cannot have a gap.
     pub(crate) fn absorb(&mut self, writers: &[(Writer, String, u64)]) {
         for (writer, site, number) in writers {
             self.accounts
@@ -201,8 +236,8 @@ impl Ledger {
         self.dropped = self.seen.clone();
     }
 
-    /// What `dropped` becomes when about `bytes` of the batches `within` leave the log. Those of other sites than `site`
-    /// go first, since their authors keep them.
+    /// Returns what `dropped` becomes when about `bytes` of the batches `within` leave the log. The batches
+    /// of other sites than `site` go first, since their authors keep them too.
     pub fn dropping(&self, within: &VersionVector, site: &str, bytes: u64) -> VersionVector {
         let mut dropped = self.dropped.clone();
         let mut freed = 0;
@@ -223,8 +258,8 @@ impl Ledger {
         dropped
     }
 
-    /// What `dropped` becomes when the oldest of the batches `stable` leave the log, until at most `kept_bytes` of them are
-    /// left, or about `bytes_max` have gone.
+    /// Returns what `dropped` becomes when the backlog is trimmed. The oldest of the batches `stable` leave,
+    /// until at most `kept_bytes` of them are left or about `bytes_max` have gone.
     pub(crate) fn keeping(&self, stable: &VersionVector, kept_bytes: u64, bytes_max: u64) -> VersionVector {
         let mut dropped = self.dropped.clone();
         let mut freed = 0;
@@ -233,6 +268,8 @@ impl Ledger {
             let (batch, _) = self.logged(writer, number).filter(|_| number <= stable.of(writer))?;
             Some(Reverse((Version::read(&mut Reader(batch))?, logged_size(batch))))
         };
+        // The heap has the first batch of each writer's log, so that batches leave in the order of their
+        // times.
         let mut heads: BinaryHeap<_> =
             stable.iter().filter_map(|(writer, _)| head(writer, self.dropped.of(writer) + 1)).collect();
         while freed < excess
@@ -245,7 +282,7 @@ impl Ledger {
         dropped
     }
 
-    /// The size of those of these batches that are in the log.
+    /// The size of those `batches` that are still in the log or the backlog.
     pub(crate) fn bytes_within(&self, batches: &VersionVector) -> u64 {
         let count = |writer| batches.of(writer).saturating_sub(self.dropped.of(writer)) as usize;
         self.accounts.iter().map(|(writer, account)| account.log.bytes_of(count(*writer))).sum()
@@ -255,7 +292,8 @@ impl Ledger {
         self.mark_stable(&VersionVector::default(), &self.agreed.clone());
     }
 
-    /// A batch of the log, and the size of its writer's batches up to it.
+    /// An encoded batch, with the running total of the sizes in its writer's log. Returns `None` if the batch
+    /// has been dropped or has not been applied.
     pub(crate) fn logged(&self, writer: Writer, number: u64) -> Option<&Logged> {
         self.accounts.get(&writer)?.log.get(number.checked_sub(self.dropped.of(writer) + 1)? as usize)
     }
@@ -264,7 +302,8 @@ impl Ledger {
         Batch::read(self.logged(writer, number)?.0.clone())
     }
 
-    /// The batches that `other` lacks, writer by writer. `None` if the log has not all of them.
+    /// The batches that `other` lacks, writer by writer and so not in causal order. Returns `None` if some of
+    /// them have been dropped.
     pub fn batches_beyond(&self, other: &VersionVector) -> Option<impl Iterator<Item = Batch>> {
         if !other.covers(&self.dropped) {
             return None;
@@ -274,14 +313,18 @@ impl Ledger {
         Some(self.seen.iter().flat_map(batches_of))
     }
 
-    /// The next batch that the dataset `source` lacks and can take, if it lacks any. With `rebase` it may be a late one,
-    /// and has to go through a [`crate::Rebaser`].
+    /// Picks the next of this ledger's batches to add to `source`, a dataset that has come by a full sync.
+    /// Returns `None` when `source` has them all, and an error if it can take none of those that it lacks.
+    ///
+    /// With `rebase` the batch may be a late one, and has to go through a [`crate::Rebaser`].
     pub fn next_batch_for(
         &self,
         source: &Ledger,
         rebase: Option<&Rebase>,
     ) -> Result<Option<Batch>, &'static str> {
         const STUCK: &str = "it lacks writes that cannot be added to it";
+        // A rebased batch claims to have seen `onto`, so the dataset must have that. It must also have
+        // `delivered`, or a batch would exist in two forms: as another site has it, and rebased.
         let lacks = |it: &Rebase| !source.seen.covers(&it.onto) || !source.seen.covers(&it.delivered);
         if rebase.is_some_and(lacks) || self.origin != source.origin {
             return Err(STUCK);
@@ -295,7 +338,7 @@ impl Ledger {
         heads.find(|batch| is_next(source.fit(batch))).map(Some).ok_or(STUCK)
     }
 
-    /// When the oldest batch of `site` was written that is in the log and that `other` lacks.
+    /// The time in Unix milliseconds of the oldest batch of `site` that is in the log and that `other` lacks.
     pub(crate) fn oldest_beyond(&self, site: &str, other: &VersionVector) -> Option<u64> {
         let first = |writer| self.logged(writer, other.of(writer).max(self.dropped.of(writer)) + 1);
         self.writers_of(site)
@@ -303,7 +346,8 @@ impl Ledger {
             .min()
     }
 
-    /// A number that is equal where the origin and the batches are, and so the data.
+    /// A hash of the origin and the applied batches. Sites that have the same batches have converged, so
+    /// equal ids stand for equal data.
     pub fn writes_id(&self) -> u64 {
         let mix = |id: u64, part: u64| (id ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
         self.seen.iter().flat_map(|(writer, number)| [writer.0, number]).fold(mix(0, self.origin), mix)
@@ -314,6 +358,7 @@ impl Ledger {
         self.log_bytes - self.backlog_bytes()
     }
 
+    /// The size of the batches that are kept although every site has reported them.
     pub fn backlog_bytes(&self) -> u64 {
         self.bytes_within(&self.agreed)
     }
@@ -326,6 +371,7 @@ impl Ledger {
         self.accounts.get(&writer).map(|account| account.site.as_str())
     }
 
+    /// The site of a batch's author, also if the batch is its writer's first and has not been entered yet.
     pub fn site_of_batch<'a>(&'a self, batch: &'a Batch) -> &'a str {
         self.site_of(batch.version.writer).unwrap_or(&batch.site)
     }
@@ -357,6 +403,8 @@ impl Ledger {
         }))
     }
 
+    /// Reads the head of a stored ledger. All stable batches count as agreed until the second part of the
+    /// state says otherwise, since the first release has no second part and forces nothing.
     pub(crate) fn read_head(from: &mut Reader<'_>) -> Option<Ledger> {
         let origin = from.number()?;
         let stable = VersionVector::read(from)?;
@@ -364,7 +412,7 @@ impl Ledger {
         Some(Ledger { agreed: stable.clone(), stable, dropped, ..Ledger::new(origin) })
     }
 
-    /// Returns the writer, and the number of its batches that follow.
+    /// Reads the head of one writer's account. Returns the writer, and the number of its batches that follow.
     pub(crate) fn read_writer(&mut self, from: &mut Reader<'_>) -> Option<(Writer, u64)> {
         let writer = Writer(from.number()?);
         if self.accounts.contains_key(&writer) {

@@ -1,21 +1,25 @@
-//! The batches of one writer that some site may lack, and its backlog, in chunks that a snapshot shares.
+//! The log of one writer, oldest batch first: its backlog, and then the batches that some site may lack.
+//!
+//! The batches lie in chunks that are copied on write, so a snapshot shares the log instead of copying it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// What a batch takes besides its bytes.
+/// The memory that is counted for a batch besides its bytes.
 const OVERHEAD_BYTES: u64 = 64;
 const CHUNK_BATCHES: usize = 256;
 
-/// A batch, and the size of all up to it.
+/// An encoded batch, and the running total of the sizes up to and including it. The size of any run of
+/// batches is thus a difference of two totals.
 pub(crate) type Logged = (Bytes, u64);
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Log {
+    /// Every chunk but the last has `CHUNK_BATCHES` entries, so an index finds its chunk by a division.
     chunks: VecDeque<Arc<Vec<Logged>>>,
-    /// So many batches of the first chunk have left.
+    /// How many batches of the first chunk have been dropped. Their entries stay, without their bytes.
     gone: usize,
 }
 
@@ -33,13 +37,13 @@ impl Log {
         self.chunks.get(index / CHUNK_BATCHES)?.get(index % CHUNK_BATCHES)
     }
 
-    /// The size of the oldest batches.
+    /// The size of the oldest `count` batches, or of all if there are fewer.
     pub fn bytes_of(&self, count: usize) -> u64 {
         let last = count.min(self.len()).checked_sub(1).and_then(|last| self.get(last));
         self.get(0).zip(last).map_or(0, |(first, last)| last.1 - first.1 + logged_size(&first.0))
     }
 
-    /// Returns its size.
+    /// Appends a batch, and returns the size that is counted for it.
     pub fn push(&mut self, batch: Bytes) -> u64 {
         let size = logged_size(&batch);
         let end = self.chunks.back().and_then(|chunk| chunk.last()).map_or(0, |last| last.1) + size;

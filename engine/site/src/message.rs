@@ -9,19 +9,22 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::codec::{Put, Reader};
 use crate::version_vector::{VersionVector, Writer};
 
-/// Changes with the form or the meaning of messages and batches.
+/// The first byte of each frame. Sites with different formats exchange nothing, so additions that allow a
+/// rolling upgrade get a new [`Protocol`] instead.
 pub const FORMAT: u8 = 1;
 
-/// Each version adds effects and records. Sites use one when all of them know it.
+/// The versions of the protocol. Each adds effects and records. Sites are upgraded one at a time, so they use
+/// a version only when all of them know it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub enum Protocol {
     #[default]
     First,
     /// Edits, forced stability and forks.
     Second,
-    /// Edits that empty a value, effects that begin a key, runs of batches, and connected sites that drop their edits together.
+    /// Edits that empty a value, effects that begin a key, runs of batches, and connected sites that drop
+    /// their edits together.
     Third,
-    /// [`crate::Merging::Decimal`].
+    /// Counters that are added to a number with a fraction ([`crate::Merging::Decimal`]).
     Fourth,
     /// Tentative expiries.
     Fifth,
@@ -32,7 +35,8 @@ pub enum Protocol {
 impl Protocol {
     pub const NEWEST: Protocol = Protocol::Sixth;
 
-    /// A later one counts as the newest that is known here.
+    /// Reads a version. One from a later release counts as the newest that this release knows, which is the
+    /// most that the two can use together.
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
         Some(
             [Protocol::First, Protocol::Second, Protocol::Third, Protocol::Fourth, Protocol::Fifth]
@@ -45,68 +49,82 @@ impl Protocol {
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Message {
-    /// The first message in each direction, and then ten times a second.
+    /// The first message in each direction. It is then repeated ten times a second, and serves as the
+    /// heartbeat.
     Status(Box<Status>),
-    /// Why the connection is of no use.
+    /// The reason why the sender closes the connection.
     Refused(String),
+    /// An encoded [`Batch`](crate::Batch), of the sender or of a writer whose batches it forwards.
     Batch(Bytes),
+    /// Asks for the receiver's dataset.
     FullSyncWanted,
+    /// The next bytes of the sender's snapshot.
     FullSyncPart(Bytes),
     FullSyncEnd,
+    /// A message of PUBLISH.
     Publish {
         channel: Vec<u8>,
         message: Vec<u8>,
     },
-    /// The digest of each slot, of a dataset that has `seen`.
+    /// The request of SITES CHECK: the digest of each slot, in a dataset that has the batches `seen`.
     Check {
         number: u64,
         seen: VersionVector,
         digests: Vec<u64>,
     },
+    /// The answer to the [`Message::Check`] with this number.
     Checked {
         number: u64,
         comparison: Comparison,
     },
 }
 
+/// What a writer tells another site about itself. Each status is complete, so only the newest one matters.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Status {
     pub site: String,
     pub writer: Writer,
-    /// Grows with each status, which may overtake another one on the second connection.
+    /// Grows with each status. Two sites have two connections, so a status can overtake an older one.
     pub serial: u64,
-    /// The other sites that it counts.
+    /// The other sites in the sender's `site-peers`.
     pub peers: Vec<String>,
     pub databases: usize,
-    /// `None` while it waits for a dataset.
+    /// The origin of the sender's dataset, or `None` while the sender waits for one. This field and the next
+    /// three are those of its [`Ledger`](crate::Ledger).
     pub origin: Option<u64>,
     pub seen: VersionVector,
     pub stable: VersionVector,
     pub dropped: VersionVector,
-    /// Its report: what no failover can take from it.
+    /// The sender's report: the batches that no failover can take from its site. It is `None` while the
+    /// sender may not report.
     pub safe: Option<VersionVector>,
-    /// The writers that are connected to it. It needs the batches of all others from whoever has them.
+    /// The writers from which the sender gets their batches directly. It needs the batches of all other
+    /// writers from whoever has them.
     pub hears: Vec<Writer>,
+    /// The sender's clock.
     pub unix_ms: u64,
     /// By how much the receiver's last status was ahead of the sender's clock.
     pub lead_ms: i64,
-    /// How much of a full sync it has taken.
+    /// How much of a full sync the sender has taken.
     pub synced_bytes: u64,
-    /// It cannot merge a batch that the receiver has sent.
+    /// The sender cannot merge a batch that the receiver has sent, because that batch is late.
     pub is_stuck: bool,
-    /// The newest that its release knows. A status of the first version ends before this field.
+    /// The newest protocol that the sender's release knows. A status of the first protocol ends before this
+    /// field.
     pub protocol: Protocol,
-    /// `stable` without what it has forced.
+    /// The part of `stable` that every site has reported, and that the sender has thus not forced.
     pub agreed: VersionVector,
-    /// `cluster-whole-databases`.
+    /// The sender's `cluster-whole-databases`, which has to be the same at all sites.
     pub whole_databases: Vec<usize>,
-    /// It is about to fork, or waits for its turn to.
+    /// The sender is about to fork, or waits for its turn to do so.
     pub will_fork: bool,
-    /// An id of its process, and the number of keys at which that may have lost a write. From the third version on.
+    /// An id of the sender's process, and the number of keys at which that process may have lost a write.
+    /// This field and the following ones are sent from the third protocol on.
     pub losses: (u64, u64),
-    /// The dataset that it is taking has at least these batches. It will need the later ones from the logs.
+    /// Batches that are sure to be in the dataset which the sender is taking by a full sync. The sender will
+    /// need the later ones from the logs, so the other sites keep those.
     pub snapshot: Option<VersionVector>,
-    /// It has not heard yet that its dataset is current, so it cannot vouch for another one.
+    /// The sender has not heard yet that its dataset is current, so it cannot vouch for that of another site.
     pub may_be_outdated: bool,
 }
 
@@ -114,9 +132,9 @@ pub struct Status {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Comparison {
     pub different_slots: Vec<usize>,
-    /// Slots that were written between the two looks.
+    /// How many slots could not be compared, because they were written between the readings of the two sites.
     pub skipped_slots: usize,
-    /// Keys of the first different slots: database, name, digest.
+    /// The keys of the first different slots, each as its database, its name and its digest.
     pub keys: Vec<(usize, Vec<u8>, u64)>,
 }
 
@@ -165,7 +183,7 @@ impl Message {
         out.extend_from_slice(body);
     }
 
-    /// Takes the first message off `input`, if it is complete. The error says what the sender does wrong.
+    /// Takes the first message off `input`, if it is complete. The error says what the sender has done wrong.
     pub fn take(input: &mut BytesMut, bytes_max: usize) -> Result<Option<Message>, String> {
         const LENGTH_BYTES_MAX: usize = 10;
         let Some((&format, rest)) = input.split_first() else { return Ok(None) };
@@ -176,6 +194,7 @@ impl Message {
         }
         let mut from = Reader(rest);
         let len = match from.index() {
+            // The varint of the length may itself be incomplete.
             None if rest.len() < LENGTH_BYTES_MAX => return Ok(None),
             len => len.filter(|len| *len <= bytes_max).ok_or("a message is too long")?,
         };
@@ -227,6 +246,7 @@ impl Status {
         out.signed(self.lead_ms);
         out.number(self.synced_bytes);
         out.flag(self.is_stuck);
+        // Later protocols only append fields, which an older release leaves unread.
         if self.protocol >= Protocol::Second {
             self.agreed.write(out);
             out.list(&self.whole_databases, |out, db| out.number(*db as u64));
@@ -258,6 +278,7 @@ impl Status {
             is_stuck: from.flag()?,
             ..Status::default()
         };
+        // The sender knows only the first protocol, which never forces a batch stable.
         if from.0.is_empty() {
             return Some(Status { agreed: status.stable.clone(), ..status });
         }

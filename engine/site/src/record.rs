@@ -1,5 +1,7 @@
-//! What a site's primary writes into its replication stream. Replicas and the append-only file apply the same records,
-//! so the data, its versions and the log can never part.
+//! What a site's primary writes into its replication stream.
+//!
+//! Replicas and the append-only file apply the same records as the primary. So every copy of the keys has the
+//! versions and the log that belong to it, and any replica can become the next writer.
 
 use bytes::Bytes;
 use squall_base::Slot;
@@ -10,44 +12,45 @@ use crate::message::Protocol;
 use crate::rebase::Rebase;
 use crate::version_vector::{VersionVector, Writer};
 
+/// One change of a site's dataset or of its [`State`](crate::State).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Record {
-    /// The dataset becomes that of a site, with this origin.
+    /// The dataset becomes that of a site, with this [origin](crate::Ledger::origin).
     Found(u64),
-    /// Every site knows this version.
+    /// Every site knows this version of the protocol, so its effects and records may be used from now on.
     Upgrade(Protocol),
+    /// A batch of this site or of another one.
     Batch(Batch),
-    /// Batches whose late edits are put in order once, after the last one.
+    /// Consecutive batches whose late edits are put in order only once, after the last of them.
     Run(Vec<Batch>),
-    /// Every site has `stable`, and `dropped` leaves the log.
-    Stable {
-        stable: VersionVector,
-        dropped: VersionVector,
-    },
-    /// The versions of these batches go, although a site may lack them.
+    /// Every site has reported the batches `stable`, and the batches `dropped` leave the log. Either vector
+    /// may omit the writers for which nothing changes.
+    Stable { stable: VersionVector, dropped: VersionVector },
+    /// The versions of these batches are dropped, although a site may lack the batches.
     ForcedStable(VersionVector),
-    /// All connected sites have forced the same. So the versions of edits and of concurrent values go, too.
+    /// All connected sites have forced the same batches stable. So the versions of edits and of concurrent
+    /// values, which [`Record::ForcedStable`] leaves, are dropped too.
     ForcedByAll,
-    /// The dataset counts these batches as its own, without having merged them: so many of each writer of each site. Other
-    /// sites lack at least one, so they can follow only by a full sync. All versions and the log go.
+    /// The dataset counts batches as applied without having merged them. Each entry has a writer, its site,
+    /// and the number of its last batch. Other sites lack at least one of these batches, so they can follow
+    /// only by a full sync. All versions and the whole log are dropped.
     Fork(Vec<(Writer, String, u64)>),
     /// The next bytes of another site's dataset.
     FullSyncPart(Bytes),
-    /// Changes of the dataset that has been received, before it replaces this one.
+    /// Records that change the received dataset before it replaces this one. They add this site's own writes
+    /// to it.
     FullSyncChanges(Vec<Record>),
     /// In a cluster: the received keys of the slots up to this one replace those that are here.
     FullSyncSlots(Slot),
-    /// The parts so far are of no use.
+    /// The full sync has been interrupted, and the parts received so far are discarded.
     FullSyncBroken,
-    /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it:
-    /// as they are, or rebased.
-    FullSyncEnd {
-        keeps_own: bool,
-        rebase: Option<Rebase>,
-    },
-    /// The range of slots becomes two, of which the second begins here.
+    /// The received dataset replaces this one. With `keeps_own`, the batches that it lacks are applied to it
+    /// first, either as they are or rebased.
+    FullSyncEnd { keeps_own: bool, rebase: Option<Rebase> },
+    /// The range of slots is split in two, and the second half begins at this slot.
     Split(Slot),
-    /// The range has come from another shard, with all that a snapshot has of it beside its keys.
+    /// The range has come from another shard. The record has all that a snapshot stores for the range besides
+    /// its keys.
     Import(Vec<Bytes>),
     /// The dataset is that of a plain server again, or the range belongs to another shard.
     Leave,
@@ -65,7 +68,8 @@ impl Record {
         }
     }
 
-    /// Its name and its content.
+    /// The name and the content of the record, as the replication stream has them. The names are part of the
+    /// stored format, so some keep older terms: a `unit` is a batch, and a `copy` is a full sync.
     pub fn to_words(&self) -> (&'static [u8], Bytes) {
         let mut out = Vec::new();
         let name: &[u8] = match self {
@@ -118,6 +122,7 @@ impl Record {
                 b"copy-end"
             }
             Record::Upgrade(protocol) => {
+                // An empty content stands for the second protocol.
                 if *protocol > Protocol::Second {
                     out.push(*protocol as u8);
                 }
@@ -146,6 +151,7 @@ impl Record {
             b"fork" => Record::Fork(from.list(|from| {
                 Some((Writer(from.number()?), from.text()?, from.number().filter(|it| *it < 1 << 62)?))
             })?),
+            // Changes cannot be nested, which bounds the recursion.
             Record::CHANGES => Record::FullSyncChanges(from.list(|from| {
                 Record::from_words(from.string().filter(|name| *name != Record::CHANGES)?, from.string()?)
             })?),

@@ -1,9 +1,11 @@
-//! A cluster merges with other sites range by range. Each range of slots has its own batches, versions and writers.
+//! Ranges of slots. A cluster merges with other sites range by range, so that sites may differ in their
+//! shards. Each range has its own batches, versions and writers.
 
 use std::fmt;
 
 use squall_base::{SLOT_COUNT, Slot};
 
+/// The slots from `first` to `last`, both included.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SlotRange {
     pub first: Slot,
@@ -16,6 +18,7 @@ impl SlotRange {
         SlotRange { first: Slot::at(0), last: Slot::at(SLOT_COUNT - 1) }
     }
 
+    /// Returns `None` if a number is no slot, or if the range would be empty.
     pub fn of(first: u64, last: u64) -> Option<SlotRange> {
         let range = SlotRange { first: Slot::checked(first)?, last: Slot::checked(last)? };
         if first <= last { Some(range) } else { None }
@@ -44,7 +47,8 @@ impl SlotRange {
         (self.first.index()..=self.last.index()).map(Slot::at)
     }
 
-    /// The slots before `at`, and the others. `None` if either has none.
+    /// Divides the range into the slots before `at` and the others. Returns `None` if either half would be
+    /// empty.
     pub fn split(self, at: Slot) -> Option<[SlotRange; 2]> {
         if at <= self.first || self.last < at {
             return None;

@@ -16,32 +16,39 @@ use crate::store::{Key, Saved, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
 use crate::versions::{Author, Versions};
 
-/// With more periods than this, the newest one grows.
+/// When this many periods are waiting to become stable, the newest one grows instead of a new one being
+/// added. That bounds their memory while a site is away.
 const PERIODS_MAX: usize = 64;
-/// Capacity of the buffer for one batch that is kept for the next.
+/// How much capacity the buffer of the open batch keeps for the next batch.
 const KEPT_BYTES_MAX: usize = 256 << 10;
 
+/// The replicated state of one range of slots, without its keys.
 #[derive(Clone, Debug)]
 pub struct State {
     pub ledger: Ledger,
     pub versions: Versions,
+    /// The keys of the batches that were dropped before every site had reported them.
     pub changed: ChangedKeys,
     /// Changed keys that no site needs any more. The owner frees them in slices.
     pub discarded: ChangedKeys,
-    /// The greatest stamp of any edit so far.
+    /// The hybrid logical clock: the greatest stamp that this site has given or seen.
     pub clock: Stamp,
-    /// Periods that have ended, each with what had been applied at its end. Versions go period by period, in the order
-    /// in which writes were applied here: a value that all have may be concurrent with one whose removal not all have.
+    /// The periods that have ended and still have versions, each with the batches that had been applied at
+    /// its end. A *period* is the time between two records that advance stability.
+    ///
+    /// Versions are dropped period by period, in the order in which writes were applied here, and only when
+    /// all batches up to the end of the period are stable. That a value's own batch is stable would not be
+    /// enough: the value may be concurrent with another one whose removal not all sites have.
     pub(crate) periods: VecDeque<(u64, VersionVector)>,
-    /// The batch that is being written, without its bytes, and those.
+    /// The batch that is being written. Its bytes are in `written` until it is sealed.
     open: Option<Batch>,
     written: Vec<u8>,
-    /// The batch of the last HyperLogLog, and the place of its effect there.
+    /// The batch of the last HyperLogLog that was put, and the position of that effect in `written`.
     last_sketch: Option<(Version, Range<usize>)>,
 }
 
 impl State {
-    /// `seed` is for the table of versions.
+    /// `seed` seeds the hash function of the table of versions.
     pub fn new(origin: u64, seed: u64) -> State {
         State {
             ledger: Ledger::new(origin),
@@ -70,7 +77,8 @@ impl State {
             Some(Batch { version, site, learned, effects_at: self.written.len(), bytes: Bytes::new() });
     }
 
-    /// Adds to the open batch what a command has done to the store.
+    /// Adds an effect of this site to the open batch, and notes its version. The command has already changed
+    /// the store.
     #[inline]
     pub fn note(&mut self, effect: &Effect<'_>) {
         effect.write(&mut self.written);
@@ -78,7 +86,8 @@ impl State {
         self.versions.note(effect, self.open.as_ref().expect("a batch is open").version, &self.ledger.seen);
     }
 
-    /// Adds to the open batch the tentative expiry of a key, which has had this value.
+    /// Adds the tentative expiry of a key to the open batch. The key's last `value` is kept, since another
+    /// site may still cancel the expiry.
     #[inline]
     pub fn note_expiry(&mut self, key: Key<'_>, value: Saved, now_ms: u64) {
         let version = self.open_version().expect("a batch is open");
@@ -93,8 +102,11 @@ impl State {
         self.versions.has_generations = self.ledger.protocol >= Protocol::Sixth;
     }
 
-    /// Adds a HyperLogLog to the open batch. If the effect before it has put one under the same key, no site will show that
-    /// one. It becomes `empty`, and stays for its keyspace event. Returns the bytes that this saves.
+    /// Adds a HyperLogLog to the open batch. Returns the number of bytes that it saves as follows.
+    ///
+    /// Each change sends the whole HyperLogLog. A batch is atomic, so if the preceding effect has put one
+    /// under the same key, no site will ever show that one. Its content is replaced by `empty`, and the
+    /// effect stays only for its keyspace event.
     pub fn note_sketch(&mut self, key: Key<'_>, sketch: &[u8], empty: impl FnOnce() -> Vec<u8>) -> usize {
         let kind = Kind::String;
         let merging = Merging::Sketch;
@@ -118,7 +130,8 @@ impl State {
         end.saturating_sub(start)
     }
 
-    /// The next batch of a writer that has seen all that is here. The store does not show it, so it has to be merged.
+    /// Makes the next batch of a writer that has seen all that is here. Unlike the effects of commands, these
+    /// have not changed the store, so the caller has to merge the batch.
     pub fn compose<'a>(
         &self,
         (writer, site): (Writer, &str),
@@ -139,7 +152,7 @@ impl State {
         self.written.len()
     }
 
-    /// Ends the open batch, if there is one.
+    /// Ends the open batch, if there is one, and enters it into the log.
     pub fn seal(&mut self) -> Option<Batch> {
         let mut batch = self.open.take()?;
         batch.bytes = Bytes::copy_from_slice(&self.written);
@@ -149,18 +162,21 @@ impl State {
         Some(batch)
     }
 
-    /// Merges a batch that [`Ledger::fit`] calls the next. `merged` is called after each effect. [`Versions::put_in_order`]
-    /// has to follow before anything but another merge.
+    /// Merges a batch that [`Ledger::fit`] calls the next one, and calls `merged` after each effect.
+    /// [`Versions::put_in_order`] has to follow before anything but another merge.
     pub fn merge<S: Store>(
         &mut self,
         batch: &Batch,
         store: &mut S,
         mut merged: impl FnMut(&mut S, &Effect<'_>),
     ) {
+        // The causal context of an open batch is already written, and would not name this batch.
         assert!(self.open.is_none(), "a batch names all that its author had seen");
         let [knew, seen] = self.ledger.enter(batch);
         let author = Author { version: batch.version, knew };
         for effect in batch.effects() {
+            // Both halves of a split range keep the whole log, and each merges only its own keys. A flush and
+            // commands within a site are exempt, since they need not name a key.
             if !matches!(effect.change, Change::Flush | Change::WithinSite(_)) && !store.owns(effect.key) {
                 continue;
             }
@@ -170,7 +186,8 @@ impl State {
         }
     }
 
-    /// Applies a record that changes no key. False if it does not fit this dataset.
+    /// Applies a record that changes no key. Returns false for any other record, and for one that names
+    /// batches which this dataset lacks.
     pub fn settle(&mut self, record: &Record, store: &impl Store) -> bool {
         let none = VersionVector::default();
         match record {
@@ -185,6 +202,7 @@ impl State {
             }
             Record::ForcedStable(stable) => return self.advance(stable, &none, &none),
             Record::Fork(writers) => {
+                // The keys are noted while their batches are still in the log, which `absorb` needs empty.
                 let seen = self.ledger.seen.clone();
                 self.note_changed_keys(&none, &seen, store);
                 self.ledger.mark_stable(&none, &seen);
@@ -198,7 +216,8 @@ impl State {
         true
     }
 
-    /// The first release has kept no changed keys. But it has kept all versions, which name nearly the same.
+    /// Fills in the changed keys of a state that the first release has stored. That release kept none. But it
+    /// kept the versions of all batches that were not agreed, and those name nearly the same keys.
     pub fn recover_changed_keys(&mut self) {
         if !self.ledger.agreed.covers(&self.ledger.dropped) {
             for key in self.versions.keys() {
@@ -208,7 +227,8 @@ impl State {
         }
     }
 
-    /// Before `dropped` leaves the log, of which every site has `agreed`.
+    /// Notes the keys of the batches `dropped`, which are about to leave the log. Agreed batches are skipped,
+    /// both those of the ledger and those of `agreed`, since every site has them.
     fn note_changed_keys(&mut self, agreed: &VersionVector, dropped: &VersionVector, store: &impl Store) {
         for (writer, last) in dropped.iter() {
             let known = [agreed, &self.ledger.agreed, &self.ledger.dropped].map(|it| it.of(writer));
@@ -218,11 +238,15 @@ impl State {
         }
     }
 
-    /// Every site has `stable`, and `dropped` leaves the log. False if this dataset has not all of them.
+    /// Notes that every site has reported `stable`, and takes `dropped` out of the log. Returns false if this
+    /// dataset lacks any of those batches.
     pub fn mark_stable(&mut self, stable: &VersionVector, dropped: &VersionVector) -> bool {
         self.advance(stable, stable, dropped)
     }
 
+    /// Advances the three version vectors of the ledger, ends the current period, and begins to drop the
+    /// versions of the periods that are now stable. Returns false, and changes nothing, if batches are
+    /// missing.
     fn advance(&mut self, stable: &VersionVector, agreed: &VersionVector, dropped: &VersionVector) -> bool {
         if !self.ledger.seen.covers(stable) || !self.ledger.seen.covers(dropped) {
             return false;
@@ -235,10 +259,12 @@ impl State {
         if let Some((period, _)) = self.periods.drain(..over).next_back() {
             self.versions.sweep_until(period);
         }
+        // Edits and concurrent values outlast forced stability. Once nothing is forced, they can go too.
         if self.ledger.agreed.covers(&self.ledger.stable) {
             self.versions.agree();
         }
         self.versions.sweep();
+        // Every site has all dropped batches by now, so no comparison of keys will ask about them.
         if self.changed.keys_len() > 0 && self.ledger.agreed.covers(&self.ledger.dropped) {
             self.discarded = std::mem::take(&mut self.changed);
         }

@@ -1,4 +1,5 @@
-//! The keys as merging needs them: each has a kind, an expiry time, and elements with names.
+//! The interface between merging and the keyspace. To this crate, each key has a kind, an expiry time, and
+//! named elements.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -8,11 +9,11 @@ use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Number, Patch, Segment};
 use crate::effect::{Kind, Merging, Step};
 
-/// Whole scores below this are exact, also with all counters beside them.
+/// A whole score below this bound is exact as a float, even when concurrent counters are added to it.
 const WHOLE_SCORE_MAX: f64 = (1_u64 << 52) as f64;
-/// INCRBYFLOAT writes so many digits after the point.
+/// The number of digits that INCRBYFLOAT writes after the point.
 const DECIMALS: usize = 17;
-/// Decimals wrap around where whole numbers do.
+/// Decimals wrap around where 64-bit integers do, so that additions of both sorts commute.
 const DECIMAL_RANGE: i128 = Content::ONE << 64;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,14 +31,15 @@ pub struct Content {
 }
 
 impl Content {
-    /// One, as [`Content::decimal`] returns it.
+    /// The number one, in the units of [`Content::decimal`].
     pub const ONE: i128 = 10_i128.pow(DECIMALS as u32);
 
     pub fn of(bytes: impl Into<Vec<u8>>) -> Content {
         Content { bytes: bytes.into(), expires: None }
     }
 
-    /// A whole score as text, any other as `f` and its bits.
+    /// Encodes the score of a member. A whole score becomes text, so that [`Step::Add`] applies to it as to
+    /// any counter. Any other score becomes `f` and its bits, and so does -0, whose sign the text would lose.
     pub fn of_score(score: f64) -> Content {
         let is_whole = score.abs() < WHOLE_SCORE_MAX && score.fract() == 0.0;
         if is_whole && score.to_bits() != (-0.0_f64).to_bits() {
@@ -54,7 +56,7 @@ impl Content {
         }
     }
 
-    /// The number, if the bytes are its only spelling.
+    /// The content as an integer, if it is in canonical form: without a plus sign or leading zeros.
     pub fn number(&self) -> Option<i64> {
         let number: i64 = std::str::from_utf8(&self.bytes).ok()?.parse().ok()?;
         let is_canonical =
@@ -62,7 +64,8 @@ impl Content {
         if is_canonical { Some(number) } else { None }
     }
 
-    /// The number in units of 10^-17, if it is written without an exponent. Sums of such are exact.
+    /// The content as a fixed-point number in units of 10^-17, if it is written without an exponent. Unlike
+    /// sums of floats, sums of such numbers are exact, and so do not depend on their order.
     pub fn decimal(&self) -> Option<i128> {
         let text = std::str::from_utf8(&self.bytes).ok().filter(|it| it.len() <= Step::NUMBER_BYTES_MAX)?;
         let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
@@ -104,7 +107,8 @@ impl Content {
         self.bytes.iter_mut().zip(bitmap).for_each(|(byte, other)| *byte |= other);
     }
 
-    /// Sums wrap around, so that they commute.
+    /// Applies a step. Sums wrap around, so that additions commute. An addition to a content that is no
+    /// number does nothing.
     pub fn take_step(&mut self, step: Step) {
         match step {
             Step::Add(amount) => match self.number() {
@@ -117,7 +121,8 @@ impl Content {
     }
 }
 
-/// A key as it was, in the form of its [`Store`]. One that comes from a snapshot is what [`SavedKey::to_bytes`] has returned.
+/// A checkpoint of a key, in whatever form its [`Store`] chooses. A checkpoint that was read from a snapshot
+/// is the `Vec<u8>` that [`SavedKey::to_bytes`] has returned.
 pub type Saved = Arc<dyn SavedKey>;
 
 pub trait SavedKey: Any + Debug + Send + Sync {
@@ -136,9 +141,12 @@ impl SavedKey for Vec<u8> {
     }
 }
 
-/// What clients are shown. Expired keys and fields count like all others here.
+/// The keys as clients are shown them. Of concurrent values the store has only the merged result, and
+/// [`Versions`](crate::Versions) keeps the others.
+///
+/// Expired keys and fields count like all others here, so that a merge does not depend on a site's clock.
 pub trait Store {
-    /// Whether the key is in the store's range of slots. A batch may be older than the range.
+    /// Whether the key is in the store's range of slots. A batch from before a split has keys of both halves.
     fn owns(&self, _key: Key<'_>) -> bool {
         true
     }
@@ -148,20 +156,21 @@ pub trait Store {
 
     fn get(&self, key: Key<'_>, element: &[u8]) -> Option<Content>;
 
-    /// Whether [`Store::get`] would find it.
+    /// Whether [`Store::get`] would find the element.
     fn has(&self, key: Key<'_>, element: &[u8]) -> bool;
 
-    /// The key is of this kind, or does not exist.
+    /// Gives an element a content. The key has to be of this kind, or missing.
     fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content);
 
     /// Changes an element, if it exists, as [`Content::take_step`] does.
     fn step(&mut self, key: Key<'_>, kind: Kind, element: &[u8], step: Step);
 
-    /// Changes a place within an element. False if there is no such place. If that empties a value and so deletes its key,
-    /// `remains` keeps what a concurrent edit needs to bring it back.
+    /// Changes a place within an element. Returns false if there is no such place. If the edit empties a
+    /// value and so deletes its key, `remains` keeps what a concurrent edit needs to bring the value back.
     fn edit(&mut self, key: Key<'_>, element: &[u8], edit: &Edit<'_>, remains: &mut Vec<u8>) -> bool;
 
-    /// For a value that can exist without members: deletes its key if it has none. See [`crate::Operation::Emptied`].
+    /// Deletes the key if its value has no members, for a type that can exist without them. See
+    /// [`crate::Operation::Emptied`].
     fn hide_empty(&mut self, _key: Key<'_>, _remains: &mut Vec<u8>) {}
 
     /// Undoes [`Store::hide_empty`].
@@ -172,12 +181,13 @@ pub trait Store {
         true
     }
 
-    /// The edits that add the members of a value with [`Merging::First`] to what the key has. `None` for another type.
+    /// The edits that add the members of a value with [`Merging::First`] to what the key has. Returns `None`
+    /// if the key is of another type.
     fn edits_to_unite(&self, _key: Key<'_>, _value: &[u8]) -> Option<Vec<Vec<u8>>> {
         None
     }
 
-    /// The key counts as changed, and the change follows.
+    /// Counts the key as changed now, although the change itself is deferred to the end of the record.
     fn touch(&mut self, _key: Key<'_>) {}
 
     /// Changes a string in place, if the key has one.
@@ -188,7 +198,7 @@ pub trait Store {
 
     fn set_number(&mut self, key: Key<'_>, element: &[u8], path: &[Segment<'_>], number: Number);
 
-    /// A key goes with its last element.
+    /// Removes an element. The key is deleted with its last element.
     fn remove(&mut self, key: Key<'_>, element: &[u8]);
 
     /// Replaces whatever the key holds.
@@ -200,22 +210,25 @@ pub trait Store {
 
     fn flush(&mut self, db: usize);
 
-    /// Whether this site may have evicted the key. Then it has at most a part of it.
+    /// Whether this site may have evicted the key. If so, the store has at most a part of it.
     fn may_lack(&self, _key: Key<'_>) -> bool {
         false
     }
 
+    /// Drops the key at this site alone.
     fn evict(&mut self, _key: Key<'_>) {}
 
-    /// The key as it is, which may be missing.
+    /// Takes a checkpoint of the key, which may be missing.
     fn save(&self, key: Key<'_>) -> Saved;
 
-    /// Takes the key back to a checkpoint, for a replay. Without one it is missing.
+    /// Takes the key back to a checkpoint, for a replay. Without a checkpoint the key is deleted.
     fn restore(&mut self, key: Key<'_>, checkpoint: Option<&Saved>);
 
-    /// Gives the key what is this site's own, and so in no effect. `shown` is from before the replay.
+    /// Gives a replayed key back what belongs to this site alone and so is in no effect, such as the
+    /// positions of consumer groups. `shown` is the key from before the replay.
     fn finish_replay(&mut self, _key: Key<'_>, _checkpoint: Option<&Saved>, _shown: &Saved) {}
 
-    /// What concurrent values of this sort are together. The newest comes first. `None` if it stands for all.
+    /// The union of concurrent `values` that merge in this way, which are given newest first. Returns `None`
+    /// if the newest value stands for all.
     fn unite(&self, merging: Merging, values: &[&[u8]]) -> Option<Vec<u8>>;
 }

@@ -1,11 +1,12 @@
-//! The [`State`] in snapshots, written and read in small steps.
+//! The [`State`] in snapshots. It is written and read in small steps, so that a large one does not pause
+//! clients.
 //!
 //! ```text
 //! first part:   head of the ledger | writers, each with its log | versions | periods
-//! second part:  protocol | clock | what is stable at all sites | the periods that are over | changed keys
+//! second part:  protocol | clock | agreed batches | the periods that are over | changed keys
 //! ```
 //!
-//! The first release has written the first part only, and ignores the second.
+//! There are two parts because the first release writes only the first one, and ignores the second.
 
 use crate::codec::{Put, Reader, piece};
 use crate::ledger::Ledger;
@@ -14,7 +15,7 @@ use crate::state::State;
 use crate::version_vector::{VersionVector, Writer};
 
 impl State {
-    /// The two parts, each in pieces.
+    /// Encodes the first and the second part, each as a sequence of small pieces.
     pub fn into_pieces(self) -> (impl Iterator<Item = Vec<u8>>, impl Iterator<Item = Vec<u8>>) {
         let periods = piece(|out| {
             out.list(&self.periods, |out, (period, seen)| {
@@ -40,6 +41,7 @@ impl State {
         out.extend(first.chain(second).flatten());
     }
 
+    /// Reads a whole state at once, with or without its second part.
     pub fn read(from: &mut Reader<'_>, seed: u64) -> Option<State> {
         let mut reader = StateReader::new(seed);
         while !(reader.is_at_end_of_part() && from.0.is_empty()) {
@@ -49,12 +51,13 @@ impl State {
     }
 }
 
+/// Reads a [`State`] item by item, so that the caller can spread the work over many turns.
 pub struct StateReader {
     pub state: State,
     next: Item,
 }
 
-/// What comes next. The numbers say how many are left.
+/// The item that a [`StateReader`] expects next. The numbers say how many items of that sort are left.
 #[derive(Clone, Copy)]
 enum Item {
     Ledger,
@@ -66,16 +69,18 @@ enum Item {
 }
 
 impl StateReader {
-    /// `seed` is for the table of versions.
+    /// `seed` seeds the hash function of the table of versions.
     pub fn new(seed: u64) -> StateReader {
         StateReader { state: State::new(0, seed), next: Item::Ledger }
     }
 
+    /// Whether the input may end here.
     pub fn is_at_end_of_part(&self) -> bool {
         matches!(self.next, Item::SecondPart | Item::ChangedKeys(0))
     }
 
-    /// Reads one item. `None`, and nothing has changed, if it is incomplete or damaged.
+    /// Reads one item. Returns `None` if the item is incomplete or damaged. The state is then unchanged, so
+    /// the caller can try the same item again with more bytes.
     pub fn step(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let State { ledger, versions, changed, clock, periods, .. } = &mut self.state;
         self.next = match self.next {
@@ -101,6 +106,7 @@ impl StateReader {
                 Item::SecondPart
             }
             Item::Versions(left) => versions.read_row(from).map(|()| Item::Versions(left - 1))?,
+            // All fields are read before any is stored, since the item may turn out to be incomplete.
             Item::SecondPart => {
                 let protocol = Protocol::read(from)?;
                 let stamp = from.number()?;
@@ -113,6 +119,7 @@ impl StateReader {
                 }
                 clock.0 = stamp;
                 ledger.agreed = agreed;
+                // `agree` copies the stable period, so the agreed one has to be set through that first.
                 versions.sweep_until(last_agreed);
                 versions.agree();
                 versions.sweep_until(last_stable);

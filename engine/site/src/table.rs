@@ -1,15 +1,16 @@
-//! A hash table in pages that its clones share until they write to them. It grows page by page (linear hashing). So neither
-//! growing, nor a snapshot, nor a pass over all rows has to be done in one piece.
+//! A hash table whose pages are copied on write, and which grows page by page (linear hashing). So neither
+//! growing, nor a snapshot, nor a pass over all rows has to be done in one piece, which would pause clients.
 
 use std::hint::black_box;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
 
-/// The average number of rows in a page of a large table. While a snapshot shares them, each write may copy one.
+/// The average number of rows in a page of a large table. Pages are small because each write may have to copy
+/// one while a snapshot shares them.
 const PAGE_ROWS: usize = 128;
-/// The same for the first rows, which are few enough to be copied in any case. The ends of few pages stay in the
-/// processor's cache.
+/// The average number of rows in a page for the first `FIRST_ROWS` rows, which are few enough to be copied in
+/// any case. With few pages, the ends to which inserts append stay in the processor's cache.
 const FIRST_PAGE_ROWS: usize = 2_048;
 const FIRST_ROWS: usize = 256 << 10;
 
@@ -17,21 +18,25 @@ fn pages_for(rows: usize) -> usize {
     rows.min(FIRST_ROWS).div_ceil(FIRST_PAGE_ROWS) + rows.saturating_sub(FIRST_ROWS) / PAGE_ROWS
 }
 
+/// A set of rows, for which the caller supplies the hashes and the comparison. A clone shares all pages.
 #[derive(Clone, Debug)]
 pub struct Table<T> {
     pages: Vec<Arc<Page<T>>>,
     len: usize,
 }
 
-/// The rows lie in a vector, whose order is the same on every machine.
+/// One bucket of the linear hashing. The rows lie in a vector and not in the index, because the order of a
+/// vector is the same on every machine, as deterministic simulation needs.
 #[derive(Clone, Debug)]
 struct Page<T> {
     rows: Vec<T>,
+    /// The hash of each row, in the same order.
     hashes: Vec<u32>,
+    /// Positions in `rows`.
     index: HashTable<u32>,
 }
 
-/// The low bits have chosen the page, so the index mixes all.
+/// The hash for a page's index. All rows of a page have the same low bits, so the other bits are mixed in.
 fn spread(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(24)
 }
@@ -50,6 +55,7 @@ impl<T> Page<T> {
 
     #[inline]
     fn push(&mut self, hash: u32, row: T) {
+        // Growing by an eighth wastes less memory than the doubling of a `Vec`.
         if self.rows.len() == self.rows.capacity() {
             self.rows.reserve_exact(self.rows.len() / 8 + 8);
         }
@@ -64,6 +70,7 @@ impl<T> Page<T> {
         if let Ok(entry) = self.index.find_entry(spread(self.hashes[at]), |it| *it as usize == at) {
             entry.remove();
         }
+        // `swap_remove` is about to move the last row into the gap.
         if let Some(moved) = self.index.find_mut(spread(self.hashes[last]), |it| *it as usize == last) {
             *moved = at as u32;
         }
@@ -100,7 +107,7 @@ impl<T> Default for Table<T> {
 }
 
 impl<T: Clone> Table<T> {
-    /// What a row takes besides its own allocations, on average.
+    /// The average memory of a row, without its own allocations.
     pub const ROW_BYTES: usize = size_of::<T>() + size_of::<T>() / 16 + 14;
 
     pub fn len(&self) -> usize {
@@ -115,6 +122,7 @@ impl<T: Clone> Table<T> {
     fn page_of(&self, hash: u32) -> usize {
         let mask = self.pages.len().next_power_of_two() - 1;
         let page = hash as usize & mask;
+        // A page that does not exist yet has not been split off, so its rows are still in the lower half.
         if page < self.pages.len() { page } else { hash as usize & (mask >> 1) }
     }
 
@@ -124,7 +132,8 @@ impl<T: Clone> Table<T> {
         Some(&page.rows[page.position(hash as u32, is_it)?])
     }
 
-    /// Reads what inserts with these hashes will read, step by step for all of them, so that the loads overlap.
+    /// Loads into the processor's cache what inserts with these hashes will read. Each step is done for all
+    /// hashes before the next one, so that the cache misses overlap.
     pub fn prefetch(&self, hashes: &[u64]) {
         let pages = || hashes.iter().map(|hash| (&self.pages[self.page_of(*hash as u32)], *hash as u32));
         black_box(pages().map(|(page, _)| page.rows.len() + page.index.len()).sum::<usize>());
@@ -147,12 +156,13 @@ impl<T: Clone> Table<T> {
         Some(&mut Arc::make_mut(&mut self.pages[page]).rows[at])
     }
 
-    /// The row must not be there yet.
+    /// Adds a row, which must not be in the table yet.
     #[inline]
     pub fn insert(&mut self, hash: u64, row: T) {
         self.len += 1;
         if self.pages.len() < pages_for(self.len) {
             self.pages.push(Arc::default());
+            // The new page takes its rows from the one page whose number differs in the highest bit.
             let divided = self.pages.len() - 1 - self.pages.len().next_power_of_two() / 2;
             let old = std::mem::take(&mut self.pages[divided]);
             self.put_back(old);
@@ -166,6 +176,7 @@ impl<T: Clone> Table<T> {
         Arc::make_mut(&mut self.pages[page]).push(hash, row);
     }
 
+    /// Moves the rows of a page that was taken out into the pages to which they belong now.
     fn put_back(&mut self, page: Arc<Page<T>>) {
         let Page { rows, hashes, .. } = Arc::unwrap_or_clone(page);
         hashes.into_iter().zip(rows).for_each(|(hash, row)| self.push(hash, row));
@@ -179,9 +190,11 @@ impl<T: Clone> Table<T> {
         Some(Arc::make_mut(&mut self.pages[page]).remove(at))
     }
 
-    /// Removes rows from the pages before `end`, last first, until it has looked at about `budget` bytes. `keeps` also
-    /// returns the size that the row had. Returns the next `end`. A pass begins with `usize::MAX` and ends with zero. It may
-    /// miss rows if pages are added meanwhile.
+    /// Does one slice of a pass that removes rows. It visits the pages before `end`, last first, until it has
+    /// looked at about `budget` bytes. `keeps` returns whether a row stays, and the size that the row had.
+    ///
+    /// Returns the `end` for the next slice. A pass begins with `usize::MAX` and is over at zero. It may miss
+    /// rows if pages are added between its slices.
     pub fn retain_some(
         &mut self,
         end: usize,
@@ -201,6 +214,7 @@ impl<T: Clone> Table<T> {
             });
             self.len -= before - page.rows.len();
             looked_at += Self::ROW_BYTES;
+            // A table that has become far too large gives up the pages that the pass has visited.
             while self.pages.len() > end.max(1) && self.pages.len() > 8 * pages_for(self.len) {
                 let last = self.pages.pop().expect("there are several");
                 looked_at += (last.rows.len() + 1) * Self::ROW_BYTES;
@@ -222,7 +236,8 @@ impl<T: Clone> Table<T> {
         self.pages.iter().flat_map(|page| &page.rows)
     }
 
-    /// The rows as `write` writes them, a page at a time. Each page is let go when it is written.
+    /// Encodes the rows with `write`, one piece for each page. A page is released as soon as it is encoded,
+    /// so the table of which this one is a clone need not copy it any more.
     pub fn into_pieces(self, write: impl Fn(&mut Vec<u8>, &T)) -> impl Iterator<Item = Vec<u8>> {
         self.pages.into_iter().map(move |page| {
             let mut piece = Vec::new();

@@ -4,8 +4,14 @@ use squall_base::allocation::allocation_bytes;
 
 use crate::codec::{Put, Reader};
 
-/// One primary of a site, from its promotion or start to its end. A primary may lack writes of the one before it, so
-/// it never goes on with that one's numbers. The high bits count the writers of the site, the low ones are random.
+/// One primary of a site, from its promotion or start to its end. The high bits of the id are its
+/// [era](Writer::era), and the low ones are random.
+///
+/// A new primary never goes on with the batch numbers of its predecessor, because it may lack some of them:
+///
+/// 1. fra's primary sends batch 7 to nyc, and fails before its replica has that batch.
+/// 2. The replica is promoted, and numbers its first batch 7.
+/// 3. nyc takes that for the batch which it already has, and the write is lost there.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Writer(pub u64);
 
@@ -16,13 +22,15 @@ impl Writer {
         Writer(era << RANDOM_BITS | random & ((1 << RANDOM_BITS) - 1))
     }
 
-    /// Greater than that of all earlier writers of its site whose batches it had.
+    /// The position of this writer among those of its site. The era is greater than that of every earlier
+    /// writer of the site whose batches this one had when it began.
     pub fn era(self) -> u64 {
         self.0 >> RANDOM_BITS
     }
 }
 
-/// The batch that put a value. Of two versions the greater one is the newer.
+/// The identity of a batch, and so of the values that it has put. Versions are ordered by the author's clock
+/// first, which is the order of "last writer wins". That order says nothing about causality.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Version {
     pub unix_ms: u64,
@@ -31,7 +39,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// In place of a version that was dropped. Everybody has seen it.
+    /// Stands in for a version that was dropped. Every version vector has it, since its number is zero.
     pub const STABLE: Version = Version { unix_ms: 0, writer: Writer(0), number: 0 };
 
     pub fn write(self, out: &mut Vec<u8>) {
@@ -43,11 +51,14 @@ impl Version {
     }
 }
 
-/// A version vector, as a set of batches: for each writer, those up to a number.
+/// A version vector, read as a set of batches: for each writer, those up to a number.
+///
+/// The entries are sorted by writer and none is zero, so equal sets have equal vectors.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct VersionVector(Vec<(Writer, u64)>);
 
 impl VersionVector {
+    /// The number of the last batch of `writer` in the set, or zero if there is none.
     pub fn of(&self, writer: Writer) -> u64 {
         self.find(writer).map_or(0, |at| self.0[at].1)
     }
@@ -56,11 +67,12 @@ impl VersionVector {
         self.of(version.writer) >= version.number
     }
 
+    /// Whether this set has every batch of `other`.
     pub fn covers(&self, other: &VersionVector) -> bool {
         other.iter().all(|(writer, number)| self.of(writer) >= number)
     }
 
-    /// Whether this has at least one of the batches that `other` names as the last of its writer.
+    /// Whether this set has at least one of the batches that `other` names as the last of its writer.
     pub(crate) fn has_any(&self, other: &VersionVector) -> bool {
         other.iter().any(|(writer, number)| self.of(writer) >= number)
     }
@@ -95,7 +107,8 @@ impl VersionVector {
         self.0.retain(|(_, number)| *number > 0);
     }
 
-    /// The writers of whom this has more than `other`.
+    /// The entries in which this vector is ahead of `other`. Uniting them with `other` gives the same result
+    /// as uniting the whole vector, so they serve as a delta.
     pub(crate) fn beyond(&self, other: &VersionVector) -> VersionVector {
         VersionVector(self.iter().filter(|(writer, number)| other.of(*writer) < *number).collect())
     }
@@ -120,6 +133,8 @@ impl VersionVector {
         bytes
     }
 
+    /// Returns `None` unless the entries are sorted and not zero, which all other methods rely on. The upper
+    /// bound of the numbers leaves room to count on without an overflow.
     pub fn read(from: &mut Reader<'_>) -> Option<VersionVector> {
         let vector = VersionVector(from.list(|from| Some((Writer(from.number()?), from.number()?)))?);
         let is_possible = vector.iter().all(|(_, number)| (1..1 << 62).contains(&number));
