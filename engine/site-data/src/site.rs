@@ -1,4 +1,8 @@
-//! What a dataset keeps because it belongs to a site.
+//! The state that a dataset keeps beside its keys because it belongs to a site.
+//!
+//! A [`Site`] has one [`SiteRange`] for each range of slots. The replicated part of a range is [`Shared`]:
+//! records change it, so the primary, its replicas and the append-only file agree on it. The rest belongs to
+//! this process.
 
 use std::collections::BTreeMap;
 
@@ -15,84 +19,90 @@ use crate::list_ids::ListIds;
 use crate::losses::Losses;
 use crate::pacing::UnstableExpiries;
 
-/// About what is freed of a replaced dataset in one slice.
+/// The approximate number of bytes of replaced state that one slice frees.
 const FREED_BYTES: usize = 256 << 10;
-/// The same for expired values, in entries.
+/// The approximate number of entries of expired values that one slice frees.
 const FREED_ENTRIES: usize = 4_096;
 
+/// All that one server keeps for replication between sites.
 #[derive(Default)]
 pub struct Site {
-    /// In the order of their slots. A server that is no node of a cluster has one, with all slots.
+    /// The ranges, in the order of their slots. A server outside a cluster has one range with all slots.
     pub ranges: Vec<SiteRange>,
-    /// The index of the range that effects are written to. A command has keys of one range, or concerns each in turn.
+    /// The index of the range that effects are written to. A command has keys of one range, or concerns each
+    /// in turn.
     pub(crate) selected: usize,
-    /// The command whose effects are being written puts only what is missing, as SET NX does.
+    /// Whether the command whose effects are being written puts only what is missing, as SET NX does.
     pub(crate) only_creates: bool,
     /// Channels and messages that the node has not sent to the other sites yet.
     pub published: Vec<(Vec<u8>, Vec<u8>)>,
-    /// How much was sent of values that are replicated whole (last writer wins) when a part of them changes.
+    /// The bytes sent for values that are replicated whole (last writer wins) although only a part has
+    /// changed.
     pub whole_bytes: u64,
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,
     pub losses: Losses,
     /// A time that the clocks of all other sites had reached when they sent what is here.
     pub(crate) expiry_horizon_ms: u64,
-    /// A client has flushed a database, and the node has not told the cluster yet.
+    /// Whether a client has flushed a database, and the node has not told the cluster yet.
     pub has_flushed: bool,
-    /// Libraries of functions that sites have changed, until the server has put them in force.
+    /// The names of the libraries of functions that sites have changed, until the server has put them in
+    /// force.
     pub changed_libraries: Vec<Vec<u8>>,
-    /// Database, key and name of members whose score is minus zero here, and has been sent as zero.
+    /// The database, key and name of each member whose score is minus zero here, but has been sent as zero.
     pub(crate) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
-    /// What has been replaced. It is freed piece by piece.
+    /// Replaced state, which is freed piece by piece so that dropping it does not stall clients.
     garbage: Vec<Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>>,
+    /// The values of checkpoints whose expiries have become stable. They are freed in slices, too.
     expired_values: LazyFreeQueue,
 }
 
-/// A dataset together with its site.
+/// A dataset together with its site. Most operations of this crate need both.
 pub struct SiteData<'a> {
     pub data: &'a mut Dataset,
     pub site: &'a mut Site,
 }
 
-/// Slots that merge with the same slots of the other sites, apart from all others.
+/// A range of slots. It merges with the same range of the other sites, independently of all other ranges.
 pub struct SiteRange {
     pub slots: SlotRange,
-    /// `None` until the site has founded a dataset or taken one.
+    /// The replicated state. `None` until the site has founded a dataset or taken one.
     pub(crate) shared: Option<Shared>,
     pub(crate) copy: IncomingCopy,
-    /// Set by the node while this server is the primary of these slots.
+    /// This server's identity as an author. The node sets it while the server is the primary of these slots.
     pub(crate) writer: Option<Writer>,
-    /// Set by the node: the error for writes, while the range must take none.
+    /// The error for writes. The node sets it while the range must take none, as when the site is outdated.
     pub refusal: Option<String>,
-    /// Set by the node: writes wait for the other sites.
+    /// Whether writes have to wait for the other sites. The node sets it to apply backpressure.
     pub holds_writes: bool,
     pub(crate) unstable_expiries: UnstableExpiries,
 }
 
-/// What is the same at all sites that have the same batches.
+/// The replicated state of a range, which travels with its keys in snapshots, full syncs and slot migrations.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub state: State,
     pub beside: BesideKeys,
-    /// The site that has this dataset.
+    /// The name of the site that has this dataset.
     pub home: String,
 }
 
-/// What merges and is not in the keyspace.
+/// The data that merges change, but that has no place in the keyspace.
 #[derive(Clone)]
 pub(crate) struct BesideKeys {
-    /// The keys that it is about.
+    /// The slots of the range. Effects on the keys of other slots are ignored.
     pub slots: SlotRange,
     pub lists: ListIds,
     /// Search indexes, aliases and dictionaries, each as the commands that make it.
     pub definitions: Definitions,
-    /// The libraries among them that the record being applied has changed.
+    /// The names of the libraries that the record being applied has changed.
     pub changed_libraries: Vec<Vec<u8>>,
     pub evictions: Evictions,
 }
 
 impl Shared {
-    /// Whether this site has written the batch, which may still be open.
+    /// Whether this site has written the batch. A writer that the ledger does not know yet can only be this
+    /// server, whose first batch is still open.
     pub fn is_home_of(&self, batch: Version) -> bool {
         self.state.ledger.site_of(batch.writer).is_none_or(|site| site == self.home)
     }
@@ -109,7 +119,7 @@ impl BesideKeys {
         }
     }
 
-    /// Follows an effect of this site.
+    /// Keeps the ids of lists and the memory of evictions in step with an effect that this site writes.
     #[inline]
     pub fn note(&mut self, effect: &Effect<'_>) {
         if begins_anew(effect.change) {
@@ -134,6 +144,7 @@ impl SiteRange {
         }
     }
 
+    /// Whether this server is the primary of the range.
     pub fn has_writer(&self) -> bool {
         self.writer.is_some()
     }
@@ -146,21 +157,22 @@ impl SiteRange {
         self.state().map(|state| &state.ledger)
     }
 
-    /// What counts for a `site-log-max-size` of `limit_bytes` beside the log.
+    /// The memory of this range's versions that counts for a `site-log-max-size` of `limit_bytes`.
     pub fn version_bytes(&self, limit_bytes: u64) -> u64 {
         counted_bytes(self.shared.iter(), limit_bytes).0
     }
 
+    /// Whether a full sync has begun to arrive, and has been neither installed nor discarded.
     pub fn has_copy_parts(&self) -> bool {
         !self.copy.parts.is_empty()
     }
 
-    /// Whether some of its keys are those of a received dataset already.
+    /// Whether some of the range's keys are those of a received dataset already.
     pub fn is_being_replaced(&self) -> bool {
         self.copy.installed_until.is_some()
     }
 
-    /// Whether it has a dataset, and is not outdated.
+    /// Whether the range has a dataset, and the node has no reason to refuse writes.
     #[inline]
     fn is_serving(&self) -> bool {
         self.shared.is_some() && self.refusal.is_none()
@@ -172,15 +184,21 @@ impl SiteRange {
     }
 }
 
-/// The part of the versions that counts for `site-log-max-size`, and the rest. Dropping versions can lose writes, so only
-/// those that the dataset does not bound may go beyond their share of the limit, which forces them stable: those of edits,
-/// of tentative expiries, and of a cache.
+/// Splits the memory of versions into the part that counts for `site-log-max-size`, and the rest, which
+/// counts for `maxmemory`.
+///
+/// Versions that exceed their share of the limit are forced stable, which can lose writes. So only those that
+/// the size of the dataset does not bound may exceed it: the versions of edits, of tentative expiries, and of
+/// a cache.
 fn counted_bytes<'a>(all_shared: impl Iterator<Item = &'a Shared>, limit_bytes: u64) -> (u64, u64) {
-    let (mut all, mut unbounded) = (0, 0);
+    let mut all = 0;
+    let mut unbounded = 0;
     for Shared { state, beside, .. } in all_shared {
-        let (versions, evictions) = (&state.versions, &beside.evictions);
+        let versions = &state.versions;
+        let evictions = &beside.evictions;
         all += (versions.memory_bytes() + evictions.memory_bytes()) as u64;
         unbounded += evictions.memory_bytes() as u64;
+        // A cache keeps the versions of evicted keys, so its dataset bounds none of its versions.
         unbounded +=
             if evictions.has_evicted() { versions.memory_bytes() } else { versions.edit_bytes() } as u64;
     }
@@ -189,14 +207,21 @@ fn counted_bytes<'a>(all_shared: impl Iterator<Item = &'a Shared>, limit_bytes: 
 }
 
 impl Site {
-    /// `None` without `site-id`. A node of a cluster gets ranges with its slots.
+    /// Creates the site of a dataset, or returns `None` without `site-id`. A node of a cluster begins without
+    /// ranges, and gets them with its slots.
     pub fn of(data: &mut Dataset) -> Option<Box<Site>> {
-        let ranges = Vec::from_iter((!data.config.cluster_enabled).then(|| SiteRange::new(SlotRange::all())));
-        let site = (!data.config.site_id.is_empty()).then(|| Box::new(Site { ranges, ..Site::default() }));
+        let site = if data.config.site_id.is_empty() {
+            None
+        } else {
+            let ranges =
+                if data.config.cluster_enabled { Vec::new() } else { vec![SiteRange::new(SlotRange::all())] };
+            Some(Box::new(Site { ranges, ..Site::default() }))
+        };
         observe(data, site.as_deref());
         site
     }
 
+    /// The range that has exactly these slots.
     pub fn range(&self, slots: SlotRange) -> Option<&SiteRange> {
         self.range_with(slots.first).filter(|range| range.slots == slots)
     }
@@ -206,17 +231,19 @@ impl Site {
         self.ranges.get_mut(at).filter(|range| range.slots == slots)
     }
 
+    /// The range that contains the slot.
     pub fn range_with(&self, slot: Slot) -> Option<&SiteRange> {
         self.ranges.get(self.index_of(slot))
     }
 
-    /// Beyond the last range if none has the slot.
+    /// The index of the range that contains the slot. If none does, the index is out of bounds, so that
+    /// selecting it yields no author.
     fn index_of(&self, slot: Slot) -> usize {
         let at = self.ranges.partition_point(|range| range.slots.last < slot);
         if self.ranges.get(at).is_some_and(|range| range.slots.contains(slot)) { at } else { usize::MAX }
     }
 
-    /// Takes the place of all ranges that it overlaps.
+    /// Adds a range in place of all ranges that it overlaps.
     pub fn insert(&mut self, range: SiteRange) {
         let replaced: Vec<SiteRange> =
             self.ranges.extract_if(.., |it| it.slots.overlaps(range.slots)).collect();
@@ -229,7 +256,8 @@ impl Site {
         self.ranges.iter().filter_map(|range| range.shared.as_ref())
     }
 
-    /// The definitions of all ranges. Each range brings the same, sooner or later.
+    /// The definitions of all ranges. Each range replicates all of them, so ranges differ only for a while.
+    /// Until they agree, the first range that has a name decides.
     pub(crate) fn definitions(&self) -> Definitions {
         self.all_shared().rev().flat_map(|shared| shared.beside.definitions.clone()).collect()
     }
@@ -238,19 +266,20 @@ impl Site {
         self.range(slots)?.shared.as_ref()
     }
 
-    /// Whether it has a dataset, and every site reads what the first release of sites did not have.
+    /// Whether the site has a dataset, and all its ranges use at least the second protocol.
     pub fn is_upgraded(&self) -> bool {
         self.all_shared().next().is_some()
             && self.all_shared().all(|shared| shared.state.ledger.is_upgraded())
     }
 
-    /// Whether no request can be refused or held for the site's sake.
+    /// Whether no request can be refused or held for the site's sake, so that admission may skip those
+    /// checks.
     #[inline]
     pub fn serves_all_slots(&self) -> bool {
         matches!(&self.ranges[..], [only] if only.is_serving() && !only.holds_writes && only.slots.is_all())
     }
 
-    /// Whether the running command may write.
+    /// Whether the selected range, which is that of the running command, takes writes.
     #[inline]
     pub fn may_write(&self) -> bool {
         self.ranges.get(self.selected).is_some_and(SiteRange::may_write)
@@ -260,8 +289,10 @@ impl Site {
         self.ranges.iter().all(SiteRange::may_write)
     }
 
-    /// The error for a request with keys in this slot, or without keys. Without a dataset reads are refused, too: they would
-    /// deny keys that exist.
+    /// The error for a request with keys in `slot`, if it has to be refused. A request without a slot needs
+    /// all ranges.
+    ///
+    /// A range without a dataset refuses reads too, because it would deny keys that exist at the other sites.
     pub fn refusal(&self, slot: Option<Slot>, writes: bool) -> Option<&str> {
         const NO_DATASET: &str = "MASTERDOWN This site has no dataset yet: SITES says why.";
         let ranges = match slot.map(|slot| self.range_with(slot)) {
@@ -269,27 +300,35 @@ impl Site {
             Some(Some(range)) => std::slice::from_ref(range),
             None => &self.ranges,
         };
-        ranges.iter().find_map(|range| match writes {
-            true => (!range.may_write()).then(|| range.refusal.as_deref().unwrap_or(READONLY)),
-            false => range.shared.is_none().then_some(NO_DATASET),
-        })
+        if writes {
+            let refusing = ranges.iter().find(|range| !range.may_write())?;
+            Some(refusing.refusal.as_deref().unwrap_or(READONLY))
+        } else if ranges.iter().any(|range| range.shared.is_none()) {
+            Some(NO_DATASET)
+        } else {
+            None
+        }
     }
 
-    /// What counts for a `site-log-max-size` of `limit_bytes` beside the logs.
+    /// The memory of all ranges' versions that counts for a `site-log-max-size` of `limit_bytes`.
     pub fn version_bytes(&self, limit_bytes: u64) -> u64 {
         counted_bytes(self.all_shared(), limit_bytes).0
     }
 
-    /// What counts for `maxmemory`: the changed keys, and the other versions.
+    /// The memory that counts for `maxmemory`: the changed keys, and the versions that do not count for
+    /// `site-log-max-size`.
     pub fn memory_bytes(&self, limit_bytes: u64) -> usize {
         let changed: usize = self.all_shared().map(|shared| shared.state.changed.memory_bytes()).sum();
         changed + counted_bytes(self.all_shared(), limit_bytes).1 as usize
     }
 
+    /// Queues replaced state for [`Site::free_step`]. Its encoding for snapshots consumes it piece by piece,
+    /// so that encoding also serves to free it.
     pub(crate) fn free_later(&mut self, shared: Option<Shared>) {
         self.garbage.extend(shared.map(|shared| Box::new(shared.into_pieces()) as _));
     }
 
+    /// Whether [`Site::free_step`] has anything to do.
     pub fn has_work(&self) -> bool {
         let has_work = |state: &State| {
             state.versions.is_sweeping()
@@ -301,7 +340,10 @@ impl Site {
             || self.all_shared().any(|shared| has_work(&shared.state))
     }
 
-    /// Drops some versions that are stable, or frees some of a replaced dataset. That waits while keys are freed.
+    /// Does one slice of cleaning up: drops stable versions, or else frees expired values and replaced state.
+    ///
+    /// `frees_keys` says that the dataset frees keys in the same slice. The freeing here then waits, so that
+    /// the slice stays short.
     pub fn free_step(&mut self, frees_keys: bool) {
         for state in self.ranges.iter_mut().filter_map(|range| Some(&mut range.shared.as_mut()?.state)) {
             if state.discarded.keys_len() > 0 {
@@ -327,12 +369,14 @@ impl Site {
 }
 
 impl SiteData<'_> {
-    /// `None` when this server is no longer the primary of the range.
+    /// Makes this server the primary of a range, or with `None` ends that.
     pub fn set_writer(&mut self, slots: SlotRange, writer: Option<Writer>) {
         if let Some(range) = self.site.range_mut(slots) {
             range.writer = writer;
             range.unstable_expiries = UnstableExpiries::default();
-            // What an earlier primary has left open may have been reported, so other sites may have dropped its versions.
+            // The contests that an earlier primary has left open must not be resolved now. That primary may
+            // have reported their batches, so other sites may have dropped the versions that a resolution
+            // refers to.
             if let Some(shared) = &mut range.shared {
                 shared.state.versions.forget_contests();
             }
@@ -340,19 +384,20 @@ impl SiteData<'_> {
         observe(self.data, Some(self.site));
     }
 
-    /// Effects go to the range of this slot from now on. Without one, to the first.
+    /// Directs the following effects to the range of `slot`, or without a slot to the first range.
     #[inline]
     pub(crate) fn select_range(&mut self, slot: Option<Slot>) {
         self.site.selected = slot.map_or(0, |slot| self.site.index_of(slot));
     }
 
-    /// Selects the range of a key. False unless it takes writes.
+    /// Selects the range of a key, and returns whether that range takes writes.
     pub(crate) fn select_range_of(&mut self, key: Key<'_>) -> bool {
         self.select_range(site_slot(self.data, key.db, key.name));
         self.site.may_write()
     }
 
-    /// For what concerns all slots.
+    /// Runs `act` with each range selected in turn, for a write that concerns all slots, such as a flush. The
+    /// first range is selected afterwards.
     pub(crate) fn in_each_range(&mut self, mut act: impl FnMut(&mut Self)) {
         for at in (0..self.site.ranges.len()).rev() {
             self.site.selected = at;
@@ -367,7 +412,7 @@ pub fn site_slot(data: &Dataset, db: usize, name: &[u8]) -> Option<Slot> {
     data.config.cluster_enabled.then(|| data.slot_of_key(db, name))
 }
 
-/// Whether the key is in these slots. Definitions are in all.
+/// Whether the key belongs to these slots. A definition belongs to every range.
 #[inline]
 pub(crate) fn is_in(data: &Dataset, slots: SlotRange, key: Key<'_>) -> bool {
     slots.is_all()
@@ -375,15 +420,18 @@ pub(crate) fn is_in(data: &Dataset, slots: SlotRange, key: Key<'_>) -> bool {
         || slots.contains(data.slot_of_key(key.db, key.name))
 }
 
-/// Asks the observer for the changes that are this server's writes. Called whenever the site or its writers have changed.
+/// Tells the dataset's observer to keep the changes of the slots whose primary this server is. The caller has
+/// to repeat this whenever the site or its writers have changed.
 pub(crate) fn observe(data: &mut Dataset, site: Option<&Site>) {
     let observer = &mut data.observer;
     observer.consumed_slots.clear();
     for range in site.map_or(&[][..], |site| &site.ranges).iter().filter(|range| range.has_writer()) {
         observer.consumed_slots.push(range.slots.first..=range.slots.last);
     }
-    (data.is_shared, observer.keeps_changes) = (site.is_some(), !observer.consumed_slots.is_empty());
+    data.is_shared = site.is_some();
+    observer.keeps_changes = !observer.consumed_slots.is_empty();
     if site.is_none() {
-        (observer.changes, observer.consumer_bytes) = (Vec::new(), 0);
+        observer.changes = Vec::new();
+        observer.consumer_bytes = 0;
     }
 }

@@ -1,4 +1,5 @@
-//! The ids of one list, in order. They lie in chunks, since the elements of another site arrive in the middle.
+//! The ids of one list, in order. They lie in chunks, because the elements of another site arrive in the
+//! middle of the list, where an insert into a single array would move all later ids.
 
 use std::collections::VecDeque;
 
@@ -7,18 +8,22 @@ use squall_site::Name;
 /// A position of seven bytes, and the mark of a writer. Nearly all ids are one segment.
 pub(crate) type Segment = [u8; 9];
 
+/// A chunk with more ids is split in half.
 const CHUNK_IDS_MAX: usize = 1_024;
 
+/// A sorted sequence of ids. The id at an index names the list's element at that index.
 #[derive(Clone, Default)]
 pub(crate) struct SortedIds {
-    /// None is empty.
+    /// No chunk is empty, so a search can compare with the last id of each.
     chunks: VecDeque<Chunk>,
     len: usize,
 }
 
 #[derive(Clone)]
 enum Chunk {
+    /// Ids of one segment each, which need no allocations of their own.
     Short(Vec<Segment>),
+    /// Ids of any length. A chunk takes this form when it gets its first longer id.
     Long(Vec<Box<[u8]>>),
 }
 
@@ -48,7 +53,7 @@ impl Chunk {
         }
     }
 
-    /// Returns the second half of a chunk that has become too long.
+    /// Inserts an id. If the chunk has become too long, this splits off its second half and returns that.
     fn insert(&mut self, index: usize, id: &[u8]) -> Option<Chunk> {
         match (&mut *self, id.try_into()) {
             (Chunk::Short(ids), Ok(segment)) => insert_or_split(ids, index, segment).map(Chunk::Short),
@@ -62,12 +67,15 @@ impl Chunk {
 }
 
 fn insert_or_split<T>(ids: &mut Vec<T>, index: usize, id: T) -> Option<Vec<T>> {
-    // A chunk grows by an eighth, where a `Vec` would double.
+    // Ids are permanent overhead, so a chunk grows by an eighth where a `Vec` would double.
     if ids.len() == ids.capacity() {
         ids.reserve_exact(ids.len() / 8 + 1);
     }
     ids.insert(index, id);
-    let second = (ids.len() > CHUNK_IDS_MAX).then(|| ids.split_off(CHUNK_IDS_MAX / 2))?;
+    if ids.len() <= CHUNK_IDS_MAX {
+        return None;
+    }
+    let second = ids.split_off(CHUNK_IDS_MAX / 2);
     ids.shrink_to_fit();
     Some(second)
 }
@@ -97,22 +105,25 @@ impl SortedIds {
         self.chunks.iter().any(|chunk| matches!(chunk, Chunk::Long(_)))
     }
 
-    /// The chunk of an index, and the index within it.
+    /// Finds the chunk of an index, and the index within that chunk. The search begins at the nearer end, so
+    /// pushes and pops take constant time.
     fn locate(&self, index: usize) -> Option<(usize, usize)> {
         if index >= self.len {
             return None;
         }
         let mut lens = self.chunks.iter().map(Chunk::len).enumerate();
-        let (mut start, mut end) = (0, self.len);
-        match index < self.len / 2 {
-            true => lens.find_map(|(chunk, len)| {
-                start += len;
-                (index < start).then(|| (chunk, index + len - start))
-            }),
-            false => lens.rev().find_map(|(chunk, len)| {
-                end -= len;
-                (index >= end).then(|| (chunk, index - end))
-            }),
+        if index < self.len / 2 {
+            let mut end = 0;
+            lens.find_map(|(chunk, len)| {
+                end += len;
+                if index < end { Some((chunk, index + len - end)) } else { None }
+            })
+        } else {
+            let mut start = self.len;
+            lens.rev().find_map(|(chunk, len)| {
+                start -= len;
+                if index >= start { Some((chunk, index - start)) } else { None }
+            })
         }
     }
 
@@ -120,17 +131,20 @@ impl SortedIds {
         self.locate(index).map(|(chunk, at)| self.chunks[chunk].at(at))
     }
 
-    /// Its index, or where it belongs.
+    /// Returns the index of an id, or as the error the index at which it belongs.
     pub fn search(&self, id: &[u8]) -> Result<usize, usize> {
         let chunk = self.chunks.partition_point(|chunk| chunk.at(chunk.len() - 1) < id);
-        let before = match chunk < self.chunks.len() / 2 {
-            true => self.chunks.range(..chunk).map(Chunk::len).sum(),
-            false => self.len - self.chunks.range(chunk..).map(Chunk::len).sum::<usize>(),
+        // The ids before that chunk are counted from the nearer end.
+        let before: usize = if chunk < self.chunks.len() / 2 {
+            self.chunks.range(..chunk).map(Chunk::len).sum()
+        } else {
+            self.len - self.chunks.range(chunk..).map(Chunk::len).sum::<usize>()
         };
         let found = self.chunks.get(chunk).map_or(Err(0), |chunk| chunk.search(id));
         found.map(|at| before + at).map_err(|at| before + at)
     }
 
+    /// Inserts an id at `index`, which the caller has to choose so that the ids stay in order.
     pub fn insert(&mut self, index: usize, id: &[u8]) {
         if self.chunks.is_empty() {
             self.chunks = VecDeque::from([Chunk::Short(Vec::new())]);
@@ -162,9 +176,10 @@ impl<T: AsRef<[u8]>> FromIterator<T> for SortedIds {
         let ids: Vec<T> = ids.into_iter().collect();
         let chunks = ids.chunks(CHUNK_IDS_MAX).map(|ids| {
             let ids = ids.iter().map(T::as_ref);
-            match ids.clone().all(|id| id.len() == size_of::<Segment>()) {
-                true => Chunk::Short(ids.map(|id| id.try_into().expect("it is one segment")).collect()),
-                false => Chunk::Long(ids.map(Box::from).collect()),
+            if ids.clone().all(|id| id.len() == size_of::<Segment>()) {
+                Chunk::Short(ids.map(|id| id.try_into().expect("it is one segment")).collect())
+            } else {
+                Chunk::Long(ids.map(Box::from).collect())
             }
         });
         SortedIds { chunks: chunks.collect(), len: ids.len() }

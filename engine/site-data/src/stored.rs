@@ -1,12 +1,14 @@
-//! A site in snapshots: auxiliary fields, which are made and read one by one.
+//! The form of a site in snapshots: auxiliary fields, which are written and read one at a time, so that a
+//! large state needs neither a long pause nor a second copy in memory.
 //!
 //! ```text
-//! range:  head | parts of a received dataset | its changes | the rest, in pieces
-//! head:   format | number of parts | first and last slot | number of changes | the slots that are installed
+//! range:  head | parts of a received dataset | its changes | whether it has a dataset | rest, in pieces
+//! head:   format | number of parts | first and last slot | number of changes | last installed slot
 //! rest:   first part of the state | ids of lists | definitions | name of the site | second part | evictions
 //! ```
 //!
-//! An empty field divides two ranges. The first release has ended the head after two numbers, and the rest after the name.
+//! An empty field separates two ranges. In files of the first release of sites, the head ends after the
+//! number of parts, and the rest ends after the name of the site.
 
 use std::sync::Arc;
 
@@ -19,10 +21,11 @@ use squall_store::rdb::{FieldSource, Fields, LongFields};
 use crate::copy::IncomingCopy;
 use crate::site::{BesideKeys, Shared, Site, SiteRange};
 
-/// The size of one field.
+/// Pieces are joined into one field until it has this size.
 const FIELD_BYTES: usize = 64 << 10;
 
 impl Shared {
+    /// Encodes the state lazily, in small pieces. Their concatenation is the `rest` of the format.
     pub(crate) fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> + Send + Sync {
         let Shared { state, beside: BesideKeys { lists, definitions, evictions, .. }, home } = self;
         let (first, second) = state.into_pieces();
@@ -37,10 +40,10 @@ impl Shared {
     }
 }
 
-/// A range at one moment. It shares nearly all its memory with the one that goes on.
+/// A range as it was at one moment. It shares nearly all its memory with the live range, by copy-on-write.
 #[derive(Clone)]
 struct StoredRange {
-    /// The head, and what a received dataset has.
+    /// The head, followed by the parts and the changes of a dataset that is being received.
     fields: Vec<Bytes>,
     shared: Option<Shared>,
 }
@@ -61,10 +64,13 @@ impl StoredRange {
         let mut pieces = has_dataset.chain(self.shared.into_iter().flat_map(Shared::into_pieces)).fuse();
         self.fields.into_iter().chain(std::iter::from_fn(move || {
             let mut field = pieces.next()?;
-            while let Some(next) = (field.len() < FIELD_BYTES).then(|| pieces.next()).flatten() {
+            while field.len() < FIELD_BYTES
+                && let Some(next) = pieces.next()
+            {
                 field.extend(next);
             }
-            (!field.is_empty()).then(|| field.into())
+            // An empty field would be read as the end of the range.
+            if field.is_empty() { None } else { Some(Bytes::from(field)) }
         }))
     }
 }
@@ -79,7 +85,9 @@ impl FieldSource for StoredSite {
 }
 
 impl SiteRange {
-    /// For a full sync. The backlog takes the place of the other site's own, if its release has one.
+    /// Encodes the range for a full sync of another site. The backlog is included, because this dataset
+    /// replaces the other site's, and with it that site's own backlog. Before the third protocol it is left
+    /// out.
     pub fn to_fields_with_backlog(&self) -> LongFields {
         if self.ledger().is_none_or(|ledger| ledger.protocol < Protocol::Third) {
             return self.to_fields();
@@ -87,7 +95,7 @@ impl SiteRange {
         LongFields::of(Arc::new(StoredSite(vec![StoredRange::of(self, &IncomingCopy::default())])))
     }
 
-    /// For another shard: without the backlog, and without a dataset that this one is receiving.
+    /// Encodes the range for another shard, without the backlog and without a dataset that is being received.
     pub fn to_fields(&self) -> LongFields {
         let mut stored = StoredRange::of(self, &IncomingCopy::default());
         stored.shared.iter_mut().for_each(|shared| shared.state.ledger.drop_backlog());
@@ -96,18 +104,22 @@ impl SiteRange {
 }
 
 impl Site {
+    /// Encodes all ranges for a snapshot. A dataset that is being received is included, because the records
+    /// after the snapshot go on with it.
     pub fn to_fields(&self) -> LongFields {
         let ranges = self.ranges.iter().map(|range| StoredRange::of(range, &range.copy));
         LongFields::of(Arc::new(StoredSite(ranges.collect())))
     }
 }
 
-/// `None` if the fields are damaged, or of another version.
+/// Decodes the ranges of a snapshot. Returns `None` if the fields are damaged, or of another format.
 pub(crate) fn read_ranges(fields: impl Iterator<Item = Bytes>, seed: u64) -> Option<Vec<SiteRange>> {
-    let (mut fields, mut ranges) = (fields.peekable(), Vec::<SiteRange>::new());
+    let mut fields = fields.peekable();
+    let mut ranges = Vec::<SiteRange>::new();
     while fields.peek().is_some() {
         let mut reader = RangeReader::new(seed);
         fields.by_ref().take_while(|field| !field.is_empty()).try_for_each(|field| reader.feed(&field))?;
+        // A site finds its ranges by binary search, so they have to be in order and must not overlap.
         let follows =
             |range: &SiteRange| ranges.last().is_none_or(|last| last.slots.last < range.slots.first);
         ranges.push(reader.finish().filter(follows)?);
@@ -115,18 +127,21 @@ pub(crate) fn read_ranges(fields: impl Iterator<Item = Bytes>, seed: u64) -> Opt
     Some(ranges)
 }
 
+/// An incremental decoder of one range. An item may span several fields.
 pub(crate) struct RangeReader {
     next: Item,
     copy: IncomingCopy,
     state: StateReader,
     beside: BesideKeys,
     home: String,
+    /// The bytes that have arrived, but do not make a whole item yet.
     input: BytesMut,
-    /// An item that is longer than the input is tried again when that has doubled.
+    /// The length of `input` at which decoding is tried again. Waiting until the input has doubled keeps the
+    /// time for a long item linear.
     awaited_bytes: usize,
 }
 
-/// What comes next. The numbers say how many are left.
+/// What the reader expects next. The numbers say how many such items are left.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Item {
     Head,
@@ -136,10 +151,11 @@ enum Item {
     },
     FirstPart,
     Lists(u64),
-    /// The end of what the first release has written.
+    /// The beginning of the second part of the state. A file of the first release of sites ends here.
     SecondPart,
     RestOfSecondPart,
-    /// After the last one, the third and fourth protocols have rows about keys that were written again. They are skipped.
+    /// The rows of a cache's memory. In files of the third and fourth protocols, rows about keys that were
+    /// written again follow the last one. The reader skips those.
     Evictions(u64),
     NoDataset,
 }
@@ -157,6 +173,8 @@ impl RangeReader {
         }
     }
 
+    /// Takes the next field. Returns `None` if the head is damaged. Other damage shows in
+    /// [`RangeReader::finish`].
     pub fn feed(&mut self, field: &Bytes) -> Option<()> {
         match &mut self.next {
             Item::Head => self.next = self.read_head(&mut Reader(field.strip_prefix(&[FORMAT])?))?,
@@ -178,6 +196,7 @@ impl RangeReader {
         Some(())
     }
 
+    /// Returns the range after its last field, or `None` if it is incomplete or damaged.
     pub fn finish(mut self) -> Option<SiteRange> {
         self.read_items();
         let RangeReader { next, copy, state: StateReader { mut state, .. }, beside, home, input, .. } = self;
@@ -185,6 +204,7 @@ impl RangeReader {
             _ if !input.is_empty() => return None,
             Item::NoDataset => false,
             Item::Evictions(0) => true,
+            // The first release of sites kept no changed keys, so they are derived from the versions.
             Item::SecondPart => {
                 state.recover_changed_keys();
                 true
@@ -197,6 +217,7 @@ impl RangeReader {
 
     fn read_head(&mut self, from: &mut Reader<'_>) -> Option<Item> {
         let parts = from.number()?;
+        // The first release of sites had one range with all slots, and a shorter head.
         if from.0.is_empty() {
             return Some(Item::Copy { parts, changes: 0 });
         }
@@ -206,20 +227,24 @@ impl RangeReader {
         Some(Item::Copy { parts, changes })
     }
 
+    /// Decodes all complete items of the input, and keeps the remainder.
     fn read_items(&mut self) {
         let mut input = std::mem::take(&mut self.input);
         let mut rest = Reader(&input);
+        // Each attempt reads from a copy of the position, so an incomplete item consumes nothing.
         while let mut from = rest
             && let Some(next) = self.read_item(&mut from)
         {
-            (self.next, rest) = (next, from);
+            self.next = next;
+            rest = from;
         }
         self.awaited_bytes = 2 * rest.0.len();
         input.advance(input.len() - self.awaited_bytes / 2);
         self.input = input;
     }
 
-    /// `None`, and nothing has changed, if the item is incomplete or damaged.
+    /// Decodes one item, and returns what follows it. If the item is incomplete or damaged, this returns
+    /// `None` and changes nothing.
     fn read_item(&mut self, from: &mut Reader<'_>) -> Option<Item> {
         Some(match self.next {
             Item::Head | Item::NoDataset => return None,
@@ -230,7 +255,8 @@ impl RangeReader {
             Item::Lists(0) => {
                 let definitions =
                     from.list(|from| Some((from.string()?.to_vec(), from.string()?.to_vec())))?;
-                (self.home, self.beside.definitions) = (from.text()?, definitions);
+                self.home = from.text()?;
+                self.beside.definitions = definitions;
                 Item::SecondPart
             }
             Item::Lists(left) => self.beside.lists.read_row(from).map(|()| Item::Lists(left - 1))?,
@@ -238,7 +264,11 @@ impl RangeReader {
                 Item::Evictions(self.beside.evictions.read_head(from)?)
             }
             Item::Evictions(0) => {
-                _ = (from.number()?, from.string()?, Version::read(from)?, Version::read(from)?);
+                // Skips a row of the third or fourth protocol.
+                from.number()?;
+                from.string()?;
+                Version::read(from)?;
+                Version::read(from)?;
                 self.next
             }
             Item::Evictions(left) => {
