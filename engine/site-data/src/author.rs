@@ -1,4 +1,7 @@
-//! Writes effects of this site into the open batch. The keyspace shows them already.
+//! Writes the effects of this site into the open batch.
+//!
+//! The keyspace shows a local write before its effects exist, so an [`Author`] only reads keys. The modules
+//! for lists, streams, numbers and expiry add the methods for their own effects.
 
 use squall_config::Config;
 use squall_dataset::{Dataset, hyperloglog};
@@ -10,20 +13,24 @@ use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 use crate::elements::{content_of, expiry_of, kind_of, try_each_name};
 use crate::site::{Shared, SiteData};
 
+/// This server as the writer of one range.
 pub(crate) struct Author<'a> {
     pub keyspace: &'a Keyspace,
     pub shared: &'a mut Shared,
     pub now_ms: u64,
+    /// The site's count of bytes that were sent for whole values in place of their changes.
     pub whole_bytes: &'a mut u64,
+    /// The members whose score [`SiteData::replace_minus_zeros`] has yet to correct.
     minus_zeros: &'a mut Vec<(usize, Vec<u8>, Vec<u8>)>,
     config: &'a Config,
-    /// The command puts only what is missing, as SET NX does.
+    /// Whether the command puts only what is missing, as SET NX does.
     only_creates: bool,
     writer: Writer,
 }
 
 impl SiteData<'_> {
-    /// `None` unless this server is the primary of the selected range, and that has a dataset.
+    /// The author of the selected range. `None` unless this server is its primary, and the range has a
+    /// dataset.
     #[inline]
     pub(crate) fn author(&mut self) -> Option<Author<'_>> {
         let site = &mut *self.site;
@@ -40,7 +47,10 @@ impl SiteData<'_> {
         })
     }
 
-    /// Only a large sorted set can hold minus zero, and the same set may be small at another site. So no site keeps it.
+    /// Stores zero for the scores of minus zero that have been sent as zero.
+    ///
+    /// Only the large encoding of a sorted set can hold minus zero, and the same set may have the small one
+    /// at another site. The sites would then differ, so none of them keeps it.
     pub(crate) fn replace_minus_zeros(&mut self) {
         for (db, key, member) in std::mem::take(&mut self.site.minus_zeros) {
             let (database, limits) = self.data.keyspace.db_and_limits(db);
@@ -52,7 +62,8 @@ impl SiteData<'_> {
 }
 
 impl<'a> Author<'a> {
-    /// The effects that `write` writes, which go into no dataset but `scratch`. There has to be one.
+    /// Returns the effects that `write` writes as a batch, without changing the state of the site. Their
+    /// versions go into `scratch`. Panics if `write` writes no effect.
     pub fn describe(
         data: &Dataset,
         scratch: &mut Shared,
@@ -72,21 +83,26 @@ impl<'a> Author<'a> {
         scratch.state.seal().expect("an effect was written")
     }
 
-    /// The rank of the site's name tells sites apart, and the rest the writers of one site.
+    /// A number that makes this writer's ids of list elements and stream entries differ from those of others.
+    ///
+    /// The low three bits are the rank of the site's name, which tells up to eight sites apart. The other
+    /// bits come from the random part of the writer, and tell the primaries of one site apart.
     pub fn mark(&self) -> u16 {
         let rank = self.config.site_peers.iter().filter(|peer| peer.site < self.config.site_id).count();
         (self.writer.0 as u16) << 3 | rank as u16
     }
 
-    /// Whether every site reads the effects that the first release of sites did not have.
+    /// Whether every site knows the second protocol, and so can read edits.
     pub fn is_upgraded(&self) -> bool {
         self.shared.state.ledger.is_upgraded()
     }
 
+    /// The stored entry of a key, even if it has expired.
     pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {
         self.keyspace.db(key.db).lookup(key.name)
     }
 
+    /// Adds an effect to the open batch and to the versions. A batch is opened if there is none.
     #[inline]
     pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
         self.open_batch();
@@ -97,7 +113,12 @@ impl<'a> Author<'a> {
         self.shared.state.note(&Effect { key, change });
     }
 
-    /// Before a put with NX. If an expired value may come back, the put has to yield to it.
+    /// Marks the put that follows as conditional, if an expired value of the key may come back:
+    ///
+    /// 1. A counter of 50 expires at nyc, while fra prolongs it.
+    /// 2. A client at nyc runs `SET n 0 NX`, which succeeds.
+    /// 3. fra's time cancels the expiry. NX would have found the key, so the replay has to leave that put
+    ///    out. Without the mark it would reset the counter.
     #[cold]
     fn note_condition(&mut self, key: Key<'_>, change: Change<'_>) {
         let condition = match change {
@@ -115,7 +136,8 @@ impl<'a> Author<'a> {
         self.shared.state.open(self.writer, &self.config.site_id, self.now_ms);
     }
 
-    /// Says that the key begins. False unless every site reads that.
+    /// Writes that the key begins a new generation. Before the third protocol not every site could read that
+    /// effect, so this writes nothing and returns false.
     pub fn begin(&mut self, key: Key<'_>) -> bool {
         let is_read = self.shared.state.ledger.protocol >= Protocol::Third;
         if is_read {
@@ -124,6 +146,7 @@ impl<'a> Author<'a> {
         is_read
     }
 
+    /// Writes the new content of one element. A score of minus zero is sent as zero.
     pub fn put(&mut self, key: Key<'_>, kind: Kind, element: &[u8], content: &Content, merging: Merging) {
         if kind == Kind::SortedSet
             && content.score().is_some_and(|score| score == 0.0 && score.is_sign_negative())
@@ -137,10 +160,14 @@ impl<'a> Author<'a> {
         );
     }
 
-    /// After PFADD or PFMERGE.
+    /// Sends a HyperLogLog after PFADD or PFMERGE. It is sent whole, but only once for consecutive changes in
+    /// one batch. Returns `None` if the key holds no string.
     pub fn sketch_changed(&mut self, key: Key<'_>) -> Option<()> {
-        let (string, digits) = (self.entry(key)?.string()?, &mut itoa::Buffer::new());
-        let (Shared { state, beside, .. }, bytes) = (&mut *self.shared, string.as_bytes(digits));
+        let string = self.entry(key)?.string()?;
+        let digits = &mut itoa::Buffer::new();
+        let bytes = string.as_bytes(digits);
+        let Shared { state, beside, .. } = &mut *self.shared;
+        // The effect does not pass through `note`, but a cache still has to learn that the key is complete.
         beside.evictions.note(&Effect { key, change: Change::Set { bytes, expires: None } });
         state.open(self.writer, &self.config.site_id, self.now_ms);
         let saved = state.note_sketch(key, bytes, hyperloglog::empty);
@@ -148,10 +175,14 @@ impl<'a> Author<'a> {
         Some(())
     }
 
-    /// False if the result has to be sent in its place.
+    /// Writes a step on the value that the element shows. Returns false, and writes nothing, if the step
+    /// would not have the same result on that one value as on what concurrent values show together. The
+    /// caller then sends the result.
     pub fn step(&mut self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> bool {
         let on = self.shared.state.versions.base_of(key, kind, element, step);
-        on.inspect(|&on| self.note(key, Change::Step { kind, element, on, step })).is_some()
+        let Some(on) = on else { return false };
+        self.note(key, Change::Step { kind, element, on, step });
+        true
     }
 
     /// Whether the changes of a key of [`Kind::Whole`] may be sent as edits.
@@ -159,7 +190,8 @@ impl<'a> Author<'a> {
         self.shared.state.versions.is_editable(key, Kind::Whole, b"")
     }
 
-    /// Whether an edit of this site can only ever be shown in the value that the key has now.
+    /// Whether an edit of this site can only ever be shown in the value that the key has now. An unstable
+    /// first value may yet be united with a concurrent one, which then shares its edits.
     pub fn has_one_value(&self, key: Key<'_>) -> bool {
         match &self.shared.state.versions.values(key)[..] {
             [(.., only)] => only.merging != Merging::First,
@@ -167,24 +199,28 @@ impl<'a> Author<'a> {
         }
     }
 
+    /// Writes an encoded edit. Its stamp from the hybrid logical clock orders it after all that this site has
+    /// seen.
     pub fn edit(&mut self, key: Key<'_>, kind: Kind, element: &[u8], edit: &[u8]) {
         let stamp = self.shared.state.clock.next(self.now_ms);
         self.note(key, Change::Edit { kind, element, stamp, edit });
     }
 
-    /// An edit of an element that has no places within it.
+    /// Writes an edit of an element that has no places within it, such as a string or a score.
     pub fn edit_element(&mut self, key: Key<'_>, kind: Kind, element: &[u8], operation: Operation<'_>) {
         self.edit(key, kind, element, &Edit { path: Vec::new(), operation }.to_bytes());
     }
 
-    /// Deletes what this site has seen of the key, and puts what it holds now.
+    /// Sends a key whole: deletes what this site has seen of it, and puts what it holds now.
     pub fn replace(&mut self, key: Key<'_>) {
         self.replace_as(key, Merging::Newest);
     }
 
+    /// Sends a key whole, and says how its values merge with concurrent ones.
     pub fn replace_as(&mut self, key: Key<'_>, merging: Merging) {
         let entry = self.entry(key);
         let expires = entry.and_then(expiry_of);
+        // For a string, one effect stands for the delete, the value and the time.
         if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
             return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
         }

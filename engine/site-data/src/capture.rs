@@ -1,5 +1,12 @@
-//! Finds the effects of a command: notes beforehand what its footprint needs of the keys, and afterwards takes the
-//! changes that the observer has kept.
+//! Finds the effects of a command.
+//!
+//! Handlers know nothing of sites. Each command declares a [`Footprint`] instead, which says what it may
+//! change. Before the handler runs, this module remembers as much of the keys as that footprint requires.
+//! Afterwards it takes the changed keys from the dataset's observer, and describes each change by the finest
+//! effects that fit.
+//!
+//! A key can always be *sent whole*, by [`Author::replace`]. That converges too, but it costs more bytes, and
+//! concurrent increments and edits of the old value are lost with that value.
 
 use std::ops::Range;
 
@@ -18,7 +25,7 @@ use crate::elements::{content_of, expiry_of, kind_of, len_of};
 use crate::numbers::COUNTER_MAX;
 use crate::site::{SiteData, site_slot};
 
-/// A batch that is longer ends with its request.
+/// An open batch beyond this size is sealed before the next request, and not only at the end of the turn.
 const BATCH_BYTES: usize = 64 << 10;
 
 /// A command that changes a part of its keys.
@@ -28,20 +35,25 @@ struct Call<'a> {
     part: Part,
 }
 
-/// A key before the command.
+/// The state of a key before a command, as far as the command's effects depend on it.
 struct Before<'a> {
     name: &'a [u8],
-    /// `None` if it was missing or had expired.
+    /// The key's kind. `None` if the key was missing or had expired.
     kind: Option<Kind>,
+    /// A checkpoint of the key if it had expired but was still stored. The handler is about to discard that
+    /// value.
     expired: Option<Saved>,
     expires: Option<u64>,
-    /// The number of elements; for a string that of bytes.
+    /// The number of elements, or for a string the number of bytes.
     len: usize,
     /// The bytes that a patch replaces.
     overwritten: Vec<u8>,
+    /// The elements that the arguments may name, each with its content if it existed.
     named: Vec<(&'a [u8], Option<Content>)>,
+    /// The whole value if it is a stream, whose effects are found by comparison.
     stream: Option<Box<Stream>>,
-    /// The edit that says that its last member is gone.
+    /// The edit to send if the command removes the last member. Afterwards no value is left to derive it
+    /// from.
     emptying: Option<Vec<u8>>,
 }
 
@@ -53,30 +65,38 @@ pub struct SiteCommand<'a, H: 'static> {
     pub footprint: Footprint,
     pub db: usize,
     pub args: Args<'a>,
-    /// It writes a key or an element only if that is missing, as SET NX does.
+    /// Whether the command writes a key or an element only if that is missing, as SET NX does.
     pub only_creates: bool,
 }
 
-/// A write whose handler runs.
+/// What [`SiteData::begin_write`] hands to [`SiteData::end_write`], across the handler of a write.
 pub struct Capture<'a> {
     known: Known<'a>,
+    /// The dataset's count of changes before the handler.
     dirty: u64,
+    /// Whether the recording of commands for the replication stream was paused already.
     was_muted: bool,
-    /// Making room for a large value may select the ranges of other keys.
+    /// The command's range. Making room for a large value may evict other keys, and select their ranges.
     selected: usize,
 }
 
-/// What the effects of a write need of the time before it.
+/// What has been remembered before a write, depending on its footprint.
 enum Known<'a> {
     Nothing,
+    /// The keys of a command that changes a part of them.
     Keys(Part, Vec<Before<'a>>),
+    /// The elements of the small collections that DEL or UNLINK is about to delete.
     Elements(Vec<Named<'a>>),
+    /// The definitions that were in force.
     Definitions(Definitions),
+    /// The position in the replication stream from which a command on consumer groups records.
     Propagated((usize, usize)),
 }
 
 impl SiteData<'_> {
-    /// Before any handler runs. True for a write, which has to be captured.
+    /// Decides whether a command may run at a site, and selects its range. This precedes every handler.
+    /// Returns true for a write, whose handler has to run between [`SiteData::begin_write`] and
+    /// [`SiteData::end_write`].
     #[inline]
     pub fn admit<H: Copy>(&mut self, request: &SiteCommand<'_, H>) -> Result<bool, CommandError> {
         let SiteCommand { command, full_name, footprint, db, args, .. } = *request;
@@ -85,6 +105,7 @@ impl SiteData<'_> {
             self.seal_batch();
             self.report_memory();
         } else if !self.data.observer.changes.is_empty() {
+            // Changes from outside a command must not be taken for those of this one.
             self.send_changes();
         }
         let refuse = |reason: &str| {
@@ -92,39 +113,47 @@ impl SiteData<'_> {
             Err(CommandError::line(format!("ERR {name} is not allowed with site-id: {reason}")))
         };
         match footprint {
+            // The keys would have writes that the snapshot's log lacks, since their batch cannot be sealed
+            // yet.
             Footprint::Snapshot if self.open_bytes() > 0 => Err(CommandError::line(
                 "ERR A site takes no snapshot in the middle of a transaction that has written",
             )),
             Footprint::Nothing | Footprint::Snapshot => Ok(false),
-            // Sentinels find each other by it, and each site has its own.
+            // Sentinels find each other through this channel, and each site has Sentinels of its own.
             Footprint::Message if args.at(1) == b"__sentinel__:hello" => Ok(false),
             Footprint::Message => {
                 let is_primary = self.site.ranges.iter().any(|range| range.has_writer());
-                self.site.published.extend(is_primary.then(|| (args.at(1).to_vec(), args.at(2).to_vec())));
+                // Only a primary has connections to the other sites.
+                if is_primary {
+                    self.site.published.push((args.at(1).to_vec(), args.at(2).to_vec()));
+                }
                 Ok(false)
             }
             Footprint::SwapDatabases => refuse("other sites' writes may be on their way"),
             Footprint::Retention => refuse("other sites would not learn of it"),
             Footprint::ItemFlags => refuse("other sites would not learn the flags of items"),
             _ => {
+                // In a cluster all keys of a command share a slot, so the first key decides the range.
                 let first_key = || command.find_keys(args)?.first().map(|it| args.at(it.index));
-                let key = self.data.config.cluster_enabled.then(first_key).flatten();
+                let key = if self.data.config.cluster_enabled { first_key() } else { None };
                 let slot = key.map(|name| self.data.slot_of_key(db, name));
                 self.select_range(slot);
                 match self.site.refusal(slot, true) {
                     Some(refusal) => Err(CommandError::line(refusal.to_owned())),
-                    // A node without slots has only its replicas to tell.
+                    // A node without slots has no batch to write to. It propagates the command itself to its
+                    // replicas.
                     None => Ok(!self.site.ranges.is_empty()),
                 }
             }
         }
     }
 
+    /// The size of the open batches of all ranges.
     fn open_bytes(&self) -> usize {
         self.site.all_shared().map(|shared| shared.state.open_bytes()).sum()
     }
 
-    /// For a handler that asks how much room is left.
+    /// Tells the dataset how much memory the site takes, for a handler that asks how much room is left.
     #[inline]
     fn report_memory(&mut self) {
         if self.data.config.maxmemory_bytes > 0 {
@@ -132,7 +161,8 @@ impl SiteData<'_> {
         }
     }
 
-    /// Before the handler of a write.
+    /// Prepares a write for its handler, and remembers what its effects will depend on. Fails if an increment
+    /// would take a counter beyond the range that sites can add up.
     #[inline]
     pub fn begin_write<'a, H: Copy>(
         &mut self,
@@ -140,6 +170,8 @@ impl SiteData<'_> {
     ) -> Result<Capture<'a>, CommandError> {
         let SiteCommand { command, footprint, db, args, .. } = *request;
         self.invalidate_evicted(request);
+        // A command that changes a part of its key needs no such step, because `look_before` saves an expired
+        // value.
         if request.only_creates && !matches!(footprint, Footprint::Within(_)) {
             let names =
                 command.find_keys(args).unwrap_or_default().into_iter().map(|found| args.at(found.index));
@@ -150,9 +182,12 @@ impl SiteData<'_> {
                 let befores = self.look_before(command, db, Call { args, part });
                 let befores = befores.inspect_err(|_| self.data.propagation.leave_to_batch())?;
                 match part {
+                    // With an encoder, handlers report their edits. A site with the first protocol could not
+                    // read those.
                     Part::Value if self.site.is_upgraded() => {
                         self.data.observer.edit_encoder = Some(edits::encode)
                     }
+                    // The mark keeps two sites from generating the same id for different entries.
                     Part::Stream => self.data.id_mark = self.author().map(|author| author.mark()),
                     _ => {}
                 }
@@ -167,15 +202,18 @@ impl SiteData<'_> {
             _ => Known::Nothing,
         };
         match footprint {
-            // Its arguments say which key changes.
+            // The arguments of SET say which key changes, so the observer need not copy the name.
             Footprint::Set => self.data.observer.keeps_changes = false,
             _ => self.report_memory(),
         }
+        // Replicas get the batch in place of the command. Only a command on consumer groups is recorded, to
+        // be moved into the batch afterwards.
         let was_muted = self.data.propagation.pause_recording(!matches!(known, Known::Propagated(_)));
         Ok(Capture { known, dirty: self.data.dirty, was_muted, selected: self.site.selected })
     }
 
-    /// After the handler: writes the effects into the open batch.
+    /// Writes the effects of a command into the open batch, after its handler has run. `is_ok` says whether
+    /// the handler has succeeded.
     #[inline]
     pub fn end_write<H>(&mut self, request: &SiteCommand<'_, H>, capture: Capture<'_>, is_ok: bool) {
         self.site.only_creates = request.only_creates;
@@ -199,6 +237,7 @@ impl SiteData<'_> {
                     self.data.observer.keeps_changes = true;
                     let key = Key { db, name: args.at(1) };
                     match self.author().filter(|_| has_changed) {
+                        // Without options the arguments are the whole result, which saves a lookup.
                         Some(mut author) if args.len() == 3 => {
                             author.note(key, Change::Set { bytes: args.at(2), expires: None })
                         }
@@ -213,17 +252,21 @@ impl SiteData<'_> {
                 _ => {}
             },
         }
+        // Every changed key that has no effects yet is sent whole.
         self.send_changes();
         self.data.propagation.leave_to_batch();
     }
 
-    /// A consumer group has its own place at each site. So only this site's replicas get what the handler has propagated,
-    /// or else the request, if it has changed anything.
+    /// Sends a change of consumer groups to this site's replicas only, because a group has its own position
+    /// at each site. The effect holds the commands that the handler has propagated since `mark`. If the
+    /// handler has not chosen any, it holds `request`, which is `None` if nothing has changed.
     fn send_within_site(&mut self, db: usize, mark: (usize, usize), request: Option<Args<'_>>) {
         self.data.observer.changes.clear();
         let commands = self.data.propagation.take_since(mark).unwrap_or_else(|| {
             let mut command = BytesMut::new();
-            request.into_iter().for_each(|args| encode_command(&mut command, args.iter()));
+            if let Some(args) = request {
+                encode_command(&mut command, args.iter());
+            }
             command
         });
         if let Some(mut author) = self.author().filter(|_| !commands.is_empty()) {
@@ -233,7 +276,8 @@ impl SiteData<'_> {
 }
 
 impl<'a> Call<'a> {
-    /// The arguments that may name an element which the command changes.
+    /// The arguments that may name an element which the command changes. Some may be options or values, which
+    /// does no harm: only elements whose content has changed get an effect.
     fn names(self) -> Vec<&'a [u8]> {
         let mut names = match self.part {
             Part::Number(at) | Part::Counter(at, _) | Part::Float(at) => {
@@ -247,6 +291,8 @@ impl<'a> Call<'a> {
         names
     }
 
+    /// The patch that APPEND, SETRANGE or SETBIT makes. `None` for other commands, and for an offset out of
+    /// range.
     fn patch(self) -> Option<Patch<'a>> {
         let offset = || u32::try_from(parse_i64(self.args.at(2))?).ok();
         match self.part {
@@ -259,35 +305,42 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Refuses an increment whose result would exceed [`COUNTER_MAX`]. Each site checks only its own sum, so
+    /// without that margin concurrent increments could overflow when they merge.
     fn check_counter(self, before: &Before<'_>) -> CommandResult {
         let Part::Counter(_, sign) = self.part else { return Ok(()) };
         let amount = if self.args.len() > 2 { parse_i64(self.args.at(self.args.len() - 1)) } else { Some(1) };
         let amount = amount.map(|amount| i128::from(amount) * i128::from(sign));
         let old = before.named[0].1.as_ref().map_or(Some(0), Content::number);
-        match old
+        let overflows = old
             .zip(amount)
-            .is_some_and(|(old, amount)| (i128::from(old) + amount).unsigned_abs() > COUNTER_MAX)
-        {
-            true => Err(CommandError::line(
+            .is_some_and(|(old, amount)| (i128::from(old) + amount).unsigned_abs() > COUNTER_MAX);
+        if overflows {
+            return Err(CommandError::line(
                 "ERR increment or decrement would overflow: with site-id, counters end at 2^59",
-            )),
-            false => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 
 impl SiteData<'_> {
-    /// Sends the keys that have changed by their result.
+    /// Sends each key whole that the observer has noted as changed.
     pub(crate) fn send_changes(&mut self) {
         let selected = self.site.selected;
         for KeyChange { db, key: name, .. } in self.data.observer.take_changes() {
             self.select_range(site_slot(self.data, db, &name));
-            self.author().into_iter().for_each(|mut author| author.replace(Key { db, name: &name }));
+            if let Some(mut author) = self.author() {
+                author.replace(Key { db, name: &name });
+            }
         }
         self.site.selected = selected;
         self.replace_minus_zeros();
     }
 
+    /// Sends the removal of single elements for the keys that a command such as RENAME has taken away, where
+    /// a delete would also take an expired value that may come back. The other changes stay with the
+    /// observer.
     fn send_taken_elements(&mut self) {
         let mut changes = std::mem::take(&mut self.data.observer.changes);
         if let Some(mut author) = self.author() {
@@ -296,6 +349,7 @@ impl SiteData<'_> {
         self.data.observer.changes = changes;
     }
 
+    /// Writes a flush into every range, because each range merges on its own and flushes only its own slots.
     fn send_flush(&mut self, databases: Range<usize>) {
         self.site.has_flushed = true;
         self.in_each_range(|data| {
@@ -305,20 +359,25 @@ impl SiteData<'_> {
         });
     }
 
+    /// Remembers the keys of a command that changes a part of them.
     fn look_before<'a, H: Copy>(
         &mut self,
         command: &Command<H>,
         db: usize,
         call: Call<'a>,
     ) -> Result<Vec<Before<'a>>, CommandError> {
-        let (now, mut befores) = (self.data.now.unix_ms(), Vec::with_capacity(1));
+        let now = self.data.now.unix_ms();
+        let mut befores = Vec::with_capacity(1);
         for found in command.find_keys(call.args).unwrap_or_default() {
             let name = call.args.at(found.index);
+            // Otherwise the handler would drop expired fields by itself, and no effect would say that they
+            // have expired.
             if matches!(command.group, Group::Hash | Group::Set) {
                 self.expire_fields_before_write(Key { db, name }, call.args.iter().skip(2));
             }
             let stored = self.data.keyspace.db(db).lookup(name);
             let live = stored.filter(|entry| !entry.is_expired(now) || self.data.caller.sees_expired);
+            // The content of a value that is one element would be its whole dump, which no effect here needs.
             let content = |name| {
                 live.filter(|entry| kind_of(entry) != Kind::Whole).and_then(|entry| content_of(entry, name))
             };
@@ -349,10 +408,12 @@ impl SiteData<'_> {
         Ok(befores)
     }
 
+    /// Writes the effects of a command that has changed a part of its keys.
     fn send_parts(&mut self, db: usize, call: Call<'_>, befores: &[Before<'_>]) {
-        (self.data.observer.edit_encoder, self.data.id_mark) = (None, None);
-        let (changes, mut edits) =
-            (self.data.observer.take_changes(), std::mem::take(&mut self.data.observer.edits));
+        self.data.observer.edit_encoder = None;
+        self.data.id_mark = None;
+        let changes = self.data.observer.take_changes();
+        let mut edits = std::mem::take(&mut self.data.observer.edits);
         let Some(mut author) = self.author() else { return };
         for KeyChange { db: changed_db, key: name, mut elements } in changes {
             let place = (changed_db, name);
@@ -360,11 +421,19 @@ impl SiteData<'_> {
             let before = befores.iter().find(|before| key == Key { db, name: before.name });
             let edits = edits.remove(&place).and_then(|edits| edits::to_send(edits, &author, key));
             let is_sent = match (before, edits) {
+                // The handler has edited a value that still exists. The arguments need not name the key, as
+                // with the target of a compaction rule.
                 (None | Some(Before { kind: Some(_), .. }), Some(edits)) if author.entry(key).is_some() => {
                     edits.iter().for_each(|edit| author.edit(key, Kind::Whole, b"", edit));
                     true
                 }
-                // Members that another site adds meanwhile stay.
+                // The edits have removed the last member, and the key with it. A delete would lose concurrent
+                // members:
+                //
+                // 1. fra removes the only member `a` of a JSON object, while nyc adds `b`.
+                // 2. An edit goes with the value that it edits, so a delete from fra would take `b` too.
+                //
+                // The emptying edit only hides the key for as long as the value has no member.
                 (Some(Before { emptying: Some(emptying), .. }), Some(edits))
                     if !edits.is_empty() && author.shared.state.ledger.protocol >= Protocol::Third =>
                 {
@@ -375,7 +444,8 @@ impl SiteData<'_> {
                 (Some(before), edits) => {
                     author.key_changed(key, call, before, (&mut elements, edits)).is_some()
                 }
-                // The target of a default rule begins with its series.
+                // `ts-compaction-policy` creates the targets of its rules together with a series. Like the
+                // series, they have to be united with those that another site creates concurrently.
                 (None, _) if author.is_upgraded() && author.entry(key).is_some_and(edits::has_edits) => {
                     author.replace_as(key, Merging::First);
                     true
@@ -385,9 +455,11 @@ impl SiteData<'_> {
             if !is_sent && (call.part == Part::Expiry || !author.remove_taken_elements(key)) {
                 author.replace(key);
             }
-            // Effects do not tell this site's replicas which entry a message has become.
+            // Effects do not tell this site's replicas which entry a producer's message has become, and they
+            // need that to recognise the message if it is sent again.
             if let Some(ElementChange::Produced { producer, message, id }) = elements {
-                let (id, nowhere) = (id.to_string(), Key { db, name: b"" });
+                let id = id.to_string();
+                let nowhere = Key { db, name: b"" };
                 author.within_site(nowhere, &[b"XIDMPRECORD", key.name, &producer, &message, id.as_bytes()]);
             }
         }
@@ -395,7 +467,8 @@ impl SiteData<'_> {
 }
 
 impl Author<'_> {
-    /// `None` if the key has to be sent by its result.
+    /// Writes the effects of a command on one key that its arguments name. Returns `None` if the key has to
+    /// be sent whole, which also supersedes any effects that this has written by then.
     fn key_changed(
         &mut self,
         key: Key<'_>,
@@ -404,17 +477,24 @@ impl Author<'_> {
         (elements, edits): (&mut Option<ElementChange>, Option<Vec<Vec<u8>>>),
     ) -> Option<()> {
         let entry = self.entry(key);
+        // Effects on elements cannot describe a change of the key's type.
         let kind = before
             .kind
             .or(entry.map(kind_of))
             .filter(|kind| entry.is_none_or(|entry| kind_of(entry) == *kind))?;
+        // The command has found the key missing. The expiry is tentative, since another site may have
+        // prolonged the key.
         if let Some(value) = &before.expired {
             self.expire(key, value.clone());
         }
+        // An expiry time outlasts its key in the versions, and the new key must not inherit it. `begin` sees
+        // to that from the third protocol on. Before, the time is dropped explicitly, unless the expiry above
+        // has taken it.
         if before.kind.is_none() && !self.begin(key) && before.expired.is_none() {
             self.note(key, Change::DropExpiry);
         }
         match call.part {
+            // The time follows below. A time in the past has deleted the key, which is sent as a delete.
             Part::Expiry => _ = entry?,
             Part::Value if before.kind.is_none() && self.is_upgraded() && edits::has_edits(entry?) => {
                 self.value_begun(key, entry?, edits)
@@ -431,6 +511,8 @@ impl Author<'_> {
                 let (element, old) = before.named.first()?;
                 self.decimal_changed(key, kind, element, (old.as_ref(), &content_of(entry?, element)?))
             }
+            // HSET is a write even if the value stays the same, so that it outlasts a concurrent delete of
+            // the field.
             Part::Pairs => {
                 for (element, bytes) in call.args.iter().skip(2).zip(call.args.iter().skip(3)).step_by(2) {
                     self.note(
@@ -450,6 +532,8 @@ impl Author<'_> {
                 }
             }
             Part::Chosen => match elements.take()? {
+                // The reported members describe the change only if they account for the whole difference in
+                // length.
                 ElementChange::RemovedMembers(members)
                     if entry.map_or(0, len_of) + members.len() == before.len =>
                 {
@@ -466,7 +550,11 @@ impl Author<'_> {
             },
         }
         match entry.map(expiry_of) {
+            // The key has gone with its last element. A concurrent element that outlasts it gets no time from
+            // it.
             None => self.note(key, Change::DropExpiry),
+            // An explicit time is sent even if it is the same as before, since it competes with concurrent
+            // times.
             Some(expires) if expires != before.expires || call.part == Part::Expiry => match before.kind {
                 Some(_) => self.prolong(key, expires),
                 None => self.note(key, Change::Expire(expires)),
@@ -476,8 +564,16 @@ impl Author<'_> {
         Some(())
     }
 
-    /// A short string is sent whole, since it may be a number. But a replay may unite it with an expired one, which
-    /// would set a cleared bit again.
+    /// Writes the effect of APPEND, SETRANGE or SETBIT.
+    ///
+    /// A long string gets a step or a patch. A short string is sent whole, because it may be a number, and no
+    /// value may get both increments and patches. The exception is a bit that is cleared beside a tentative
+    /// expiry:
+    ///
+    /// 1. A bitmap with bit 3 expires at nyc, while fra prolongs it.
+    /// 2. nyc creates the key again, and then clears bit 3.
+    /// 3. The replay unites nyc's bitmap with the old one. If nyc had sent only its result, bit 3 would be
+    ///    set again.
     fn patched(&mut self, key: Key<'_>, patch: Patch<'_>, before: &Before<'_>) -> Option<()> {
         let is_long = before.len > Step::NUMBER_BYTES_MAX;
         let clears_beside_expired = matches!(patch, Patch::Bit(_, false))
@@ -495,6 +591,8 @@ impl Author<'_> {
         Some(())
     }
 
+    /// Writes the first value of a type with edits, such as a JSON document, so that it is united with
+    /// concurrent first values. A Bloom filter is sent blank, and its items follow as edits.
     fn value_begun(&mut self, key: Key<'_>, entry: &Entry, edits: Option<Vec<Vec<u8>>>) {
         let (first, edits) = match edits.and_then(|edits| Some((edits::blank_of(entry)?, edits))) {
             Some(blank) => blank,
@@ -504,6 +602,8 @@ impl Author<'_> {
         edits.iter().for_each(|edit| self.edit(key, Kind::Whole, b"", edit));
     }
 
+    /// Sends the new content of a key that is one element, and leaves its expiry time alone. Returns `None`
+    /// if the key is missing or a collection.
     fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
         let entry = self.entry(key).filter(|entry| matches!(kind_of(entry), Kind::String | Kind::Whole))?;
         let content = content_of(entry, b"")?;

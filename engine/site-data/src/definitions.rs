@@ -1,6 +1,8 @@
-//! Search indexes, aliases, dictionaries and libraries of functions between sites. Each merges like a string, in a database
-//! that clients do not see. Its name begins with its sort, and its value is the commands that make it, or a library's code.
-//! Each site indexes its own keys.
+//! Replicates *definitions*: search indexes, aliases, dictionaries and libraries of functions.
+//!
+//! Each definition merges like a string key, in a database that clients do not see. Its name begins with a
+//! byte for its sort. Its value is the commands that create it, or the code of a library. The contents of an
+//! index are not replicated, since each site indexes its own keys.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +14,25 @@ use squall_site::{Change, Key};
 use crate::author::Author;
 use crate::site::{Site, SiteData};
 
+/// The database that effects on definitions name. The keyspace has no such database.
 pub(crate) const DEFINITIONS_DB: usize = u32::MAX as usize;
 
-/// An index comes before its aliases.
+// The sorts of definitions. They are put in force in this order, because an alias needs its index.
 const INDEX: u8 = 0;
 const ALIAS: u8 = 1;
 const DICTIONARY: u8 = 2;
 const LIBRARY: u8 = 3;
 
+/// The value of each definition, by its name with the byte for its sort.
 pub(crate) type Definitions = BTreeMap<Vec<u8>, Vec<u8>>;
 
+/// The name of the library, if the definition is one.
 pub(crate) fn library_name(name: &[u8]) -> Option<&[u8]> {
     name.strip_prefix(&[LIBRARY])
 }
 
 impl Author<'_> {
-    /// `None` deletes it.
+    /// Writes the new value of a definition, or with `None` deletes it.
     fn define(&mut self, name: &[u8], value: Option<&[u8]>) {
         let change = value.map_or(Change::DELETE, |bytes| Change::Set { bytes, expires: None });
         self.note(Key { db: DEFINITIONS_DB, name }, change);
@@ -38,7 +43,7 @@ impl Author<'_> {
         };
     }
 
-    /// A flush drops all but the libraries.
+    /// Deletes the definitions that a flush drops, which are all but the libraries.
     pub(crate) fn flush_definitions(&mut self) {
         let names = self.shared.beside.definitions.keys().filter(|name| library_name(name).is_none());
         names.cloned().collect::<Vec<_>>().iter().for_each(|name| self.define(name, None));
@@ -46,38 +51,44 @@ impl Author<'_> {
 }
 
 impl SiteData<'_> {
-    /// `None` deletes it.
+    /// Sends the new code of a library of functions, or with `None` its deletion.
     pub fn send_library(&mut self, name: &[u8], code: Option<&[u8]>) {
         let definition = [&[LIBRARY], name].concat();
-        self.in_each_range(|data| data.author().into_iter().for_each(|mut it| it.define(&definition, code)));
+        self.in_each_range(|data| {
+            if let Some(mut author) = data.author() {
+                author.define(&definition, code);
+            }
+        });
         self.site.changed_libraries.push(name.to_vec());
     }
 
+    /// Sends the difference between the definitions `before` a command and those that are in force now.
     pub(crate) fn send_definitions(&mut self, before: &Definitions) {
         let after = in_force(self.data);
         self.in_each_range(|data| {
             let Some(mut author) = data.author() else { return };
-            before
-                .keys()
-                .filter(|name| !after.contains_key(*name))
-                .for_each(|name| author.define(name, None));
+            for name in before.keys().filter(|name| !after.contains_key(*name)) {
+                author.define(name, None);
+            }
             for (name, bytes) in after.iter().filter(|(name, bytes)| before.get(*name) != Some(bytes)) {
                 author.define(name, Some(bytes));
             }
         });
+        // The command may have created the index for an alias that has had no effect so far.
         follow_definitions(self.data, &self.site.definitions());
     }
 }
 
 impl Site {
-    /// The name and the code of each library that the sites share, once for each range. The last one counts.
+    /// The name and the code of each library that the sites share. A library appears once for each range that
+    /// has it, and its last appearance counts.
     pub fn shared_libraries(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let definitions = self.all_shared().rev().flat_map(|shared| &shared.beside.definitions);
         definitions.filter_map(|(name, code)| Some((library_name(name)?, &code[..])))
     }
 }
 
-/// What is in force.
+/// The indexes, aliases and dictionaries that are in force in the dataset, as definitions.
 pub(crate) fn in_force(data: &Dataset) -> Definitions {
     let mut definitions = Definitions::new();
     for (defined, name, mut command) in data.indexes.definitions() {
@@ -86,14 +97,15 @@ pub(crate) fn in_force(data: &Dataset) -> Definitions {
             Defined::Alias => ALIAS,
             Defined::Dictionary => DICTIONARY,
         };
-        // It may have named an index by an alias.
+        // The command may have named its index by an alias, which can mean another index at another site.
         name.clone_into(&mut command[1]);
         definitions.entry([&[sort], name].concat()).or_default().list(&command, |out, word| out.string(word));
     }
     definitions
 }
 
-/// Puts `wanted` in force. An alias whose index another site has dropped has no effect.
+/// Puts `wanted` in force: drops each definition that differs, and then creates those that are missing. An
+/// alias whose index another site has dropped has no effect.
 pub(crate) fn follow_definitions(data: &mut Dataset, wanted: &Definitions) {
     for (name, _) in in_force(data).iter().filter(|(name, commands)| wanted.get(*name) != Some(commands)) {
         match (name[0], &name[1..]) {

@@ -1,4 +1,4 @@
-//! Values as elements with names and contents.
+//! Presents the values of the store as merging sees them: as elements, each with a name and a content.
 //!
 //! | kind | name | content |
 //! | --- | --- | --- |
@@ -7,7 +7,9 @@
 //! | set | the member | none |
 //! | sorted set | the member | the score |
 //! | list | an id | the element |
-//! | stream | none; `e` and an id; `g` and a name | its last id; the entry's fields and values; where the group begins |
+//! | stream | none | the last id of the stream |
+//! | | `e` and an id | the fields and values of the entry |
+//! | | `g` and a name | the id after which the consumer group begins |
 //! | any other | none | what DUMP returns |
 
 use squall_site::codec::Put;
@@ -15,7 +17,9 @@ use squall_site::{Content, Kind};
 use squall_store::stream::{StreamEntry, StreamId};
 use squall_store::{DataType, Entry, Set, Stream, Value, ZSet, rdb};
 
+/// The first byte in the name of a stream's entry.
 pub(crate) const ENTRY: u8 = b'e';
+/// The first byte in the name of a stream's consumer group.
 pub(crate) const GROUP: u8 = b'g';
 
 pub(crate) fn kind_of(entry: &Entry) -> Kind {
@@ -34,7 +38,7 @@ pub(crate) fn expiry_of(entry: &Entry) -> Option<u64> {
     entry.expire_at().map(|at| at.0)
 }
 
-/// The number of fields or members. A value without such is one element.
+/// The number of fields or members of a hash, a set or a sorted set. Any other value counts as one.
 pub(crate) fn len_of(entry: &Entry) -> usize {
     match entry.value().as_deref() {
         Some(Value::Set(set)) => set.len(),
@@ -43,7 +47,7 @@ pub(crate) fn len_of(entry: &Entry) -> usize {
     }
 }
 
-/// An element of anything but a list.
+/// The content of an element, if it exists. Lists yield `None`, because their ids are not in the entry.
 pub(crate) fn content_of(entry: &Entry, name: &[u8]) -> Option<Content> {
     Some(match kind_of(entry) {
         Kind::String => Content::of(entry.string()?.as_bytes(&mut itoa::Buffer::new())),
@@ -51,7 +55,12 @@ pub(crate) fn content_of(entry: &Entry, name: &[u8]) -> Option<Content> {
             let hash = entry.hash()?;
             Content { bytes: hash.get(name)?.to_vec(), expires: hash.expiry(name).map(|at| at.0) }
         }
-        Kind::Set => entry.collection::<Set>()?.contains(name).then(Content::default)?,
+        Kind::Set => {
+            if !entry.collection::<Set>()?.contains(name) {
+                return None;
+            }
+            Content::default()
+        }
         Kind::SortedSet => Content::of_score(entry.collection::<ZSet>()?.score(name)?),
         Kind::Whole => Content::of(rdb::dump(entry)),
         Kind::List => return None,
@@ -76,8 +85,10 @@ pub(crate) fn try_each_name(entry: &Entry, mut visit: impl FnMut(&[u8]) -> Optio
     }
 }
 
+/// The content of a stream's entry: its fields and values in turns, each with its length.
 pub(crate) fn of_entry(entry: &StreamEntry<'_>) -> Content {
-    let (mut bytes, mut digits) = (Vec::new(), itoa::Buffer::new());
+    let mut bytes = Vec::new();
+    let mut digits = itoa::Buffer::new();
     for (field, value) in entry.fields() {
         bytes.string(field.as_bytes(&mut digits));
         bytes.string(value.as_bytes(&mut digits));

@@ -1,4 +1,8 @@
-//! The effects of commands on lists. The ids still say how long the list was.
+//! The effects of commands on lists.
+//!
+//! When these functions run, the list has changed, but its [ids](crate::list_ids) have not. So the ids tell
+//! how long the list was and which elements are gone. Each function brings them up to date as it writes its
+//! effects.
 
 use std::borrow::Cow;
 
@@ -9,17 +13,21 @@ use squall_store::{End, List};
 use crate::author::Author;
 use crate::list_ids;
 
-/// Bounds the memory of an id. Only inserts that keep falling between the last two come near it.
+/// The most segments of an id, which bounds its memory. Only inserts that keep falling between the last two
+/// come near it.
 const ID_SEGMENTS_MAX: usize = 128;
 
 impl Author<'_> {
-    /// `None` if the list has to be sent as a whole.
+    /// Writes the effects of the change that a handler has reported. Returns `None` if the list has to be
+    /// sent whole, which gives all its elements new ids.
     pub(crate) fn list_changed(&mut self, key: Key<'_>, change: ElementChange) -> Option<()> {
         let mark = self.mark();
+        // A list that has lost its last element is missing, and counts as empty.
         let list =
             &*self.entry(key).map_or_else(|| Some(Cow::default()), |entry| entry.collection::<List>())?;
         let ids = self.shared.beside.lists.edit(key);
-        let (before, len) = (ids.len(), list.len());
+        let before = ids.len();
+        let len = list.len();
         match change {
             ElementChange::Replaced(at, element) => {
                 let id = ids.get(at)?.to_vec();
@@ -36,6 +44,7 @@ impl Author<'_> {
                     matches.iter().map(|at| ids.get(*at).map(Name::from)).collect::<Option<_>>()?;
                 gone.sort_unstable();
                 match &matches[..] {
+                    // One id is removed in place. For several, one pass over all ids rebuilds the sequence.
                     [only] => drop(ids.remove(*only)),
                     _ => {
                         *ids = ids
@@ -50,6 +59,7 @@ impl Author<'_> {
                 0 => self.pushed(key, list, End::Head, 1),
                 at if at >= before => self.pushed(key, list, End::Tail, 1),
                 at => {
+                    // Before the third protocol, a site reads only ids of one segment.
                     let segments_max = if self.shared.state.ledger.protocol >= Protocol::Third {
                         ID_SEGMENTS_MAX
                     } else {
@@ -71,19 +81,21 @@ impl Author<'_> {
         Some(())
     }
 
-    /// The last `count` elements at this end are new.
+    /// Gives ids to the `count` outermost elements at one end of the list, which are new, and puts them.
     pub fn pushed(&mut self, key: Key<'_>, list: &List, end: End, count: usize) {
         let mark = self.mark();
         let outside_in: Vec<_> = match end {
             End::Head => list.iter().take(count).collect(),
             End::Tail => list.iter().rev().take(count).collect(),
         };
+        // Each id lies beyond the previous one, so the innermost element comes first.
         for item in outside_in.into_iter().rev() {
             let id = list_ids::push(self.shared.beside.lists.edit(key), end, self.now_ms, mark);
             self.put_element(key, &id, item.as_bytes(&mut itoa::Buffer::new()));
         }
     }
 
+    /// Drops the `count` outermost ids at one end, and writes the removal of their elements.
     fn popped(&mut self, key: Key<'_>, end: End, count: usize) {
         let ids = self.shared.beside.lists.edit(key);
         let gone: Vec<_> = (0..count)

@@ -1,5 +1,7 @@
-//! The effects of commands on streams. Entries and the names of groups are shared. How far a group has read, and what
-//! is pending in it, is each site's own.
+//! The effects of commands on streams, which are found by comparing a stream before and after the command.
+//!
+//! Sites share the entries and the names of consumer groups. How far a group has read, and what is pending in
+//! it, is each site's own. Such changes travel as commands that only the servers of the author's site run.
 
 use bytes::BytesMut;
 use squall_dataset::arguments::stream_ids as ids;
@@ -21,7 +23,7 @@ fn group_name(name: &[u8]) -> Vec<u8> {
 }
 
 impl Author<'_> {
-    /// `old` is the stream before the command.
+    /// Writes the effects that turn `old`, the stream before the command, into `new`.
     pub(crate) fn stream_changed(
         &mut self,
         key: Key<'_>,
@@ -32,6 +34,8 @@ impl Author<'_> {
     ) {
         let added = self.stream_grew(key, old, new, part == Part::LastId);
         let is_gone = |id: &StreamId| new.find(*id).is_none() && old.find(*id).is_some();
+        // XDEL and the like name their entries. Any other command can only trim the oldest ones, and the
+        // lengths tell how many, so the search ends early.
         let concerned: Vec<StreamId> = match part {
             Part::Entries => args.skip(2).iter().filter_map(|word| ids::parse(word, 0).ok()).collect(),
             _ => {
@@ -43,6 +47,8 @@ impl Author<'_> {
             if is_gone(&id) {
                 self.note(key, Change::Remove { kind: Kind::Stream, element: &entry_name(id) });
             }
+            // The command may also have acknowledged the entry, which only this site's replicas have to
+            // repeat.
             for (name, _) in old.groups().filter(|(_, group)| group.pending(id).is_some()) {
                 if new.group(name).is_some_and(|group| group.pending(id).is_none()) {
                     self.within_site(key, &[b"XACK", key.name, name, id.to_string().as_bytes()]);
@@ -54,6 +60,8 @@ impl Author<'_> {
         }
     }
 
+    /// Writes the effects that create a whole stream. The pending entries of its groups go to this site's
+    /// replicas as XCLAIM.
     pub(crate) fn stream_created(&mut self, key: Key<'_>, stream: &Stream) {
         self.stream_grew(key, &Stream::default(), stream, true);
         for (name, group) in stream.groups() {
@@ -69,8 +77,10 @@ impl Author<'_> {
         }
     }
 
-    /// Puts new entries and groups, and returns the number of entries. The stream itself is put with them, so that it
-    /// outlasts each delete that they outlast.
+    /// Puts the entries and groups that are new, and returns the number of those entries.
+    ///
+    /// The element that stands for the stream itself is put with them, so that it outlasts each concurrent
+    /// delete that they outlast. With `is_written` it is put in any case.
     fn stream_grew(&mut self, key: Key<'_>, old: &Stream, new: &Stream, is_written: bool) -> u64 {
         let mut put =
             |name: &[u8], content: Content| self.put(key, Kind::Stream, name, &content, Merging::Newest);
@@ -86,6 +96,7 @@ impl Author<'_> {
         entries.len() as u64
     }
 
+    /// Writes a command that only the servers of this site run.
     pub fn within_site(&mut self, key: Key<'_>, words: &[&[u8]]) {
         let mut command = BytesMut::new();
         encode_command(&mut command, words.iter().copied());

@@ -1,5 +1,12 @@
-//! Edits of the types whose key is one element. They are encoded as a handler reports them, and the other
-//! servers apply them. The first segment of a path names the type, and each type has a file for the rest.
+//! Edits of the types whose key is one element: JSON documents, time series, Bloom filters, count-min
+//! sketches, vector sets and arrays.
+//!
+//! A handler reports each change while it makes it, and [`encode`] turns that into an [`Edit`]: a path and an
+//! operation. `squall-site` orders concurrent edits, and the other servers carry them out with
+//! [`apply_edit`]. The first segment of a path names the type, and each type has a file for the rest.
+//!
+//! Removing the last member of a value deletes its key, but a concurrent edit may add another member. The
+//! *remains* are the bytes from which the empty value is then rebuilt, such as the dimension of a vector set.
 
 mod array;
 mod document;
@@ -32,6 +39,7 @@ enum Type {
 }
 
 impl Type {
+    /// Each type with the first segment of its paths. The order has to be that of the variants.
     const ALL: [(Type, &[u8]); 6] = [
         (Type::Document, b"j"),
         (Type::Series, b"t"),
@@ -57,7 +65,7 @@ impl Type {
         Segment::Name(Type::ALL[self as usize].1)
     }
 
-    /// The type that a path begins with, and the rest.
+    /// Splits a path into the type that it begins with, and the rest.
     fn split<'p, 'a>(path: &'p [Segment<'a>]) -> Option<(Type, &'p [Segment<'a>])> {
         let (first, rest) = path.split_first()?;
         Type::ALL.into_iter().find(|(_, name)| *first == Segment::Name(name)).map(|(found, _)| (found, rest))
@@ -71,7 +79,8 @@ pub(crate) fn encode(edits: &mut Edits, edit: Reported<'_>) {
         Reported::PutSample(series, time) => series::put_sample(edits, series, time),
         Reported::RemoveSamples(series, from, to) => series::remove_samples(edits, series, from, to),
         Reported::RemovedSamples(series, count) => {
-            // A concurrent series may have a retention, and end with one of these samples.
+            // A concurrent series may have a retention, and end with one of these samples. Removing that one
+            // would uncover older samples, which sites drop at different moments.
             edits.fit_one_value |= count > 0;
             series::align_rules(edits, series);
         }
@@ -99,18 +108,20 @@ pub(crate) fn encode(edits: &mut Edits, edit: Reported<'_>) {
     }
 }
 
-/// `None` if the whole value has to be sent.
+/// The edits that a command has made, if they may be sent as such. `None` if the whole value has to be sent.
 pub(crate) fn to_send(edits: Edits, author: &Author<'_>, key: Key<'_>) -> Option<Vec<Vec<u8>>> {
     edits.list.filter(|_| author.is_editable(key) && (!edits.fit_one_value || author.has_one_value(key)))
 }
 
+/// Adds an edit at `path` within a value of this type, unless the whole value is to be sent anyway.
 fn push(edits: &mut Edits, of: Type, path: &[Segment<'_>], operation: Operation<'_>) {
     if let Some(list) = &mut edits.list {
         list.push(Edit { path: [&[of.segment()], path].concat(), operation }.to_bytes());
     }
 }
 
-/// The elements with these numbers as names are removed.
+/// Adds a removal for each element that has one of these numbers as its name. With more than [`MATCHES_MAX`]
+/// of them, the whole value is sent instead.
 fn remove_numbered(edits: &mut Edits, of: Type, numbers: impl Iterator<Item = u64>) {
     for (count, number) in numbers.take(MATCHES_MAX + 1).enumerate() {
         push(edits, of, &[Segment::Name(&number.to_be_bytes())], Operation::Remove);
@@ -118,16 +129,18 @@ fn remove_numbered(edits: &mut Edits, of: Type, numbers: impl Iterator<Item = u6
     }
 }
 
-/// See [`squall_site::Store::edit`].
+/// Carries out [`squall_site::Store::edit`] for these types. Returns `None` if the value has no such place.
 pub(crate) fn apply_edit(
     data: &mut Dataset,
     key: Key<'_>,
     edit: &Edit<'_>,
     remains: &mut Vec<u8>,
 ) -> Option<()> {
-    let ((of, path), operation) = (Type::split(&edit.path)?, edit.operation);
+    let (of, path) = Type::split(&edit.path)?;
+    let operation = edit.operation;
     let Key { db, name } = key;
-    match of {
+    // A vector set or an array cannot be stored empty, so an edit may have to rebuild it from its remains.
+    let outcome = match of {
         Type::Document => data.edit(db, name, |it, _| document::apply(it, path, operation)),
         Type::Series => data.edit(db, name, |it, limits| series::apply(it, path, operation, limits)),
         Type::Bloom => data.edit(db, name, |it, _| sketches::add_to_filter(it, operation)),
@@ -138,21 +151,26 @@ pub(crate) fn apply_edit(
         Type::Array => {
             data.edit_or_create(db, name, |it, _| array::apply(it, path, operation, remains)).map(Some)
         }
-    }
-    .ok()???;
+    };
+    // The key may have another type, it may be missing, or the edit may not fit its value.
+    outcome.ok()???;
     data.record_change(db, name);
     Some(())
 }
 
+/// Whether the entry has one of the types that are changed by edits.
 pub(crate) fn has_edits(entry: &Entry) -> bool {
     Type::of(entry.data_type()).is_some()
 }
 
-/// Before a command: the edit that follows its others if they remove the last member. `None` if they cannot.
+/// Prepares the edit that follows those of a command if they remove the last member. It holds the remains, so
+/// it has to be made before the command. `None` if the command cannot empty the value.
 pub(crate) fn emptying(entry: &Entry) -> Option<Vec<u8>> {
     let of = Type::of(entry.data_type())?;
     let remains = match of {
         Type::Document => EMPTY_OBJECT.to_vec(),
+        // A command removes one vector at a time, so a larger set is spared the copy of its projection
+        // matrix.
         Type::VectorSet => vector_set::remains(entry.collection::<VectorSet>().filter(|set| set.len() == 1)?),
         Type::Array => array::remains(entry.collection::<Array>()?),
         Type::Series | Type::Bloom | Type::CountMin => return None,
@@ -164,7 +182,7 @@ pub(crate) fn is_emptying(edit: &[u8]) -> bool {
     Edit::read(edit).is_some_and(|edit| matches!(edit.operation, Operation::Emptied(_)))
 }
 
-/// See [`squall_site::Store::has_place`]. `None` if the path does not fit the value.
+/// Answers [`squall_site::Store::has_place`] for these types. `None` if the path does not fit the value.
 pub(crate) fn has_place(entry: &Entry, path: &[Segment<'_>]) -> Option<bool> {
     Some(match Type::split(path)? {
         (Type::Document, path) => document::has_place(entry.collection::<Document>()?, path)?,
@@ -180,12 +198,14 @@ pub(crate) fn has_place(entry: &Entry, path: &[Segment<'_>]) -> Option<bool> {
     })
 }
 
-/// See [`squall_site::Store::edits_to_unite`]. A filter and a sketch begin without items.
+/// Answers [`squall_site::Store::edits_to_unite`]: the edits that add the members of `value` to the entry. A
+/// filter and a sketch need none, because they begin without items.
 pub(crate) fn to_unite(entry: &Entry, mut value: Value) -> Option<Vec<Vec<u8>>> {
     let mut edits = Edits::new(Some(encode));
     match Type::of(entry.data_type()).filter(|_| entry.data_type() == value.data_type())? {
         Type::Document => {
-            let (own, other) = (entry.collection::<Document>()?, Document::downcast_mut(&mut value)?);
+            let own = entry.collection::<Document>()?;
+            let other = Document::downcast_mut(&mut value)?;
             document::add_members(&mut edits, &mut Vec::new(), own.value(), other.value())?
         }
         Type::Series => series::put_samples(&mut edits, TimeSeries::downcast_mut(&mut value)?),
@@ -204,7 +224,7 @@ pub(crate) fn to_unite(entry: &Entry, mut value: Value) -> Option<Vec<Vec<u8>>> 
     edits.list
 }
 
-/// The edit that adds a member of this value to another one.
+/// The edit that adds the member `name` of this value to another value, as the adoption of an orphan does.
 pub(crate) fn to_add(entry: &Entry, name: &[u8]) -> Option<Vec<u8>> {
     let mut edits = Edits::new(Some(encode));
     match Type::of(entry.data_type())? {
@@ -229,6 +249,7 @@ pub(crate) fn event_of(kind: Kind, edit: &[u8]) -> Option<(EventClass, &'static 
         (_, Operation::Patch(Patch::Append(_), _), _) => (EventClass::String, "append"),
         (_, Operation::Patch(Patch::Range(..), _), _) => (EventClass::String, "setrange"),
         (_, Operation::Patch(Patch::Bit(..), _), _) => (EventClass::String, "setbit"),
+        // A single zero encodes "no expiry time".
         (Kind::Hash, Operation::Set([0]), _) => (EventClass::Hash, "hpersist"),
         (Kind::Hash, ..) => (EventClass::Hash, "hexpire"),
         (Kind::SortedSet, ..) => (EventClass::ZSet, "zincr"),
@@ -240,7 +261,10 @@ pub(crate) fn event_of(kind: Kind, edit: &[u8]) -> Option<(EventClass, &'static 
     })
 }
 
-/// A new Bloom filter is sent without its items, which follow as edits. So they count in a filter of any size.
+/// The dump of a Bloom filter without its items. `None` for any other type.
+///
+/// A new filter is sent blank, and its items follow as edits. So they also count in a concurrent filter of
+/// another size, whose bits could not be united with these.
 pub(crate) fn blank_of(entry: &Entry) -> Option<Vec<u8>> {
     Some(dump(entry.collection::<BloomFilter>()?.blank().into_value()))
 }
@@ -250,7 +274,8 @@ fn has_items(value: &mut Value) -> bool {
         || CountMinSketch::downcast_mut(value).is_some_and(|sketch| sketch.total() > 0)
 }
 
-/// Adds to the first of concurrent values what only the others have.
+/// Unites the dumps of values that sites have created concurrently. The first one is the newest: it decides
+/// the options, and gets the members that only the others have. `None` if the first stands for all.
 pub(crate) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u8>> {
     let mut values = payloads.iter().filter_map(|payload| rdb::restore(payload, limits).ok());
     let mut united = values.next()?;
@@ -259,7 +284,8 @@ pub(crate) fn unite(payloads: &[&[u8]], limits: &EncodingLimits) -> Option<Vec<u
         Type::Series => |to: &mut _, from| unite_as(to, from, series::unite),
         Type::VectorSet => |to: &mut _, from| unite_as(to, from, vector_set::unite),
         Type::Array => |to: &mut _, from| unite_as(to, from, array::unite),
-        // They begin blank, and their items are edits. Only in files of the fourth protocol may one have some of its own.
+        // Filters and sketches begin blank, and their items are edits. Only in files of the fourth protocol
+        // may a first value have items of its own.
         Type::Bloom | Type::CountMin => {
             let mut all = [united].into_iter().chain(values);
             return all.find_map(|mut value| has_items(&mut value).then(|| dump(value)));
@@ -279,6 +305,7 @@ fn dump(value: Value) -> Vec<u8> {
     rdb::dump_value(value, VersionSeries::Redis)
 }
 
+/// Decodes eight big-endian bytes, such as the name of a sample or of an array's element.
 fn number_in(bytes: &[u8]) -> Option<u64> {
     bytes.try_into().ok().map(u64::from_be_bytes)
 }

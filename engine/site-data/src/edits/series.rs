@@ -1,7 +1,7 @@
 //! Edits of time series. A sample is named by its time. The empty name stands for options, labels and rules.
 //!
-//! Samples beyond the retention are dropped a chunk at a time, and chunks differ between sites. So a change that would
-//! show such samples again sends the whole series.
+//! Samples beyond the retention are dropped a chunk at a time, and chunks differ between sites. So a change
+//! that would show such samples again sends the whole series.
 
 use squall_site::{Operation, Segment};
 use squall_store::time_series::{Sample, TimeSeries};
@@ -9,7 +9,8 @@ use squall_store::{Collection, EncodingLimits, rdb};
 
 use super::{Edits, Type, dump, number_in, push, remove_numbered};
 
-/// After the series has taken a sample with this time.
+/// Encodes the sample with this time, after the series has taken it. The edit holds the stored value, so the
+/// other sites need not apply the policy for duplicates.
 pub(super) fn put_sample(edits: &mut Edits, series: &mut TimeSeries, time: u64) {
     if align_rules(edits, series)
         && let Some(sample) = series.last_until(time).filter(|sample| sample.time == time)
@@ -18,6 +19,7 @@ pub(super) fn put_sample(edits: &mut Edits, series: &mut TimeSeries, time: u64) 
     }
 }
 
+/// Encodes all samples of a series, in order to add them to another one.
 pub(super) fn put_samples(edits: &mut Edits, series: &TimeSeries) {
     series.samples(0, u64::MAX).for_each(|sample| push_sample(edits, sample));
 }
@@ -26,14 +28,17 @@ fn push_sample(edits: &mut Edits, Sample { time, value }: Sample) {
     push(edits, Type::Series, &[Segment::Name(&time.to_be_bytes())], Operation::Put(&value.to_be_bytes()));
 }
 
+/// Encodes the removal of the samples between two times, before the series loses them.
 pub(super) fn remove_samples(edits: &mut Edits, series: &TimeSeries, from: u64, to: u64) {
     remove_numbered(edits, Type::Series, series.samples(from, to).map(|sample| sample.time));
+    // The retention counts back from the last sample, so removing that one can show older samples again.
     if series.options.retention > 0 && series.last().is_some_and(|last| (from..=to).contains(&last.time)) {
         edits.give_up();
     }
 }
 
-/// After a change of anything but samples and the retention.
+/// Encodes the options, labels and rules of a series, after a change of anything but samples and the
+/// retention.
 pub(super) fn put_settings(edits: &mut Edits, series: &mut TimeSeries) {
     if align_rules(edits, series) {
         let settings = dump(series.settings().into_value());
@@ -41,7 +46,9 @@ pub(super) fn put_settings(edits: &mut Edits, series: &mut TimeSeries) {
     }
 }
 
-/// False if the state of the rules does not follow from the samples.
+/// Gives the rules the state that follows from the samples, as the other sites do after each edit. Returns
+/// false if the series has to be sent whole, as when a bucket is longer than the retention and so lacks
+/// samples.
 pub(super) fn align_rules(edits: &mut Edits, series: &mut TimeSeries) -> bool {
     edits.list.take_if(|_| !series.keeps_open_buckets());
     if edits.list.is_some() {
@@ -50,6 +57,7 @@ pub(super) fn align_rules(edits: &mut Edits, series: &mut TimeSeries) -> bool {
     edits.list.is_some()
 }
 
+/// Applies an edit to a series. Returns `None` if the edit is malformed.
 pub(super) fn apply(
     series: &mut TimeSeries,
     path: &[Segment<'_>],
@@ -75,6 +83,7 @@ pub(super) fn has_sample(series: &TimeSeries, time: u64) -> bool {
     series.last_until(time).is_some_and(|sample| sample.time == time)
 }
 
+/// Adds to `series` the samples at the times that only `other` has.
 pub(super) fn unite(series: &mut TimeSeries, other: &TimeSeries) {
     for sample in other.samples(0, u64::MAX) {
         if !has_sample(series, sample.time) {

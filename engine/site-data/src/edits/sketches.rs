@@ -1,5 +1,8 @@
-//! Edits of Bloom filters and count-min sketches, which commute: a number, and an item. The number is the layer that has
-//! got the item, or how often it was counted.
+//! Edits of Bloom filters and count-min sketches. They commute, so they need no order.
+//!
+//! Each edit holds a number and an item. For a filter, the number is the layer that has got the item at its
+//! author: each site would choose a layer by its own count, and their bits would differ. For a sketch, it is
+//! the amount by which the item was counted.
 
 use squall_site::Operation;
 use squall_site::codec::{Put, Reader};
@@ -14,6 +17,7 @@ pub(super) fn push_item(edits: &mut Edits, of: Type, number: u64, item: &[u8]) {
     push(edits, of, &[], Operation::Commuting(&bytes));
 }
 
+/// Decodes the number and the item of an edit.
 fn item_in(operation: Operation<'_>) -> Option<(u64, &[u8])> {
     let Operation::Commuting(bytes) = operation else { return None };
     let mut from = Reader(bytes);
