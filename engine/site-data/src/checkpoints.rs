@@ -1,7 +1,12 @@
-//! A key from before its tentative expiry. A large value shares its memory with the one that is deleted.
+//! Checkpoints: keys as they were before a tentative expiry. If the expiry is cancelled, the key is rolled
+//! back to its checkpoint, and its later effects are replayed. A large value is not copied, but shares its
+//! memory with the one that is deleted.
+//!
+//! `squall-site` holds a checkpoint as an opaque [`Saved`]. That is a [`Checkpoint`] if this process has made
+//! it, and the following bytes if it comes from a snapshot:
 //!
 //! ```text
-//! in snapshots:  whether it is incomplete | expiry time | what DUMP returns, if it exists | the ids of a list
+//! whether it is incomplete | expiry time | what DUMP returns, if the key existed | the ids of a list
 //! ```
 
 use std::any::Any;
@@ -19,21 +24,25 @@ use crate::sorted_ids::{Segment, SortedIds};
 
 #[derive(Clone)]
 pub(crate) struct Checkpoint {
+    /// The value, or `None` if the key was missing.
     pub value: Option<Value>,
     pub expires: Option<u64>,
+    /// The ids of the elements, if the value is a list.
     pub ids: Option<Arc<SortedIds>>,
-    /// This site may have evicted the key.
+    /// Whether this site may have evicted the key, so that a replay would yield only a part of it.
     is_incomplete: bool,
+    /// The memory that the value takes.
     entry_bytes: usize,
 }
 
 impl Checkpoint {
     pub fn of(entry: Option<&Entry>, ids: Option<Arc<SortedIds>>, is_incomplete: bool) -> Saved {
-        let (value, entry_bytes) = (entry.map(Entry::clone_value), entry.map_or(0, Entry::memory_bytes));
+        let value = entry.map(Entry::clone_value);
+        let entry_bytes = entry.map_or(0, Entry::memory_bytes);
         Arc::new(Checkpoint { value, expires: entry.and_then(expiry_of), ids, is_incomplete, entry_bytes })
     }
 
-    /// `None` if it is damaged.
+    /// Returns the checkpoint in either form of `saved`, or `None` if its bytes are damaged.
     pub fn open(saved: &Saved, limits: &EncodingLimits) -> Option<Checkpoint> {
         let Some(bytes) = downcast::<Vec<u8>>(saved) else { return downcast(saved).cloned() };
         let from = &mut Reader(bytes);
@@ -46,11 +55,13 @@ impl Checkpoint {
         })
     }
 
+    /// Whether the checkpoint may lack an evicted value. This decodes only the flag of one from a snapshot.
     pub fn is_incomplete(saved: &Saved) -> bool {
         let stored = || Reader(downcast::<Vec<u8>>(saved)?).flag();
         downcast::<Checkpoint>(saved).map(|it| it.is_incomplete).or_else(stored) == Some(true)
     }
 
+    /// The stream in a checkpoint that this process has made, if it holds one.
     pub fn stream_in(saved: &Saved) -> Option<&Stream> {
         let Some(Value::Stream(stream)) = &downcast::<Checkpoint>(saved)?.value else { return None };
         Some(stream)
@@ -61,7 +72,8 @@ fn downcast<T: Any>(saved: &Saved) -> Option<&T> {
     (&**saved as &dyn Any).downcast_ref()
 }
 
-/// `None` if a snapshot still has it.
+/// Takes the value out of a checkpoint, so that it can be freed in slices. Returns `None` if a snapshot still
+/// shares the checkpoint, or if it holds no decoded value.
 pub(crate) fn into_value(mut saved: Saved) -> Option<Value> {
     (Arc::get_mut(&mut saved)? as &mut dyn Any).downcast_mut::<Checkpoint>()?.value.take()
 }
@@ -93,6 +105,7 @@ impl std::fmt::Debug for Checkpoint {
 }
 
 impl Author<'_> {
+    /// Makes a checkpoint of a key as it is stored now.
     pub fn save(&self, key: Key<'_>) -> Saved {
         Checkpoint::of(self.entry(key), self.shared.beside.lists.shared_ids(key), false)
     }

@@ -1,5 +1,11 @@
-//! Resolves the contests that merges have opened: a key or a field that has expired at one site stays gone, although
-//! another site has concurrently made one of that name. `squall-site` decides which effects that takes.
+//! Resolves the contests that merges have opened, so that a key or a field that has expired stays gone:
+//!
+//! 1. During a partition, fra creates `roles = {admin}`, and that expires.
+//! 2. nyc creates `roles = {guest}` with a long time to live.
+//! 3. The merge shows both members with the longer time, so `admin` is back.
+//! 4. In the same turn, before any client can read the key, the primary writes an expiry of fra's generation.
+//!
+//! `squall-site` decides which effects a contest needs. This module supplies the clock and the stored keys.
 
 use squall_dataset::Dataset;
 use squall_site::{Circumstances, Effect, Record, Resolution, SlotRange, VersionVector, Writer};
@@ -11,25 +17,27 @@ use crate::site::{Shared, SiteData};
 /// A batch resolves up to so many contests, which is a few milliseconds of work.
 const CONTESTS_PER_BATCH: usize = 1_000;
 
-/// Who resolves contests, and what it knows beyond the dataset in which they are.
+/// The writer that resolves contests, and what it knows beyond the dataset that has them.
 #[derive(Clone, Copy)]
 pub(crate) struct Resolver<'a> {
     pub writer: Writer,
     pub site: &'a str,
     /// The batches whose versions another site may have dropped.
     pub stable_elsewhere: &'a VersionVector,
-    /// While the contests are in a received dataset: the one that the site's clients see.
+    /// The dataset that the site's clients see, if the contests are in a received one.
     pub home: Option<&'a Dataset>,
 }
 
 impl SiteData<'_> {
-    /// Whether merges have opened contests in a range, which its primary has to resolve before the end of the turn.
+    /// Whether merges have opened contests in a range, which its primary has to resolve before the end of the
+    /// turn.
     pub fn has_contests(&self, slots: SlotRange) -> bool {
         let range = self.site.range(slots).filter(|range| range.has_writer());
         range.and_then(|range| range.state()).is_some_and(|state| state.versions.has_contests())
     }
 
-    /// Takes some of the contests of a range. Returns the record that resolves them, unless they need no effect.
+    /// Takes some of the contests of a range. Returns the record that resolves them, unless they need no
+    /// effect.
     pub fn take_resolutions(&mut self, slots: SlotRange, stable_elsewhere: &VersionVector) -> Option<Record> {
         let range = self.site.range_mut(slots)?;
         let resolver =
@@ -39,14 +47,15 @@ impl SiteData<'_> {
 }
 
 impl Resolver<'_> {
-    /// Takes some of the contests of a dataset. Returns the record that resolves them, unless they need no effect.
+    /// Takes some of the contests of a dataset. Returns the record that resolves them, unless they need no
+    /// effect.
     pub fn take_resolutions(self, data: &Dataset, shared: &mut Shared) -> Option<Record> {
         let state = &mut shared.state;
         let now = data.now.unix_ms();
         let contests =
             Vec::from_iter(std::iter::from_fn(|| state.versions.take_contest()).take(CONTESTS_PER_BATCH));
         let mut resolutions = Vec::new();
-        // A resolution opens the contest again when it merges here.
+        // A resolution opens the contest again when it merges here. Answering that too would never end.
         for contest in contests.iter().filter(|contest| contest.cause.writer != self.writer) {
             let key = contest.key();
             // A cache may have evicted the key, and then leaves the contest to the other sites.
@@ -58,7 +67,9 @@ impl Resolver<'_> {
                 stable_elsewhere: self.stable_elsewhere,
             };
             for resolution in state.versions.resolve(contest, circumstances) {
-                // An element without a version goes with any expiry. A rebase can leave such elements beside a namesake.
+                // An element without a version goes with any expiry, even if it belongs to the generation
+                // that lives. A rebase can leave such elements beside a namesake, and the expiry is then left
+                // out.
                 if matches!(resolution, Resolution::Expire { .. }) && has_stable_elements(state, key, entry) {
                     continue;
                 }

@@ -1,9 +1,16 @@
-//! Deletes expired keys that are in the way of a write. Such a key stays until no site can have prolonged it, so a command
-//! that finds it missing has to say what it does to it.
+//! Deletes expired keys that are in the way of a write.
 //!
-//! While a site runs a release without generations, the same is done before a batch of another site merges, because the key
-//! would take the longer time of its namesake. That works only at the site that has written the key, and only while it takes
-//! writes. [Contests](crate::contests) take its place once all sites have the sixth protocol.
+//! An expired key stays stored until no site can have prolonged it. A command finds it missing, but other
+//! sites may still show it, so the command's effects have to say what becomes of it.
+//!
+//! Before the sixth protocol, an expired key is also in the way of a merge:
+//!
+//! 1. fra creates a key, which expires there but stays stored.
+//! 2. nyc concurrently creates a key of that name, with a longer time.
+//! 3. The merge would give fra's expired elements that longer time. So fra deletes its key just before.
+//!
+//! That works only at the site that has written the key, and only while it takes writes.
+//! [Contests](crate::contests) take its place once all sites have the sixth protocol.
 
 use std::collections::BTreeSet;
 
@@ -14,14 +21,17 @@ use crate::expiry::has_expired;
 use crate::site::{Shared, SiteData, SiteRange, is_in};
 
 impl SiteRange {
-    /// Whether it is for this server to delete an expired value. An outdated site may get back values of its predecessors,
-    /// and learn only later what became of them.
+    /// Whether this server is the one to delete an expired value with this version.
+    ///
+    /// A writer always answers for its own values. It answers for those of its site's earlier writers only
+    /// while it takes writes: an outdated site may get such values back, and learn only later what became of
+    /// them.
     fn answers_for(&self, value: Version) -> bool {
         self.writer == Some(value.writer)
             || self.may_write() && self.shared.as_ref().is_some_and(|it| it.is_home_of(value))
     }
 
-    /// Whether the key has such a value that another site has not removed.
+    /// Whether the key has a value that this server answers for, and that another site has not removed.
     fn has_written_beside(&self, key: Key<'_>, is_removed: impl Fn(Version) -> bool) -> bool {
         let values = self.state().map(|state| state.versions.values(key)).unwrap_or_default();
         values.iter().any(|(.., it)| self.answers_for(it.version) && !is_removed(it.version))
@@ -29,12 +39,14 @@ impl SiteRange {
 }
 
 impl SiteData<'_> {
-    /// Before a batch of another site merges: deletes the expired keys whose names it uses anew. Only a site that has
-    /// written such a key does so, since the clock of another one may be ahead.
+    /// Deletes the expired keys and fields whose names a batch of another site uses anew, before that batch
+    /// merges. Only the site that has written such a key does so, since the clock of another one may be
+    /// ahead.
     pub fn delete_expired_namesakes(&mut self, slots: SlotRange, batch: &Batch) {
         if self.site.shared_of(slots).is_none_or(|own| own.state.ledger.protocol >= Protocol::Sixth) {
             return;
         }
+        // A dataset without expiry times is spared a second pass over the effects of each batch.
         let has_volatile = (0..self.data.keyspace.databases())
             .map(|db| self.data.keyspace.db(db))
             .any(|db| db.volatile_len() + db.expiring_collections_len() > 0);
@@ -51,15 +63,17 @@ impl SiteData<'_> {
                 && is_in(self.data, slots, key)
                 && self.has_expired(key)
                 && let Some(range) = self.site.range(slots)
-                && let Some(knew) = range.ledger().map(|ledger| ledger.knew_at(batch))
-                && range.has_written_beside(key, |by| knew.has(by))
+                && let Some(causal_context) = range.ledger().map(|ledger| ledger.knew_at(batch))
+                && range.has_written_beside(key, |by| causal_context.has(by))
             {
                 self.delete_expired_now(key, false);
             }
         }
     }
 
-    /// The same before this site's writes merge into the dataset `theirs`.
+    /// Deletes the expired keys and fields that have namesakes in `theirs`, a received dataset, before this
+    /// site's writes merge into it. A full sync brings no batches to look at, so the versions of both
+    /// datasets are compared.
     pub(crate) fn delete_expired_namesakes_beside(&mut self, slots: SlotRange, theirs: &Shared) {
         let Some(Shared { state, .. }) = self.site.shared_of(slots) else { return };
         if theirs.state.ledger.protocol >= Protocol::Sixth {
@@ -70,11 +84,13 @@ impl SiteData<'_> {
         };
         let mut found: Vec<_> =
             state.versions.keys().filter(is_namesake).map(|key| (key.db, key.name.to_vec())).collect();
+        // The order of the effects must not depend on the seed of a hash table.
         found.sort_unstable();
         for (db, name) in found {
             let key = Key { db, name: &name };
             let values = theirs.state.versions.values(key);
             let left: BTreeSet<_> = values.iter().map(|(.., it)| it.version).collect();
+            // A value that the other dataset has seen and no longer has was removed there.
             let is_removed = |by| theirs.state.ledger.seen.has(by) && !left.contains(&by);
             if self.site.range(slots).is_some_and(|it| it.has_written_beside(key, is_removed)) {
                 self.delete_expired_now(key, false);
@@ -93,7 +109,8 @@ impl SiteData<'_> {
         self.seal_batch();
     }
 
-    /// Whether the field has expired with a value of this site that the author of the batch had not seen.
+    /// Returns `Some(true)` if the field has expired with a value of this site that the author of the batch
+    /// had not seen.
     fn has_own_expired_field(
         &self,
         slots: SlotRange,
@@ -102,24 +119,34 @@ impl SiteData<'_> {
         batch: &Batch,
     ) -> Option<bool> {
         let keyspace = &self.data.keyspace;
-        let db = (key.db < keyspace.databases())
-            .then(|| keyspace.db(key.db))
-            .filter(|db| db.expiring_collections_len() > 0)?;
+        if key.db >= keyspace.databases() {
+            return None;
+        }
+        let db = keyspace.db(key.db);
+        if db.expiring_collections_len() == 0 {
+            return None;
+        }
         db.lookup(key.name)?.hash()?.expiry(field).filter(|at| *at <= self.data.now.unix_ms())?;
-        let (range, own) = (self.site.range(slots)?, self.site.shared_of(slots)?);
-        let knew = own.state.ledger.knew_at(batch);
+        let range = self.site.range(slots)?;
+        let own = self.site.shared_of(slots)?;
+        let causal_context = own.state.ledger.knew_at(batch);
         own.state.versions.with_element(key, Kind::Hash, field, |element| {
-            element.values.iter().any(|it| range.answers_for(it.version) && !knew.has(it.version))
+            element.values.iter().any(|it| range.answers_for(it.version) && !causal_context.has(it.version))
         })
     }
 
+    /// Removes all fields of a key that have expired by the local clock, without waiting for the horizon.
     fn expire_fields_now(&mut self, key: Key<'_>) {
         self.send_changes();
         self.select_range_of(key);
         self.remove_expired_fields(key, self.data.now.unix_ms(), usize::MAX);
     }
 
-    /// Before DEL: the command finds no expired key, but another site may have prolonged it.
+    /// Writes a final delete for each of the keys of a DEL that only seems to be missing:
+    ///
+    /// 1. fra prolongs a session, which meanwhile expires at nyc.
+    /// 2. A client at nyc deletes the session. The command finds no key, and so changes nothing.
+    /// 3. Without an effect, the deleted session would come back with fra's time.
     pub(crate) fn delete_expired_among<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
         for name in names {
             if self.has_expired(Key { db, name }) {
@@ -128,12 +155,15 @@ impl SiteData<'_> {
                 && author.shared.state.versions.hides_a_value(Key { db, name })
                 && author.entry(Key { db, name }).is_none()
             {
+                // The key is gone already, but only by a tentative expiry.
                 author.note(Key { db, name }, Change::DELETE);
             }
         }
     }
 
-    /// Before SET NX and the like. A plain SET replaces an expired value for good, but these must leave it to come back.
+    /// Expires the keys of SET NX and the like tentatively, before the command runs. A plain SET replaces an
+    /// expired value for good, but these commands would have left a prolonged value alone, so it must be able
+    /// to come back.
     pub(crate) fn expire_before_creating<'a>(&mut self, db: usize, names: impl Iterator<Item = &'a [u8]>) {
         for name in names {
             if self.has_expired(Key { db, name })
@@ -144,21 +174,25 @@ impl SiteData<'_> {
         }
     }
 
+    /// Whether a key is still stored although its time has come by the local clock.
     pub(crate) fn has_expired(&self, key: Key<'_>) -> bool {
         has_expired(self.data, key, None)
     }
 
-    /// With `is_final`, no concurrent expiry time cancels it.
+    /// Deletes an expired key without waiting for the horizon. With `is_final`, no concurrent time cancels
+    /// that.
     fn delete_expired_now(&mut self, key: Key<'_>, is_final: bool) {
         self.send_changes();
         self.select_range_of(key);
         match self.author() {
             Some(mut author) if !is_final && author.expires_tentatively() => {
                 author.expire(key, author.save(key));
-                // Tells that the name is in use again.
+                // A second effect on the key tells that the name is in use again, which is why the expiry is
+                // early.
                 author.note(key, Change::DropExpiry);
             }
-            author => author.into_iter().for_each(|mut author| author.note(key, Change::DELETE)),
+            Some(mut author) => author.note(key, Change::DELETE),
+            None => {}
         }
         self.remove_expired(key);
         self.data.observer.changes.clear();

@@ -1,6 +1,15 @@
-//! Expiry at a site. A key is hidden when its time has come here. It is deleted when no site can have prolonged it: all
-//! have its newest time, and a clock beyond it. The deletion is an effect, so no clock can make two sites differ.
-//! A site that needs the name or the memory deletes it earlier. Either way the expiry is tentative until it is stable.
+//! The expiry of keys at a site.
+//!
+//! A key is hidden as soon as its time has come by the local clock. Deleting it at that moment would be
+//! premature:
+//!
+//! 1. A session is about to expire, and fra prolongs it.
+//! 2. The old time passes at nyc before fra's batch arrives.
+//!
+//! So a key is deleted only when all sites have its newest time, and their clocks have passed it. The
+//! deletion is an effect like any other, so no clock can make two sites differ. A site that needs the name or
+//! the memory deletes the key earlier. Either way the expiry is tentative until it is stable, and a
+//! concurrent longer time cancels it.
 
 use squall_clock::UnixMs;
 use squall_dataset::Dataset;
@@ -12,17 +21,18 @@ use crate::author::Author;
 use crate::pacing::Amount;
 use crate::site::{SiteData, SiteRange};
 
-/// A site that is short of memory looks at so many entries at a time.
+/// The number of entries that a site which is short of memory examines at a time.
 const EVICTION_SWEEP_ENTRIES: usize = 64;
-/// About what the tentative expiry of a field takes.
+/// The approximate memory that the tentative expiry of a field takes.
 const FIELD_HISTORY_BYTES: usize = 1_200;
 
 /// What a slice of the deletion of expired keys has done.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct ExpirySlice {
-    /// The number of keys and fields.
+    /// The number of keys and fields that the slice has deleted.
     pub deleted: usize,
-    /// Whether another slice could go on at once. Otherwise no expired key is left, or those deleted have to become stable.
+    /// Whether another slice could go on at once. Otherwise no expired key is left, or those deleted have to
+    /// become stable.
     pub has_more: bool,
 }
 
@@ -45,16 +55,22 @@ pub(crate) fn has_expired(data: &Dataset, key: Key<'_>, field: Option<&[u8]>) ->
 }
 
 impl SiteData<'_> {
-    /// Deletes what had expired at `horizon`, examining about `budget` entries in each database, and as far as the
-    /// [window](crate::pacing) of unstable expiries has room.
+    /// Deletes a slice of the keys and fields that had expired at `horizon`, which is a time that the clocks
+    /// of all other sites had reached when they sent what is here.
+    ///
+    /// The slice examines about `budget` entries in each database. It ends early when the window of unstable
+    /// expiries is full, which the module `pacing` explains.
     pub fn expire_shared(&mut self, horizon: UnixMs, budget: usize) -> ExpirySlice {
         self.site.expiry_horizon_ms = horizon.0;
         let mut slice = ExpirySlice::default();
+        // Expiries fill the log as other writes do, so they wait under backpressure too.
         let may_expire = |range: &SiteRange| range.may_write() && !range.holds_writes;
         if !self.data.active_expire || !self.site.ranges.iter().any(may_expire) {
             return slice;
         }
+        // The other clocks may be ahead, and a key that clients can still read here must not be deleted.
         let horizon = horizon.min(self.data.now.unix_ms());
+        // The observer's changes are cleared after each deletion, so earlier ones have to be sent first.
         self.send_changes();
         let mut room = self.room_for_expiries();
         for db in 0..self.data.keyspace.databases() {
@@ -68,7 +84,7 @@ impl SiteData<'_> {
         slice
     }
 
-    /// What is left of the window of unstable expiries.
+    /// The room that is left in the window of unstable expiries.
     fn room_for_expiries(&mut self) -> Amount {
         let keyspace = &self.data.keyspace;
         let volatile_keys = (0..keyspace.databases()).map(|db| keyspace.db(db).volatile_len()).sum();
@@ -81,6 +97,7 @@ impl SiteData<'_> {
         room
     }
 
+    /// Deletes the keys that one step of a database's sweep finds expired at `horizon`.
     fn expire_keys(
         &mut self,
         db: usize,
@@ -95,7 +112,8 @@ impl SiteData<'_> {
         slice.has_more |= progress == SweepProgress::Partial;
         for name in &expired {
             let key = Key { db, name };
-            // A key with versions may have a longer time on its way. The next pass finds it again.
+            // A key with versions is not stable. Another site may still hold a different time for it, or have
+            // a longer one on its way. The next pass finds the key again.
             let may_delete = !room.is_empty()
                 && self.select_range_of(key)
                 && self.author().is_some_and(|it| !it.shared.state.versions.has(key));
@@ -106,9 +124,12 @@ impl SiteData<'_> {
                 });
             }
         }
+        // The expiries are written. Sent as changes too, they would become deletes that nothing can cancel.
         self.data.observer.changes.clear();
     }
 
+    /// Deletes fields of one database that had expired at `horizon`, as far as the budget and the window
+    /// allow.
     fn expire_fields(
         &mut self,
         db: usize,
@@ -136,7 +157,8 @@ impl SiteData<'_> {
         }
     }
 
-    /// Lets `expire` delete keys or fields of the selected range, and charges the window with them. Returns their number.
+    /// Lets `expire` delete keys or fields of the selected range, and charges the window with them. Returns
+    /// their number.
     fn within_window(&mut self, room: &mut Amount, expire: impl FnOnce(&mut Self) -> usize) -> usize {
         let selected = self.site.selected;
         let used_bytes =
@@ -152,8 +174,9 @@ impl SiteData<'_> {
         keys
     }
 
-    /// Deletes some keys that have expired here, although another site may have prolonged them: memory is short. Their
-    /// checkpoints count for `site-log-max-size`. False if there are none.
+    /// Frees memory by dropping some keys that have expired here, although another site may have prolonged
+    /// them. Their checkpoints count for `site-log-max-size`, and not for `maxmemory`. Returns false if there
+    /// are no such keys, or if a range takes no writes.
     pub fn evict_expired(&mut self) -> bool {
         if !self.site.may_write_everywhere() {
             return false;
@@ -170,11 +193,12 @@ impl SiteData<'_> {
         false
     }
 
-    /// The next few expired keys of a database. Empty only if it has none.
+    /// The next few expired keys of a database. The result is empty only if the database has none.
     fn some_expired_keys(&mut self, db: usize) -> Vec<Name> {
         let now = self.data.now.unix_ms();
         let mut expired = Vec::new();
-        // A pass that began earlier may end before it has seen any.
+        // The first pass may have begun earlier, and be past the expired keys. Only a second one has seen all
+        // keys.
         let mut ended_passes = 0;
         while ended_passes < 2 && expired.is_empty() {
             let found = |entry: &Entry| expired.push(Name::from(entry.key()));
@@ -185,12 +209,17 @@ impl SiteData<'_> {
         expired
     }
 
+    /// Writes the expiry of a key, and removes the key.
     pub(crate) fn delete_expired(&mut self, key: Key<'_>) {
         self.select_range_of(key);
-        self.author().into_iter().for_each(|mut author| author.expire(key, author.save(key)));
+        if let Some(mut author) = self.author() {
+            let checkpoint = author.save(key);
+            author.expire(key, checkpoint);
+        }
         self.remove_expired(key);
     }
 
+    /// Removes an expired key from the keyspace. The caller writes the effect.
     pub(crate) fn remove_expired(&mut self, key: Key<'_>) {
         self.data.remove(key.db, key.name, Removal::Expired);
         self.data.stats.expired_keys_active += 1;
@@ -208,7 +237,8 @@ impl Author<'_> {
         self.shared.state.ledger.protocol >= Protocol::Sixth
     }
 
-    /// Deletes a key that has expired with this value.
+    /// Writes the expiry of a key, with `value` as the checkpoint that a cancellation restores. Before the
+    /// fifth protocol the expiry is a final delete.
     pub fn expire(&mut self, key: Key<'_>, value: Saved) {
         if !self.expires_tentatively() {
             return self.note(key, Change::DELETE_EXPIRED);
@@ -218,7 +248,11 @@ impl Author<'_> {
         self.shared.state.note_expiry(key, value, self.now_ms);
     }
 
-    /// Gives a key that existed another time.
+    /// Writes a new expiry time for a key that existed, which may also be shorter or none.
+    ///
+    /// The effect names the batches that have created the key, and cancels only an expiry whose author had
+    /// seen one of them. So if fra and nyc each create `rate:7`, nyc's time cannot revive fra's expired
+    /// counter.
     pub fn prolong(&mut self, key: Key<'_>, expires: Option<u64>) {
         if !self.expires_tentatively() {
             return self.note(key, Change::Expire(expires));
@@ -229,21 +263,33 @@ impl Author<'_> {
         self.note(key, Change::Prolong { expires, origins: &origins });
     }
 
-    /// Before a key or a field is prolonged that has come back from an expiry: no late write may undo that any more.
+    /// Makes the cancelled expiries of a key or a field permanent, before this site prolongs it:
+    ///
+    /// 1. A key expires at nyc, but fra has prolonged it, so it comes back.
+    /// 2. A client sees the key again, and prolongs it further.
+    /// 3. sgp has seen fra's time but no expiry, and has replaced that time by a shorter one.
+    /// 4. Without the confirmation, sgp's late write would put the expiry back in force, and take the key
+    ///    from that client.
     pub fn confirm_cancellations(&mut self, key: Key<'_>, field: Option<&[u8]>) {
         for expiry in self.shared.state.versions.revocable_cancellations(key, field) {
             self.note(key, Change::ExpiryCancelled { field, expiry });
         }
     }
 
-    /// A command has taken all elements of a collection, as RENAME and SPOP do. If an expired value of the key may come back,
-    /// this removes them one by one, so that its elements stay. Otherwise false, and nothing is done.
+    /// Writes the removal of each element of a collection that a command such as RENAME or SPOP has taken
+    /// whole, if an expired value of the key may come back. Otherwise this writes nothing, and returns false.
+    ///
+    /// 1. A set with the member `a` expires at nyc, while fra prolongs it.
+    /// 2. nyc creates the set again with `b`, and renames it.
+    /// 3. In the replay, a delete of the key would also take `a`, which the renamed set does not have.
+    ///    Removing only `b` leaves `a` under the old name.
     pub fn remove_taken_elements(&mut self, key: Key<'_>) -> bool {
         let versions = &self.shared.state.versions;
         if !versions.hides_a_value(key) || self.entry(key).is_some() {
             return false;
         }
         let values = versions.values(key);
+        // A value of these kinds is not taken apart, so it gets a plain delete.
         if values.iter().any(|(kind, ..)| matches!(kind, Kind::String | Kind::Whole | Kind::Stream)) {
             return false;
         }

@@ -1,5 +1,12 @@
-//! The expiry of fields at a site. A write of a hash first removes the expired fields that it could meet. One that another
-//! site has prolonged meanwhile comes back: that has put a text anew, and cancels the expiry of a number.
+//! The expiry of the fields of hashes at a site.
+//!
+//! The scheduler removes expired fields once the horizon has passed them. A write of a hash does so earlier
+//! for the fields that it could meet. If another site has prolonged such a field meanwhile, the field comes
+//! back:
+//!
+//! - Prolonging a text puts it anew, and that put outlasts the concurrent removal.
+//! - Prolonging a number sends only its time, so that concurrent increments count. Its expiry is therefore
+//!   tentative, and that time cancels it.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +23,22 @@ use crate::site::SiteData;
 const UNNAMED_FIELDS_MAX: usize = 32;
 
 impl SiteData<'_> {
+    /// The name of any key of the database that has fields which had expired at `time`.
     pub(crate) fn key_with_expired_fields(&self, db: usize, time: UnixMs) -> Option<Vec<u8>> {
         self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
     }
 
-    /// Removes the expired elements of a hash or a set before a command writes it. `names` has all that the command names.
+    /// Removes the expired elements of a hash or a set before a command writes it. `names` has all that the
+    /// command names.
     ///
-    /// Each expired number needs a history until the other sites have confirmed its expiry. So when many fields have
-    /// expired, the write removes only those that it names, and leaves the others to the scheduler:
+    /// Each expired number needs a history until the other sites have confirmed its expiry. So when many
+    /// fields have expired, the write removes only those that it names, and leaves the others to the
+    /// scheduler:
     ///
     /// 1. A hash has a million counters with one deadline, which passes.
     /// 2. A client increments one of them before the scheduler has removed the rest.
-    /// 3. If that write removed all, their histories would fill the log and drop the links to the other sites.
+    /// 3. If that write removed all, their histories would fill the log and drop the links to the other
+    ///    sites.
     pub(crate) fn expire_fields_before_write<'a>(
         &mut self,
         key: Key<'_>,
@@ -57,8 +68,8 @@ impl SiteData<'_> {
         self.send_expired_fields(key, Kind::Hash, key_time, &fields, contents);
     }
 
-    /// Removes up to `count` fields that had expired at `time`, and returns how many. It works in the selected range, even if
-    /// that takes no writes of clients.
+    /// Removes up to `count` fields that had expired at `time`, and returns their number. The effects go to
+    /// the selected range, even if that takes no writes of clients.
     pub(crate) fn remove_expired_fields(&mut self, key: Key<'_>, time: UnixMs, count: usize) -> usize {
         let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return 0 };
         let kind = kind_of(entry);
@@ -66,6 +77,7 @@ impl SiteData<'_> {
         let contents = expired_fields(entry, time, count).unwrap_or_default();
         let kept =
             contents.iter().filter_map(|(name, it)| self.keep_later_value(key, name, it, time)).count();
+        // Replicas get the effects, and not the command that the dataset would record for the removal.
         let muted = self.data.propagation.pause_recording(true);
         let fields = match count - kept {
             0 => Vec::new(),
@@ -76,7 +88,8 @@ impl SiteData<'_> {
         fields.len()
     }
 
-    /// Writes the effects for `fields`, which have just been removed with these `contents` from a key with `key_time`.
+    /// Writes the effects for `fields`, which have just been removed with these `contents` from a key with
+    /// `key_time`.
     fn send_expired_fields(
         &mut self,
         key: Key<'_>,
@@ -98,27 +111,35 @@ impl SiteData<'_> {
             }
         }
         match author.entry(key) {
-            // For the fields that come back.
+            // The key has gone with its last field. Its time is written again for the fields that may come
+            // back, which would otherwise be left without it.
             None if key_time.is_some() && author.expires_tentatively() => author.prolong(key, key_time),
             None => author.note(key, Change::DropExpiry),
             Some(_) => {}
         }
     }
 
-    /// A field that shows the time of one value may have a concurrent one that was put after that time. It gets the time of
-    /// that one, and the site of the other one removes its own. `None`, and nothing is done, for any other field, and
-    /// once all sites resolve such [contests](crate::contests) when they merge.
+    /// Keeps an expired value of a field from taking a later one with it, before the sixth protocol:
+    ///
+    /// 1. fra writes a counter with a time, which passes.
+    /// 2. nyc, which has not seen it, writes the field afterwards.
+    /// 3. The merged field shows fra's time, so removing it as expired would lose nyc's write.
+    ///
+    /// Such a field gets the time of the later value, and fra removes its own value. For any other field this
+    /// does nothing, and returns `None`. From the sixth protocol on, [contests](crate::contests) cover the
+    /// case.
     fn keep_later_value(&mut self, key: Key<'_>, field: &[u8], shown: &Content, now: UnixMs) -> Option<()> {
         let mut author = self.author().filter(|author| author.is_upgraded() && !author.has_generations())?;
         let expires = author.shared.state.versions.with_element(key, Kind::Hash, field, |element| {
             let newest =
                 element.values.iter().max_by_key(|it| it.version).filter(|_| element.values.len() > 1)?;
             let expires = newest.content.as_ref()?.expires;
-            (Some(newest.version.unix_ms) > shown.expires && expires.is_none_or(|at| at > now.0))
-                .then_some(expires)
+            let is_written_after_expiry = Some(newest.version.unix_ms) > shown.expires;
+            let is_alive = expires.is_none_or(|at| at > now.0);
+            if is_written_after_expiry && is_alive { Some(expires) } else { None }
         })??;
         author.set_field_time(key, field, expires);
-        // The key itself may have expired.
+        // The key itself may have expired, so this uses a lookup that ignores its time.
         let (database, limits) = self.data.keyspace.db_and_limits(key.db);
         database
             .lookup_mut(key.name)?
@@ -128,14 +149,17 @@ impl SiteData<'_> {
     }
 }
 
-/// Whether this is a hash with many expired fields, which a write may leave in place. It may not if they are all that is left
-/// of a key with a time of its own: the write then begins a new key, which must not inherit that time.
+/// Whether the entry is a hash with so many expired fields that a write should leave them in place.
+///
+/// The write must not do so if they are all that is left of a key with a time of its own. It then begins a
+/// new key, which must not inherit that time.
 fn may_keep_expired_fields(entry: &Entry, now: UnixMs) -> bool {
     let Some(value) = entry.next_field_expiry().filter(|at| *at <= now).and_then(|_| entry.value()) else {
         return false;
     };
     let Value::Hash(hash) = &*value else { return false };
     let Some(times) = hash.expiry_times() else { return false };
+    // The times are sorted, so one lookup tells whether more than `rank` fields have expired.
     let has_expired = |rank: usize| {
         rank < times.len() && times.range(rank..rank + 1, false).any(|(_, at)| at as u64 <= now.0)
     };
@@ -144,7 +168,8 @@ fn may_keep_expired_fields(entry: &Entry, now: UnixMs) -> bool {
     has_many && !entry.is_expired(now) && (has_live_field || expiry_of(entry).is_none())
 }
 
-/// The first `count` fields that had expired at `time`.
+/// The first `count` fields that had expired at `time`, with their contents. `None` if the entry is no hash,
+/// or has no such field.
 fn expired_fields(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<Vec<u8>, Content>> {
     let value = entry.next_field_expiry().filter(|at| *at <= time).and_then(|_| entry.value())?;
     let Value::Hash(hash) = &*value else { return None };
@@ -153,17 +178,20 @@ fn expired_fields(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<
 }
 
 impl Author<'_> {
+    /// Writes the expiry time of a field as an edit, which leaves its value and concurrent increments in
+    /// place.
     pub fn set_field_time(&mut self, key: Key<'_>, field: &[u8], expires: Option<u64>) {
         let mut time = Vec::new();
         time.time(expires);
         self.edit_element(key, Kind::Hash, field, Operation::Set(&time));
     }
 
-    /// Lets that time cancel a concurrent expiry of the field.
+    /// Lets the time from [`Author::set_field_time`] cancel a concurrent expiry of the field.
     pub fn prolong_field(&mut self, key: Key<'_>, element: &[u8], expires: Option<u64>) {
         if self.expires_tentatively() {
             self.confirm_cancellations(key, Some(element));
-            let (state, origins) = (&self.shared.state, &mut Vec::new());
+            let state = &self.shared.state;
+            let origins = &mut Vec::new();
             state.versions.field_origins(key, element, &state.ledger.stable).write(origins);
             self.note(key, Change::ProlongField { element, expires, origins });
         }

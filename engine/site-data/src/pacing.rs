@@ -1,21 +1,28 @@
-//! Paces the deletion of expired keys. An expiry keeps its old value until it is stable, so deleting a million keys at once
-//! would fill `site-log-max-size`, and the sites would have to reconcile. A site therefore has only a window of such
-//! expiries on their way, as TCP has of bytes. Expired keys are hidden, so clients do not notice that they wait.
+//! Paces the deletion of expired keys.
+//!
+//! 1. A million keys share one deadline.
+//! 2. Each tentative expiry keeps its old value until it is stable.
+//! 3. If a site deleted all at once, those values would fill `site-log-max-size`, and the sites would have to
+//!    reconcile.
+//!
+//! A site therefore has only a *window* of unstable expiries in flight, as TCP has of bytes. Expired keys are
+//! hidden, so clients do not notice that they wait.
 
 use std::collections::VecDeque;
 
 use squall_site::{Ledger, Version};
 
-/// The window has at least so many keys and fields. With a round trip of stability of 300 ms, two sites then delete as many
-/// keys a second as a single server does.
+/// The least number of keys and fields in the window. If an expiry takes 300 ms to become stable, two sites
+/// then delete as many keys a second as a single server does.
 const WINDOW_KEYS_MIN: usize = 32_768;
-/// It grows with this part of the keys that have a time to live. So expiry keeps up with any rate of writes and over any
-/// distance, at a fixed share of the dataset's memory.
+/// The window grows to this fraction of the keys that have a time to live. So expiry keeps up with any rate
+/// of writes and over any distance, at a fixed share of the dataset's memory.
 const VOLATILE_PARTS: usize = 32;
-/// Its values take at most this part of `site-log-max-size`, so that the windows of eight sites fill half of it.
+/// The values in the window take at most this fraction of `site-log-max-size`, so that the windows of eight
+/// sites fill half of it.
 const LIMIT_PARTS: u64 = 16;
 
-/// A number of expired keys and fields, and what their tentative expiries take.
+/// A number of expired keys and fields, and the memory that their tentative expiries take.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Amount {
     pub keys: usize,
@@ -31,6 +38,7 @@ impl Amount {
         }
     }
 
+    /// Whether either of the two limits is used up.
     pub fn is_empty(self) -> bool {
         self.keys == 0 || self.bytes == 0
     }
@@ -46,6 +54,7 @@ impl Amount {
 pub(crate) struct UnstableExpiries(VecDeque<(Version, Amount)>);
 
 impl UnstableExpiries {
+    /// Charges `amount` to a batch, which is the open one.
     pub fn add(&mut self, batch: Version, amount: Amount) {
         match self.0.back_mut() {
             Some((last, sum)) if *last == batch => {
