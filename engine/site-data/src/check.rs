@@ -1,5 +1,11 @@
-//! SITES CHECK: compares two sites by a digest for each slot. Both read their keys in slices, and leave out the slots that
-//! are written meanwhile.
+//! SITES CHECK, which compares the keys of two sites while both take writes.
+//!
+//! 1. Each site makes a pass over its keys, in slices, and computes a digest for each slot.
+//! 2. One site sends its digests, and the other finds the slots that differ.
+//! 3. A second pass lists the keys of those slots, each with a digest of its own.
+//!
+//! A slot that is written during the check is left out, because the sites may have read it at different
+//! moments.
 
 use std::collections::BTreeSet;
 
@@ -11,19 +17,20 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::elements::expiry_of;
 use crate::site::{Site, is_in};
 
-/// The keys of so many different slots are compared.
+/// The most differing slots whose keys are listed.
 const LISTED_SLOTS_MAX: usize = 64;
-/// A slice ends after so many keys or bytes: a millisecond or two.
+/// A slice ends after this many keys or [`SLICE_BYTES`], which is a millisecond or two of work.
 const SLICE_KEYS: usize = 1_000;
 const SLICE_BYTES: usize = 256 << 10;
 const KEYS_PER_SCAN: usize = 50;
-/// In place of the digest of a slot that was written.
+/// The digest that is sent for a slot which was written during the check.
 const WRITTEN: u64 = u64::MAX;
 
 fn slot(key: &[u8]) -> usize {
     slot_of(key).index()
 }
 
+/// A hash of a key's database, name, value and expiry time.
 pub(crate) fn digest(db: usize, entry: &Entry) -> u64 {
     let mut hasher = Xxh3::with_seed(db as u64);
     [&entry.digest()[..], &expiry_of(entry).unwrap_or(0).to_be_bytes(), entry.key()]
@@ -32,25 +39,29 @@ pub(crate) fn digest(db: usize, entry: &Entry) -> u64 {
     hasher.digest()
 }
 
-/// One site's part in a check: a pass over its keys for the digests, and one more for the keys of slots that differ.
+/// One site's part in a check: a pass over its keys for the digests, and one more for the keys of slots that
+/// differ.
 #[derive(Clone)]
 pub struct SlotScan {
     slots: SlotRange,
     /// The batches whose slots are noted in `is_written`.
     seen: VersionVector,
     is_written: Vec<bool>,
+    /// The XOR of the digests of each slot's keys, which does not depend on the order of the pass.
     digests: Vec<u64>,
-    /// In the second pass: the slots that differ, and the keys of the first of them.
+    /// The slots that differ. `None` during the first pass.
     different: Option<Vec<usize>>,
+    /// The database, name and digest of each key that the second pass has listed.
     keys: Vec<(usize, Vec<u8>, u64)>,
     db: usize,
     cursor: Cursor,
 }
 
 impl SlotScan {
-    /// Slots count as written from the batches after `seen` on.
+    /// Begins the first pass. A slot counts as written if a batch beyond `seen` changes it.
     pub fn begin(slots: SlotRange, seen: VersionVector) -> SlotScan {
-        let (is_written, digests) = (vec![false; SLOT_COUNT], vec![0; SLOT_COUNT]);
+        let is_written = vec![false; SLOT_COUNT];
+        let digests = vec![0; SLOT_COUNT];
         SlotScan {
             slots,
             seen,
@@ -63,7 +74,8 @@ impl SlotScan {
         }
     }
 
-    /// To be called in every turn, before batches leave the log.
+    /// Marks the slots that new batches have written. The caller has to do this in every turn, before batches
+    /// leave the log. If one has left unread, all slots count as written.
     pub fn note_writes(&mut self, site: Option<&Site>) {
         let Some(ledger) = site.and_then(|site| site.range(self.slots)?.ledger()) else {
             return;
@@ -78,10 +90,11 @@ impl SlotScan {
         self.seen.unite(&ledger.seen);
     }
 
-    /// Reads a slice of the keys. True at the end of the pass.
+    /// Reads a slice of the keys. Returns true at the end of the pass.
     pub fn step(&mut self, data: &Dataset) -> bool {
         let listed = self.different.as_ref().map(|slots| &slots[..slots.len().min(LISTED_SLOTS_MAX)]);
-        let (mut keys, mut bytes) = (0, 0);
+        let mut keys = 0;
+        let mut bytes = 0;
         while self.db < data.keyspace.databases() && listed.is_none_or(|slots| !slots.is_empty()) {
             if keys >= SLICE_KEYS || bytes >= SLICE_BYTES {
                 return false;
@@ -106,7 +119,8 @@ impl SlotScan {
         true
     }
 
-    /// After the first pass: what the other site must have, and the digests to compare with.
+    /// The result of the first pass: the batches that the other site must have before it compares, and the
+    /// digest of each slot.
     pub fn digests(&self) -> (VersionVector, Vec<u64>) {
         let digests = self.digests.iter().zip(&self.is_written);
         (
@@ -115,11 +129,12 @@ impl SlotScan {
         )
     }
 
+    /// Whether the second pass has begun.
     pub fn is_listing(&self) -> bool {
         self.different.is_some()
     }
 
-    /// After the first pass: compares with another site's digests, and begins the second.
+    /// Compares the result of the first pass with another site's digests, and begins the second pass.
     pub fn compare(&mut self, other: &[u64]) {
         self.is_written
             .iter_mut()
@@ -128,13 +143,15 @@ impl SlotScan {
         self.list((0..SLOT_COUNT).filter(|at| other.get(*at) != Some(&self.digests[*at])).collect());
     }
 
-    /// Begins the second pass.
+    /// Begins the second pass, over those of the `different` slots that have not been written.
     pub fn list(&mut self, mut different: Vec<usize>) {
         different.retain(|slot| self.is_written.get(*slot) == Some(&false));
-        (self.different, self.db, self.cursor) = (Some(different), 0, Cursor::START);
+        self.different = Some(different);
+        self.db = 0;
+        self.cursor = Cursor::START;
     }
 
-    /// After the second pass.
+    /// The result of the second pass, without the slots that have been written until now.
     pub fn into_comparison(self) -> Comparison {
         let is_compared = |slot: usize| !self.is_written[slot];
         Comparison {

@@ -1,5 +1,11 @@
-//! The dataset of another site, from its first part until it has replaced this one. It is loaded beside the keys that
-//! clients see, and gets the writes that it lacks there.
+//! The *copy*: the dataset of another site, from the first part of a full sync until it has replaced the live
+//! one.
+//!
+//! 1. The parts arrive as records, and are decoded into a second dataset beside the one that clients see.
+//! 2. The primary adds this site's own writes to it, as [`crate::recovery`] describes. Replicas get those
+//!    changes as records too.
+//! 3. The copy is installed. Outside a cluster that swaps the keyspace. In a cluster other ranges share the
+//!    keyspace, so the keys are moved over a few slots at a time.
 
 use std::sync::Arc;
 
@@ -17,36 +23,44 @@ use crate::recovery::{Changes, catch_up};
 use crate::site::{Shared, SiteRange, is_in};
 use crate::stored::RangeReader;
 
-/// The keys of whole slots are installed, until they are so many.
+/// One record installs whole slots until they have this many keys, counting the old and the new ones.
 const INSTALLED_KEYS: usize = 2_000;
 
+/// The state of a full sync that a range receives. It is empty while there is none.
 #[derive(Default)]
 pub(crate) struct IncomingCopy {
-    /// A snapshot that begins meanwhile needs these two.
+    /// The parts as they have arrived. A snapshot that begins meanwhile stores them in place of the decoded
+    /// dataset.
     pub parts: Vec<Bytes>,
+    /// The encoded records that have changed the copy since, which a snapshot stores too.
     pub changes: Vec<Bytes>,
-    /// In a cluster: the keys of the slots up to this one have replaced those that were here.
+    /// The last slot whose received keys have replaced the live ones. Only a node of a cluster has one.
     pub installed_until: Option<Slot>,
+    /// The dataset while it is incomplete.
     decoder: Option<Box<Decoder>>,
+    /// The dataset once its last part is decoded.
     received: Option<Box<Received>>,
 }
 
+/// Loads the snapshot of another site part by part.
 struct Decoder {
     data: Dataset,
     loader: Loader,
     input: BytesMut,
     range: RangeReader,
-    /// How many parts and fields it has got.
+    /// The number of parts that the loader has got.
     parts: usize,
+    /// The number of auxiliary fields that `range` has got.
     fields: usize,
 }
 
-/// A complete dataset, which no client uses.
+/// A completely received dataset, which no client uses yet.
 pub(crate) struct Received {
     pub data: Dataset,
     pub shared: Shared,
-    /// How many of the copy's changes it has.
+    /// How many of [`IncomingCopy::changes`] have been applied to the dataset.
     pub changes: usize,
+    /// The database and the name of each stream whose consumer groups still have the other site's positions.
     streams_with_groups: Vec<(usize, Vec<u8>)>,
 }
 
@@ -55,6 +69,7 @@ impl Received {
         (&self.shared.state, Keys { data: &mut self.data, beside: &mut self.shared.beside, list_event: "" })
     }
 
+    /// Applies a record to the copy. No client sees these keys, so their notifications are dropped.
     pub fn change(&mut self, record: &Record, find: FindLocalCommand) -> Result<(), String> {
         let result = self.shared.change(&mut self.data, record, find);
         self.shared.beside.changed_libraries.clear();
@@ -62,16 +77,18 @@ impl Received {
         result.map(drop)
     }
 
-    /// After a slice of changes. Returns how many steps it took.
+    /// Finishes a slice of changes with [`Shared::put_edits_in_order`]. Returns how many steps that took.
     pub fn put_in_order(&mut self) -> usize {
         let steps = self.shared.put_edits_in_order(&mut self.data);
         self.data.take_notifications();
         steps
     }
 
-    /// The consumer groups in these slots go on from where they are in `live`, which has `own` beside its keys.
+    /// Gives the consumer groups in `slots` the positions that they have in `live`, whose state is `own`.
+    /// With the other site's positions, this site's consumers would miss entries or get them twice.
     fn resume_groups(&mut self, live: &Dataset, own: Option<&Shared>, slots: SlotRange) {
-        // The first release has taken the groups as they came, and its files count on that.
+        // The first release of sites took the groups as they came, and the records in its files count on
+        // that. The groups of a dataset with another origin have nothing to do with the received ones.
         let origin = self.shared.state.ledger.origin;
         if !own.is_some_and(|own| own.state.ledger.is_upgraded() && own.state.ledger.origin == origin) {
             return;
@@ -86,7 +103,8 @@ impl Received {
 }
 
 impl IncomingCopy {
-    /// Frees what is left of a received dataset, and returns what it had beside its keys.
+    /// Ends the full sync, and queues what is left of the received keys for freeing. Returns their state, if
+    /// they were complete.
     pub fn discard(&mut self, live: &mut Dataset) -> Option<Shared> {
         let IncomingCopy { received, decoder, .. } = std::mem::take(self);
         let (received, shared) = received.map(|received| (received.data, received.shared)).unzip();
@@ -96,7 +114,8 @@ impl IncomingCopy {
         shared
     }
 
-    /// Reads the parts and the changes that are new. `live` is the dataset that clients see.
+    /// Decodes the parts and applies the changes that are new, which after a restart are all of them. `live`
+    /// is the dataset that clients see.
     pub fn decode(&mut self, live: &mut Dataset, find: FindLocalCommand) -> Result<(), String> {
         if self.received.is_none() {
             let decoder = self.decoder.get_or_insert_with(|| Decoder::beside(live));
@@ -120,6 +139,7 @@ impl IncomingCopy {
         Ok(())
     }
 
+    /// The received dataset with all changes so far. Fails if parts are missing or damaged.
     pub fn received(&mut self, live: &mut Dataset, find: FindLocalCommand) -> Result<&mut Received, String> {
         self.decode(live, find)?;
         self.received.as_deref_mut().ok_or_else(|| "it is not complete".to_owned())
@@ -129,11 +149,14 @@ impl IncomingCopy {
 impl Decoder {
     fn beside(live: &mut Dataset) -> Box<Decoder> {
         let mut data = Dataset::new(Arc::clone(&live.config), [0; 32], live.now);
-        (data.keyspace, data.role) = (live.create_keyspace(), Role::Replica);
+        data.keyspace = live.create_keyspace();
+        // The copy changes only by records, and must not expire keys by itself.
+        data.role = Role::Replica;
         data.caller = merging_caller();
         let access_clock = access_clock::stored_recency(&live.config, live.now);
         let mut loader =
             Loader::new(LoadOptions { drop_expired_at: None, verify_checksum: true, access_clock });
+        // Sizing a large database in one piece would stall the clients of the live dataset.
         loader.reserves_keys = false;
         Box::new(Decoder {
             range: RangeReader::new(data.keyspace.hash_seed()),
@@ -145,7 +168,7 @@ impl Decoder {
         })
     }
 
-    /// True at the end of the file.
+    /// Decodes those of the parts that are new. Returns true at the end of the snapshot.
     fn feed(&mut self, parts: &[Bytes]) -> Result<bool, String> {
         while let Some(part) = parts.get(self.parts) {
             self.parts += 1;
@@ -165,11 +188,14 @@ impl Decoder {
 }
 
 impl SiteRange {
-    /// In a cluster, the keys of a received dataset are installed in several records. Returns the next one.
+    /// Returns the next record that installs the copy. A range with all slots needs only the final one. A
+    /// smaller range takes several, so that no turn moves too many keys.
     pub fn next_installing_record(&self, data: &Dataset) -> Record {
-        let (slots, installed, received) =
-            (self.slots, self.copy.installed_until, self.copy.received.as_ref());
-        let (mut keys, mut last) = (0, None);
+        let slots = self.slots;
+        let installed = self.copy.installed_until;
+        let received = self.copy.received.as_ref();
+        let mut keys = 0;
+        let mut last = None;
         for slot in slots.slots().filter(|slot| Some(*slot) > installed && !slots.is_all()) {
             keys += data.keys_in_slot(slot) + received.map_or(0, |it| it.data.keys_in_slot(slot));
             last = Some(slot);
@@ -180,7 +206,7 @@ impl SiteRange {
         last.map_or(Record::FullSyncEnd { keeps_own: false, rebase: None }, Record::FullSyncSlots)
     }
 
-    /// Replaces the keys of the slots up to `last`.
+    /// Replaces the live keys of the slots up to `last` by the received ones.
     pub(crate) fn install_slots(
         &mut self,
         data: &mut Dataset,
@@ -209,8 +235,10 @@ impl SiteRange {
         Ok(())
     }
 
-    /// With `keeps_own`, the batches that the received dataset still lacks are applied to it first. Returns what the range
-    /// had beside its keys.
+    /// Replaces the range's dataset by the copy, and returns the old state for freeing.
+    ///
+    /// `keeps_own` is the way of the first protocol: the batches that the copy lacks are applied to it here,
+    /// in one go, and by each replica for itself. With later protocols they have come as changes already.
     pub(crate) fn install_copy(
         &mut self,
         data: &mut Dataset,
@@ -221,7 +249,9 @@ impl SiteRange {
         let received = self.copy.received(data, find)?;
         home.clone_into(&mut received.shared.home);
         if let Some(own) = self.shared.as_ref().filter(|_| keeps_own) {
-            let (mut rebaser, reconciled) = (None, &mut Reconciled::default());
+            let mut rebaser = None;
+            let reconciled = &mut Reconciled::default();
+            // The primary and its replicas have to arrive at the same result, so this rebase reads no clock.
             while !catch_up(
                 (data, own),
                 rebase,

@@ -1,5 +1,10 @@
-//! Strong convergence, key by key: a value follows from the batches that have written its key, whatever their order.
-//! Tests and the simulator check it at each primary, for the keys that it has seen written.
+//! Checks strong convergence key by key: a value follows from the batches that have written its key, whatever
+//! their order.
+//!
+//! Tests and the simulator run the checks at each primary after each turn. A primary notes which batches
+//! write which keys, reads those keys, and compares them with what the other primaries have read after the
+//! same writes. So a divergence is found soon after it arises, even if a later write would have covered it
+//! up.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,14 +21,14 @@ use crate::elements::expiry_of;
 use crate::eviction::{EVICT, id};
 use crate::site::{Shared, Site, is_in};
 
-/// A history with more keys begins anew.
+/// A history with more keys begins anew, which bounds its memory.
 const KEYS_MAX: usize = 4_096;
-/// So much of the values is read in an average turn.
+/// The bytes of values that an average turn reads, which bounds the cost of the checks.
 const TURN_BYTES: usize = 32;
-/// So much may be read ahead of that. Larger values are not read.
+/// The bytes that may be read ahead of that average. Larger values are not read at all.
 const BURST_BYTES: usize = 64 << 10;
 
-/// The histories of all writers of a world.
+/// The histories of all writers in one test or simulation, through which they compare their keys.
 #[derive(Clone, Default)]
 pub struct Histories {
     writers: Rc<RefCell<Vec<Weak<RefCell<History>>>>>,
@@ -41,24 +46,26 @@ impl Histories {
 pub struct ObservedKeys {
     own: Rc<RefCell<History>>,
     all: Histories,
-    /// What has been read ahead.
+    /// The bytes that have been read ahead of the average.
     debt_bytes: usize,
     /// The id of the key that was last read again.
     cursor: u64,
+    /// The rule that was in force at the previous check.
     expiry: ExpiryRule,
     /// The batches that have been searched for evictions.
     searched: VersionVector,
 }
 
-/// Which keys the batches after `base` have written, up to `seen`.
+/// The keys that the batches after `base` and up to `seen` have written, as one writer has observed them.
 #[derive(Default)]
 struct History {
-    /// The origin and the slots.
+    /// The origin and the slots of the dataset. Only histories of the same dataset are comparable.
     dataset: Option<(u64, SlotRange)>,
     base: VersionVector,
     seen: VersionVector,
     stable: VersionVector,
     keys: BTreeMap<u64, WrittenKey>,
+    /// The ids of the keys that wait to be read.
     unread: VecDeque<u64>,
 }
 
@@ -66,21 +73,22 @@ struct History {
 struct WrittenKey {
     db: usize,
     name: Vec<u8>,
-    /// The last batch of each writer that has written it.
+    /// The last batch of each writer that has written the key.
     writes: VersionVector,
     is_unread: bool,
-    /// `None` unless it has been read since those.
+    /// What the key showed. `None` unless it has been read since its last write.
     shown: Option<Shown>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Shown {
-    /// `None` if the key is missing.
+    /// The digest of the key, or `None` if it is missing.
     digest: Option<u64>,
     expires: Option<u64>,
 }
 
-/// Which expired keys a site may delete: those up to the horizon, and later ones for their memory or their name.
+/// Which expired keys a site may delete: those up to the horizon, and later ones for their memory or their
+/// name.
 #[derive(Clone, Copy, Default)]
 struct ExpiryRule {
     horizon_ms: u64,
@@ -98,7 +106,7 @@ impl ExpiryRule {
 }
 
 impl ObservedKeys {
-    /// It is compared with the others until it is dropped.
+    /// Adds a writer to `all`. Its keys are compared with those of the others until the result is dropped.
     pub fn among(all: &Histories) -> ObservedKeys {
         let own = Rc::default();
         let mut histories = all.writers.borrow_mut();
@@ -114,8 +122,8 @@ impl ObservedKeys {
         }
     }
 
-    /// A site keeps no list of the keys that it has evicted, but a checker must tell them from lost ones. So their names
-    /// are taken from the log.
+    /// Collects the names of evicted keys from the log. A site keeps no list of them, but a checker must tell
+    /// them from lost keys.
     fn note_evictions(&mut self, Shared { state, beside, .. }: &Shared) {
         let ledger = &state.ledger;
         if !beside.evictions.is_anywhere() || self.searched.covers(&ledger.seen) {
@@ -130,8 +138,10 @@ impl ObservedKeys {
         self.searched.unite(&ledger.seen);
     }
 
-    /// To call after each turn. With `rereads`, one key is read although no batch has written it. The error states the
-    /// invariant that is violated.
+    /// Checks the invariants after a turn. The error states the invariant that is violated.
+    ///
+    /// With `rereads`, one key is read again although no batch has written it, which finds changes that have
+    /// bypassed the log.
     pub fn check(
         &mut self,
         data: &Dataset,
@@ -143,11 +153,12 @@ impl ObservedKeys {
             self.note_evictions(shared);
         }
         let Some(range) = site.range(slots).filter(|range| !range.is_being_replaced()) else { return Ok(()) };
-        // Otherwise the keys are ahead of the log.
+        // While a batch is open or changes are unsent, the keys are ahead of the log and cannot be compared.
         let is_sealed = |it: &&Shared| it.state.open_bytes() == 0 && data.observer.changes.is_empty();
         let Some(shared) = range.shared.as_ref().filter(is_sealed) else { return Ok(()) };
-        let (ledger, own) = (&shared.state.ledger, &mut *self.own.borrow_mut());
-        // The turn may have changed the rule.
+        let ledger = &shared.state.ledger;
+        let own = &mut *self.own.borrow_mut();
+        // The turn may have changed the rule, so an expiry has to satisfy only the old or the new one.
         let rules = [std::mem::replace(&mut self.expiry, ExpiryRule::of(data, site)), self.expiry];
         if own.dataset != Some((ledger.origin, slots)) {
             *own = History::after(ledger, slots);
@@ -159,6 +170,7 @@ impl ObservedKeys {
                 is_complete = is_complete && own.note(&batch, rules)?;
             }
             own.stable.unite(&ledger.stable);
+            // Some writes are unknown, so nothing that was read before can be trusted.
             if !is_complete {
                 *own = History::after(ledger, slots);
             }
@@ -183,12 +195,19 @@ impl ObservedKeys {
 }
 
 impl History {
+    /// An empty history that begins with what the ledger has now.
     fn after(Ledger { origin, seen, stable, .. }: &Ledger, slots: SlotRange) -> History {
-        let (base, seen, stable) = (seen.clone(), seen.clone(), stable.clone());
-        History { dataset: Some((*origin, slots)), base, seen, stable, ..History::default() }
+        History {
+            dataset: Some((*origin, slots)),
+            base: seen.clone(),
+            seen: seen.clone(),
+            stable: stable.clone(),
+            ..History::default()
+        }
     }
 
-    /// False if the keys of the batch cannot be listed. A batch of this writer comes with `rules`.
+    /// Notes the keys that a batch writes. Returns false if they cannot be listed, as for a flush. A batch of
+    /// this writer comes with the `rules` that its expiries have to satisfy.
     fn note(&mut self, batch: &Batch, rules: Option<&[ExpiryRule; 2]>) -> Result<bool, &'static str> {
         let mut effects = batch.effects();
         while let Some(Effect { key, change }) = effects.next() {
@@ -198,15 +217,19 @@ impl History {
             if change == Change::Flush || self.keys.len() > KEYS_MAX {
                 return Ok(false);
             }
-            let (id, first) =
-                (id(key), || WrittenKey { db: key.db, name: key.name.to_vec(), ..WrittenKey::default() });
+            let id = id(key);
+            let first = || WrittenKey { db: key.db, name: key.name.to_vec(), ..WrittenKey::default() };
             let written = self.keys.entry(id).or_insert_with(first);
             written.writes.raise(batch.version.writer, batch.version.number);
             if !std::mem::replace(&mut written.is_unread, true) {
                 self.unread.push_back(id);
             }
             let expires = written.shown.take().and_then(|shown| shown.expires);
-            if let (true, Some(expires), Some(rules)) = (change.is_expiry(), expires, rules) {
+            if change.is_expiry()
+                && let Some(expires) = expires
+                && let Some(rules) = rules
+            {
+                // An expiry that makes way for a write is followed at once by an effect on the same key.
                 let is_renewed = effects.clone().next().is_some_and(|next| next.key == key);
                 if !rules.iter().any(|rule| rule.allows(expires, is_renewed)) {
                     return Err("an expired key stays while another site may have prolonged it");
@@ -216,6 +239,7 @@ impl History {
         Ok(true)
     }
 
+    /// Whether two writers have read different values of a key after the same writes.
     fn contradicts(&self, other: &History, id: u64) -> bool {
         let shown = |history: &History| history.keys.get(&id)?.shown;
         self.dataset == other.dataset
@@ -224,14 +248,18 @@ impl History {
             && other.has_writes_of(self, id)
     }
 
-    /// A site that lacks stable batches may have its own in another form than the sites that got them rebased.
+    /// Whether this writer has every batch that may have written the key at `other`.
+    ///
+    /// The batches that are stable there count too. A site that lacks some of them may have its own batches
+    /// in another form than the sites that got them rebased.
     fn has_writes_of(&self, other: &History, id: u64) -> bool {
         [&other.keys[&id].writes, &other.base, &other.stable].into_iter().all(|it| self.seen.covers(it))
     }
 }
 
 impl WrittenKey {
-    /// Returns how many bytes it has read.
+    /// Reads the key, and checks the invariants that concern one site alone. Returns how many bytes it has
+    /// read.
     fn read(&mut self, data: &Dataset, Shared { state, beside, .. }: &Shared) -> Result<usize, &'static str> {
         let key = Key { db: self.db, name: &self.name };
         self.is_unread = false;
@@ -243,6 +271,7 @@ impl WrittenKey {
         // The times of a restored set's members stay at its site.
         let has_own_times =
             entry.and_then(Entry::collection::<Set>).is_some_and(|set| set.expired_len(UnixMs(u64::MAX)) > 0);
+        // A key that a cache may have evicted differs between sites by design, and so does such a set.
         if bytes > BURST_BYTES || has_own_times || entry.is_none() && beside.evictions.has_evicted() {
             return Ok(0);
         }

@@ -1,4 +1,10 @@
-//! The keyspace while effects merge into it. Watching, blocked, caching and subscribed clients learn of each change.
+//! The keyspace as the [`Store`] into which effects merge.
+//!
+//! `squall-site` decides what a key shows, and this module carries that out. Each change is recorded like
+//! that of a command, so watching, blocked, caching and subscribed clients learn of it.
+//!
+//! Contents come from other sites, so none is trusted to be well-formed. One that cannot be decoded is
+//! ignored.
 
 use squall_clock::UnixMs;
 use squall_config::EventClass;
@@ -21,24 +27,32 @@ use crate::elements::{ENTRY, content_of, expiry_of, kind_of, stream_id};
 use crate::list_ids::is_id;
 use crate::site::{BesideKeys, is_in};
 
+/// The keys of one range, together with the ids of its lists and its definitions.
 pub(crate) struct Keys<'a> {
     pub data: &'a mut Dataset,
     pub beside: &'a mut BesideKeys,
-    /// The event of the last change of a list.
+    /// The keyspace event of the last change of a list. An effect names only an id, so the event follows from
+    /// where that id lies in this site's list.
     pub(crate) list_event: &'static str,
 }
 
 impl Keys<'_> {
+    /// The stored entry of a key, even if it has expired. A definition has none.
     fn entry(&self, key: Key<'_>) -> Option<&Entry> {
-        (key.db != DEFINITIONS_DB).then(|| self.data.keyspace.db(key.db).lookup(key.name))?
+        if key.db == DEFINITIONS_DB {
+            return None;
+        }
+        self.data.keyspace.db(key.db).lookup(key.name)
     }
 
+    /// Changes a collection, which is created if it is missing. A key of another type stays as it is.
     fn change<T: Collection>(&mut self, key: Key<'_>, change: impl FnOnce(&mut T, &EncodingLimits)) {
         if self.data.edit_or_create(key.db, key.name, change).is_ok() {
             self.data.record_change(key.db, key.name);
         }
     }
 
+    /// Replaces the element with this id, or inserts one where the id belongs.
     fn put_in_list(&mut self, key: Key<'_>, id: &[u8], bytes: &[u8]) {
         let ids = self.beside.lists.edit(key);
         let place = ids.search(id);
@@ -59,6 +73,8 @@ impl Keys<'_> {
         });
     }
 
+    /// Removes the element with this id. If a concurrent pop has taken it, no other element goes in its
+    /// place.
     fn remove_from_list(&mut self, key: Key<'_>, id: &[u8]) {
         let Some(at) = self.beside.lists.index(key, id) else { return };
         let ids = self.beside.lists.edit(key);
@@ -74,10 +90,12 @@ impl Keys<'_> {
         self.change(key, |list: &mut List, limits| list.remove_range(at, 1, limits));
     }
 
-    /// Publishes the event of an effect that has changed something.
+    /// Publishes the keyspace event of an effect that has changed something. The command is not known here,
+    /// so the event is that of the plainest command with this effect.
     pub fn announce(&mut self, effect: &Effect<'_>) {
         let Key { db, name } = effect.key;
-        // Of a new value, of a step, and of a removal.
+        // The names are those for a new value, for a step, and for a removal. `which` below chooses among
+        // them.
         let events = |kind| match kind {
             Kind::String => (EventClass::String, ["set", "incrby", "del"]),
             Kind::Hash => (EventClass::Hash, ["hset", "hincrby", "hdel"]),
@@ -122,6 +140,7 @@ impl Keys<'_> {
             Change::Expire(None) | Change::Prolong { .. } => {
                 return self.data.notify(EventClass::Generic, "persist", db, name);
             }
+            // A concurrent write has outlasted the delete, so clients must not hear that the key is gone.
             Change::Delete { .. } | Change::Expired(_) | Change::GenerationExpired { .. }
                 if self.entry(effect.key).is_some() =>
             {
@@ -145,6 +164,7 @@ impl Keys<'_> {
             | Change::Flush
             | Change::WithinSite(_) => return,
         };
+        // Of the elements of a stream, only entries have events.
         if kind != Kind::Stream || element.first() == Some(&ENTRY) {
             let (class, names) = events(kind);
             self.data.name_subkeys((kind == Kind::Hash).then_some(element));
@@ -181,6 +201,7 @@ impl Store for Keys<'_> {
     }
 
     fn has(&self, key: Key<'_>, element: &[u8]) -> bool {
+        // The content of a whole value is its dump, which is too costly to make just for this answer.
         self.head(key).is_some_and(|(kind, _)| kind == Kind::Whole || self.get(key, element).is_some())
     }
 
@@ -245,6 +266,7 @@ impl Store for Keys<'_> {
 
     fn edit(&mut self, key: Key<'_>, element: &[u8], edit: &Edit<'_>, remains: &mut Vec<u8>) -> bool {
         match (self.head(key), edit.operation) {
+            // The only edit of a field sets its expiry time.
             (Some((Kind::Hash, _)), Operation::Set(time)) => {
                 let Some((content, expires)) = self.get(key, element).zip(Reader(time).time()) else {
                     return false;
@@ -359,6 +381,8 @@ impl Store for Keys<'_> {
             return self.beside.definitions.clear();
         }
         self.beside.lists.flush(db);
+        // The other ranges of this shard merge the flush at their own pace, and may have later writes
+        // already.
         if !self.beside.slots.is_all() {
             let entries =
                 self.beside.slots.slots().flat_map(|slot| self.data.keyspace.db(db).slot_iter(slot));
@@ -369,6 +393,7 @@ impl Store for Keys<'_> {
         self.data.signal_modified_where(db, |keyspace, key, _| keyspace.db(db).contains(key));
         self.data.flush_database(db);
         self.data.invalidate_everything();
+        // Search indexes cover only the first database.
         if db == 0 {
             self.data.rebuild_indexes();
         }
@@ -401,11 +426,14 @@ impl Store for Keys<'_> {
     }
 
     fn finish_replay(&mut self, key: Key<'_>, checkpoint: Option<&Saved>, shown: &Saved) {
+        // A replay that lacks an evicted value yields only a part of the key, which a cache must never show.
         if checkpoint.into_iter().chain([shown]).any(Checkpoint::is_incomplete)
             || self.beside.evictions.may_have_evicted(key)
         {
             self.evict(key);
         } else if let Some(before) = Checkpoint::stream_in(shown) {
+            // The rollback has also moved this site's consumer groups back, and they would deliver entries
+            // again.
             _ = self.data.edit(key.db, key.name, |stream: &mut Stream, _| stream.resume_groups(before));
         }
     }
@@ -418,8 +446,10 @@ impl Store for Keys<'_> {
     }
 }
 
+/// Puts one [element](crate::elements) of a stream. Returns `None` if its name or its content is malformed.
 fn put_in_stream(stream: &mut Stream, name: &[u8], bytes: &[u8], limits: &EncodingLimits) -> Option<()> {
     match name.split_first() {
+        // The last id never goes back, or this site could generate an id a second time.
         None => stream.last_id = stream.last_id.max(stream_id(bytes)?),
         Some((&ENTRY, id)) => {
             let mut from = Reader(bytes);

@@ -1,5 +1,5 @@
-//! Writes that may be lost: they are counted by key, and the losing values become commands that bring them back under
-//! other names. The node keeps those in a file.
+//! Reports writes that may be lost. They are counted by key, and each losing value becomes a command that
+//! brings it back under another name. The node keeps those commands in a file for the operator.
 //!
 //! ```text
 //! RESTORE lost:<unix ms>:<database>:<cause>:<key> 0 <what DUMP returns> REPLACE
@@ -15,17 +15,19 @@ use squall_site::{Key, Loser};
 use squall_store::rdb;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The size of the file, and of what waits for it.
+/// The greatest size of the file of lost values, and of the commands that wait to be written to it.
 pub const LOST_VALUES_BYTES_MAX: usize = 32 << 20;
-/// Values leave this much for the names of further keys.
+/// The part of the file that values leave free, so that further keys can at least be named.
 pub const LOST_NAMES_BYTES: usize = 4 << 20;
-/// What a command takes besides its name and its value.
+/// The bytes that a command takes besides its name and its value.
 const COMMAND_BYTES: usize = 80;
 
+/// Why a value is in the file.
 #[derive(Clone, Copy)]
 pub(crate) enum Cause {
-    /// A reconciliation has given up the value of this site, or that of the other one.
+    /// A reconciliation has given up the value of this site.
     Here,
+    /// A reconciliation has given up the value of the other site.
     There,
     /// This site has prolonged the key, and one with an older protocol has deleted it as expired.
     Expired,
@@ -41,22 +43,24 @@ impl Cause {
     }
 }
 
+/// The count of keys with lost writes, and the losing values that are not in the file yet.
 #[derive(Default)]
 pub struct Losses {
-    /// The keys that this process has counted.
+    /// The number of keys that this process has counted.
     pub keys: u64,
-    /// Tells its count from those of other processes. Chosen with the first loss.
+    /// Tells this process's count from those of other processes. It is chosen with the first loss.
     pub id: u64,
     /// The counts of the servers of other sites, by their ids.
     pub elsewhere: BTreeMap<u64, u64>,
-    /// The commands that the file lacks, and the number of keys that had no room in them.
+    /// The commands that the file lacks.
     pub commands: BytesMut,
+    /// The number of keys for which not even the name had room in `commands`.
     pub unnamed: u64,
-    /// Commands are on their way to the disk.
+    /// Whether commands are on their way to the disk.
     pub is_being_written: bool,
 }
 
-/// The losses of one reconciliation. It may come to a key more than once.
+/// The losses of one reconciliation. It may come to a key more than once, but counts each key only once.
 #[derive(Default)]
 pub(crate) struct Reconciled {
     /// A hash of each key, and whether the loser is this site.
@@ -65,24 +69,25 @@ pub(crate) struct Reconciled {
 }
 
 impl Losses {
-    /// Of all sites.
+    /// The number of keys that all sites together have counted.
     pub fn total(&self) -> u64 {
         self.elsewhere.values().fold(self.keys, |sum, keys| sum.saturating_add(*keys))
     }
 
-    /// Whether the file has all of them.
+    /// Whether the file has all losing values. A reconciliation waits for that before its next slice.
     pub fn are_kept(&self) -> bool {
         self.commands.is_empty() && !self.is_being_written
     }
 
-    /// Keeps the value that the key has in `data`, which is this site's or the other one's.
+    /// Adds the command for the value that the key has in `data`, which is this site's dataset or the other
+    /// one's. The caller counts the key.
     pub(crate) fn keep(&mut self, data: &Dataset, key: Key<'_>, cause: Cause, unix_ms: u64) {
         let is_definition = key.db >= data.keyspace.databases();
         let place = if is_definition { "definition".to_owned() } else { key.db.to_string() };
         let head = format!("lost:{unix_ms}:{place}:{}:", cause.name());
         let name = [head.as_bytes(), key.name].concat();
         let Some(room) = self.room_beside(&name) else { return };
-        let entry = (!is_definition && room > 0).then(|| data.keyspace.db(key.db).lookup(key.name)).flatten();
+        let entry = if !is_definition && room > 0 { data.keyspace.db(key.db).lookup(key.name) } else { None };
         match entry.map(rdb::dump).filter(|value| value.len() <= room) {
             Some(value) => encode_command(
                 &mut self.commands,
@@ -92,7 +97,8 @@ impl Losses {
         }
     }
 
-    /// The room for a value. `None`, which is counted, if there is none for its name.
+    /// The room that is left for a value with this name. If not even the name fits, this counts the key as
+    /// unnamed and returns `None`.
     fn room_beside(&mut self, name: &[u8]) -> Option<usize> {
         let room = LOST_VALUES_BYTES_MAX.checked_sub(self.commands.len() + name.len() + COMMAND_BYTES);
         self.unnamed += u64::from(room.is_none());
@@ -108,21 +114,23 @@ impl Losses {
 }
 
 impl Reconciled {
-    /// `both` are this site's dataset and the other one's, before the loss.
+    /// Counts a key, and keeps the value of the `loser`. `both` are this site's dataset and the other one's,
+    /// before the loss.
     pub fn note(&mut self, key: Key<'_>, loser: Loser, both: (&Dataset, &Dataset)) {
         let (own, theirs) = both;
         if loser == Loser::OtherDatabase {
-            for entry in (key.db < theirs.keyspace.databases())
-                .then(|| theirs.keyspace.db(key.db).iter())
-                .into_iter()
-                .flatten()
-            {
-                self.note(Key { db: key.db, name: entry.key() }, Loser::OtherSite, both);
+            // A rebased flush may lose any key that the other site has in that database.
+            if key.db < theirs.keyspace.databases() {
+                for entry in theirs.keyspace.db(key.db).iter() {
+                    self.note(Key { db: key.db, name: entry.key() }, Loser::OtherSite, both);
+                }
             }
             return;
         }
-        let (id, is_here) = (xxh3_64_with_seed(key.name, key.db as u64), loser == Loser::ThisSite);
+        let id = xxh3_64_with_seed(key.name, key.db as u64);
+        let is_here = loser == Loser::ThisSite;
         if self.noted.insert((id, is_here)) {
+            // If both sites lose a write of the key, both values are kept, but the key counts once.
             self.losses.keys += u64::from(!self.noted.contains(&(id, !is_here)));
             let (data, cause) = if is_here { (own, Cause::Here) } else { (theirs, Cause::There) };
             self.losses.keep(data, key, cause, own.now.unix_ms().0);

@@ -1,5 +1,14 @@
-//! Another site has removed the last member that it knew of a value, and has created the key again. That replaces the old
-//! value, so this site adds its concurrent members to the new one.
+//! Saves the members of a value that another site has emptied and created again.
+//!
+//! A JSON object, a vector set or an array is one element, and its members are edits that go with their
+//! value:
+//!
+//! 1. fra removes the last member that it knows, which deletes the key there.
+//! 2. nyc concurrently adds the member `b`.
+//! 3. fra creates the key again. The new value replaces the old one, and with it nyc's edit.
+//!
+//! Nobody has deleted `b`, which is now an *orphan*. So nyc *adopts* it: it adds `b` to the new value by a
+//! new edit. Only the site that has added a member does so, which keeps several sites from writing it again.
 
 use squall_dataset::Dataset;
 use squall_site::{
@@ -9,21 +18,26 @@ use squall_site::{
 use crate::edits;
 use crate::site::{Shared, SiteData};
 
-/// A member that this site has added to a value which is replaced.
+/// A member that this site has added to a value which another site has replaced.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct Orphan {
     db: usize,
     key: Vec<u8>,
+    /// The batch that has added the member. Orphans are adopted in this order.
     added: Version,
-    /// It is newer than the new value, and so than a member of its name there.
+    /// Whether the member is newer than the new value, and so wins against a member of the same name there.
     is_newer: bool,
+    /// The edit that adds the member again, with the content that it has here.
     edit: Vec<u8>,
 }
 
 impl SiteData<'_> {
-    /// Before a record of another site merges: the members that it makes orphans.
+    /// Finds the members that a record of another site will make orphans. This has to precede the merge,
+    /// which takes their contents.
     pub fn find_orphans(&self, slots: SlotRange, record: &Record) -> Vec<Orphan> {
-        let (mut orphans, batches) = (Vec::new(), record.batches());
+        let mut orphans = Vec::new();
+        let batches = record.batches();
+        // Before the third protocol, removing the last member is a plain delete, which leaves no orphans.
         let Some(own) = self.site.shared_of(slots).filter(|it| it.state.ledger.protocol >= Protocol::Third)
         else {
             return orphans;
@@ -32,9 +46,10 @@ impl SiteData<'_> {
             let creations =
                 batch.effects().filter(|it| is_creation(it.change) && own.state.versions.has(it.key));
             for Effect { key, .. } in creations {
-                let mut knew = own.state.ledger.knew(batch.version.writer);
-                batches[..=at].iter().for_each(|batch| knew.unite(batch.learned()));
-                let members = own.state.versions.members_unknown_to(key, &knew);
+                // The ledger has none of the record's batches yet, so what they had learned is added here.
+                let mut causal_context = own.state.ledger.knew(batch.version.writer);
+                batches[..=at].iter().for_each(|batch| causal_context.unite(batch.learned()));
+                let members = own.state.versions.members_unknown_to(key, &causal_context);
                 if !members.is_empty() && is_first_replacement(key, &batches[..=at]) {
                     orphans.extend(
                         members
@@ -47,7 +62,8 @@ impl SiteData<'_> {
         orphans
     }
 
-    /// After that record has merged: the one that adds them again.
+    /// Returns the record that adds the orphans again, once the record that has made them has merged. `None`
+    /// if there is nothing to add, or if this server is not the primary.
     pub fn adopt(&self, slots: SlotRange, orphans: Vec<Orphan>) -> Option<Record> {
         let writer = self.site.range(slots)?.writer?;
         adopt_as(self.data, writer, self.site.shared_of(slots)?, &self.data.config.site_id, orphans)
@@ -58,7 +74,8 @@ fn is_creation(change: Change<'_>) -> bool {
     matches!(change, Change::Put { merging: Merging::First, .. })
 }
 
-/// Whether the first effect that ends the key's value is a creation in the last batch. Members go with a deleted key.
+/// Whether the first effect that ends the key's value is a creation in the last of the batches. If a delete
+/// comes first, the members go with the key and must not be adopted.
 fn is_first_replacement(key: Key<'_>, batches: &[Batch]) -> bool {
     let ends_value = |effect: &Effect<'_>| match effect.change {
         Change::Flush => effect.key.db == key.db,
@@ -71,12 +88,16 @@ fn is_first_replacement(key: Key<'_>, batches: &[Batch]) -> bool {
     first.is_some_and(|(at, effect)| at + 1 == batches.len() && is_creation(effect.change))
 }
 
-/// The orphans of the batches that have come with the dataset `theirs`, which has those of `own`.
+/// Finds the orphans of a full sync. `theirs` is the received dataset, into which the batches of `own` have
+/// merged already. A value that this site had seen is skipped, because its orphans were adopted when it
+/// merged here.
 pub(crate) fn find_orphans_beside(data: &Dataset, own: &Shared, theirs: &Shared) -> Vec<Orphan> {
     let unseen = theirs.state.versions.orphans().filter(|(_, value, ..)| !own.state.ledger.seen.has(*value));
     unseen.filter_map(|(key, value, name, by)| orphan(data, own, key, (name, by), value)).collect()
 }
 
+/// Describes the member `name`, which the batch `value` has orphaned. Returns `None` if another site has
+/// added it, or if `data` no longer shows it.
 fn orphan(
     data: &Dataset,
     own: &Shared,
@@ -89,6 +110,9 @@ fn orphan(
     Some(Orphan { db: key.db, key: key.name.to_vec(), added, is_newer: added > value, edit })
 }
 
+/// Composes the next batch of `writer`, which adds the orphans to the values in `data`. Returns `None` if
+/// none of them fits. An orphan does not fit a value of another type, and yields to a newer member of its
+/// name.
 pub(crate) fn adopt_as(
     data: &Dataset,
     writer: Writer,
@@ -99,11 +123,15 @@ pub(crate) fn adopt_as(
     orphans.retain(|orphan| {
         let entry = data.keyspace.db(orphan.db).lookup(&orphan.key);
         let has_place = |entry| edits::has_place(entry, &Edit::read(&orphan.edit)?.path);
-        // The new value may have been emptied, too.
+        // A missing key takes the orphan, because the new value may have been emptied too.
         entry.is_none_or(|entry| has_place(entry).is_some_and(|is_taken| !is_taken || orphan.is_newer))
     });
     orphans.sort_unstable();
-    let (now_ms, mut stamp) = (data.now.unix_ms().0, shared.state.clock);
+    if orphans.is_empty() {
+        return None;
+    }
+    let now_ms = data.now.unix_ms().0;
+    let mut stamp = shared.state.clock;
     let effects = orphans.iter().map(|Orphan { db, key, edit, .. }| {
         stamp = stamp.next(now_ms);
         Effect {
@@ -111,5 +139,5 @@ pub(crate) fn adopt_as(
             change: Change::Edit { kind: Kind::Whole, element: b"", stamp, edit },
         }
     });
-    (!orphans.is_empty()).then(|| Record::Batch(shared.state.compose((writer, site), now_ms, effects)))
+    Some(Record::Batch(shared.state.compose((writer, site), now_ms, effects)))
 }

@@ -1,14 +1,20 @@
-//! Reconciliation: this site's changes go into the dataset of another one key by key, since their batches are gone.
+//! Reconciles by comparing keys: this site's changes go into the dataset of another one key by key, because
+//! their batches have left the log.
 //!
 //! | the key was changed | result |
 //! | --- | --- |
 //! | at one site | that site's value, or none if it has deleted the key |
-//! | at both, and is a hash, a set, a sorted set or a stream | the elements of both; of equal names, that of the later site |
 //! | at both, and has expired at one | the value of the other site |
+//! | at both, as a hash, a set, a sorted set or a stream | the union. For equal names the later site wins |
 //! | at both, otherwise | the value of the site that has changed it last. A value outlasts a delete |
 //!
-//! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no record: a key that the other site has not
-//! changed, and that is missing here, was deleted here. A key that both may have changed counts as a loss.
+//! A site knows its changes from its log and its [`ChangedKeys`]. Deletes need no tombstones: a key that the
+//! other site has not changed, and that is missing here, was deleted here. A key that both may have changed
+//! counts as a loss.
+//!
+//! To *carry* a key is to write this site's state of it into the other dataset. One pass goes over the keys
+//! of both datasets, and the keys from this site's log follow. Clients keep writing meanwhile, so each slice
+//! first reads what is new in the log. When no key is left, the result becomes a fork.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,31 +31,37 @@ use crate::elements::{content_of, expiry_of, kind_of};
 use crate::recovery::{Changes, SLICE_LOG_BYTES};
 use crate::site::{BesideKeys, Shared, is_in};
 
-/// A slice looks at so many keys.
+/// The number of keys that a slice examines, besides those that clients have written since the last one.
 const SLICE_KEYS: usize = 500;
 const KEYS_PER_SCAN: usize = 50;
 
 /// A database and a name.
 type OwnedKey = (usize, Vec<u8>);
 
+/// The progress of a comparison of keys.
 pub(crate) struct Reconciler {
-    /// Writes the batches that carry keys over.
+    /// The writer of the batches that carry keys over.
     writer: Writer,
-    /// What the other dataset had when it came.
+    /// The batches that the other dataset had when it came.
     their_batches: VersionVector,
-    /// The keys that it had changed, once its log is dropped.
+    /// The changed keys of the other dataset, from before any key was carried. `None` until its log is
+    /// dropped.
     their_keys: Option<ChangedKeys>,
     /// This site's batches whose keys are in `pending`, or have been carried over.
     read: VersionVector,
+    /// The keys that wait until the pass has ended, each with the newest batch in the log that has changed
+    /// it.
     pending: BTreeMap<OwnedKey, Version>,
     /// The keys to which those batches have appended.
     appended: BTreeSet<OwnedKey>,
-    /// The pass over the keys: first this site's databases, then the other's.
+    /// The position of the pass. The number counts this site's databases first, and then those of the other
+    /// dataset.
     scan: (usize, Cursor),
 }
 
 impl Reconciler {
     pub fn new(writer: Writer, own: &Shared, changes: &Changes<'_>) -> Reconciler {
+        // The pass over the keyspaces does not find definitions, so all of them are pending from the start.
         let definitions = [own, &changes.received.shared].map(|shared| shared.beside.definitions.keys());
         Reconciler {
             writer,
@@ -66,8 +78,10 @@ impl Reconciler {
         }
     }
 
-    /// True when the other dataset has all that `data` has changed until now.
+    /// Does one slice. Returns true when the other dataset has all that `data` has changed until now, and has
+    /// become a fork.
     pub fn step(&mut self, data: &Dataset, own: &Shared, changes: &mut Changes<'_>) -> Result<bool, String> {
+        // Without a common past, a key that is missing here would be taken for one that was deleted here.
         if changes.ledger().origin != own.state.ledger.origin {
             return Err("it comes from another dataset".to_owned());
         }
@@ -75,7 +89,8 @@ impl Reconciler {
         if !self.read_log(own) || !self.drop_their_log(changes)? {
             return Ok(false);
         }
-        // Beyond the keys that clients have written since the last slice, so that the pass gains on them.
+        // The budget grows with the keys that clients have written since the last slice. Otherwise the
+        // reconciliation might never gain on them.
         let mut budget = SLICE_KEYS + (self.pending.len() - pending_before);
         let mut scratch = Shared {
             state: State::new(0, 0),
@@ -101,7 +116,8 @@ impl Reconciler {
                 self.carry(Key { db: *db, name }, *version, (data, own, &mut scratch), changes)?;
             }
         }
-        // The batches so far need neither versions nor a log.
+        // No site will merge the batches that carry keys, since the result is a fork. So their log and their
+        // versions go at once, and do not grow with the dataset.
         let seen = changes.ledger().seen.clone();
         if seen != changes.ledger().dropped {
             changes.make(Record::Stable { stable: VersionVector::default(), dropped: seen.clone() })?;
@@ -110,22 +126,26 @@ impl Reconciler {
         Ok(false)
     }
 
-    /// Notes the keys of a slice of this site's log. True at its end.
+    /// Adds the keys of a slice of this site's log to `pending`. Returns true at the end of the log.
     fn read_log(&mut self, own: &Shared) -> bool {
         let ledger = &own.state.ledger;
         if !self.read.covers(&ledger.dropped) {
-            // These batches have become changed keys, maybe behind the pass.
+            // Unread batches have left the log and become changed keys. The pass may be beyond those keys
+            // already, so it begins again.
             self.read.unite(&ledger.dropped);
             self.scan = (0, Cursor::START);
         }
-        let (read, mut bytes) = (self.read.clone(), 0);
+        let read = self.read.clone();
+        let mut bytes = 0;
         for batch in ledger.batches_beyond(&read).into_iter().flatten() {
             for Effect { key, change } in batch.effects() {
-                self.appended.extend(change.is_append().then(|| (key.db, key.name.to_vec())));
+                if change.is_append() {
+                    self.appended.insert((key.db, key.name.to_vec()));
+                }
                 match change {
                     Change::WithinSite(_) => {}
                     _ if change.is_remark() => {}
-                    // It names no keys. Only a new pass finds those that are missing now.
+                    // A flush names no keys. Only a new pass finds those that are missing now.
                     Change::Flush => self.scan = (0, Cursor::START),
                     _ => {
                         let version =
@@ -143,7 +163,7 @@ impl Reconciler {
         self.read.covers(&ledger.seen)
     }
 
-    /// Turns a slice of the other dataset's log into changed keys. True at its end.
+    /// Turns a slice of the other dataset's log into changed keys. Returns true once the log is empty.
     fn drop_their_log(&mut self, changes: &mut Changes<'_>) -> Result<bool, String> {
         if self.their_keys.is_none() && !changes.drop_log()? {
             return Ok(false);
@@ -152,10 +172,14 @@ impl Reconciler {
         Ok(true)
     }
 
-    /// The next keys of the pass, and how many it has looked at. `None` at its end.
+    /// Returns the next keys of the pass, and how many entries it has examined for them. `None` at the end of
+    /// the pass.
     fn scan_keys(&mut self, own: &Dataset, theirs: &Dataset) -> Option<(Vec<OwnedKey>, usize)> {
-        let ((at, cursor), databases, mut keys) = (&mut self.scan, own.keyspace.databases(), Vec::new());
-        let (data, db) = ([own, theirs].get(*at / databases).copied()?, *at % databases);
+        let (at, cursor) = &mut self.scan;
+        let databases = own.keyspace.databases();
+        let data = [own, theirs].get(*at / databases).copied()?;
+        let db = *at % databases;
+        let mut keys = Vec::new();
         let mut scanned = 0;
         *cursor = data.keyspace.db(db).scan(*cursor, KEYS_PER_SCAN, |entry| {
             scanned += 1;
@@ -168,8 +192,12 @@ impl Reconciler {
         Some((keys, scanned))
     }
 
-    /// `logged` is the newest batch in this site's log that has changed the key, if one is known.
-    /// `has_…` is said of this site, and `have_…` of the other. Only changes that the opposite site lacks count.
+    /// Decides one key by the table of this module, reports a possible loss, and carries the key if this
+    /// site's state of it counts. `logged` is the newest batch in this site's log that has changed the key,
+    /// if one is known.
+    ///
+    /// In the names below, `has_…` is said of this site, and `have_…` of the other one. Only changes that the
+    /// opposite site lacks count.
     fn carry(
         &self,
         key: Key<'_>,
@@ -177,6 +205,7 @@ impl Reconciler {
         (data, own, scratch): (&Dataset, &Shared, &mut Shared),
         changes: &mut Changes<'_>,
     ) -> Result<(), String> {
+        // First, find the last change of the key at each site.
         let is_new_there = |version| !self.their_batches.has(version);
         let own_change =
             own.state.changed.newest(key, is_new_there).max(Some(logged).filter(|it| is_new_there(*it)));
@@ -188,16 +217,24 @@ impl Reconciler {
         };
         let have_evicted = changes.received.shared.beside.evictions.has_evicted();
         let (their_state, theirs) = changes.received.state_and_keys();
-        // A site that lacks batches which all had reported has lost data, and no changed keys tell which.
+        // A site that lacks batches which all sites had reported has lost data, as by a restored backup. No
+        // changed keys tell which keys those batches wrote.
         let is_current = own.state.ledger.seen.covers(&their_state.ledger.agreed);
-        // Otherwise a key may be missing because this site has lost or evicted it. A cache may lose any key.
+        // Whether a key that is missing here counts as deleted here. If this site has lost or evicted it
+        // instead, carrying a delete would destroy the other site's value. For an eviction that is accepted
+        // if the other site has evicted keys too, since a cache may lose any key.
         let has_all = is_current && (have_evicted || !own.beside.evictions.has_evicted());
         let now = data.now.unix_ms();
         let has_passed = |expires: Option<u64>| expires.is_some_and(|at| at <= now.0);
         let their_head = theirs.head(key);
         let their_kind = their_head.map(|(kind, _)| kind);
-        // Of two keys that both sites have changed, one that has expired counts as missing, whichever was changed last.
-        // Otherwise it would end the other one, or come back with its time.
+        // If both sites have changed the key and it has expired at one, the living value wins, whichever is
+        // newer:
+        //
+        // 1. nyc creates a key with a long time to live.
+        // 2. fra later creates one of that name, which expires.
+        // 3. As the later change, fra's key would end nyc's. In a union, its elements would come back with
+        //    nyc's time.
         let has_own_passed = entry.is_some_and(|entry| entry.is_expired(now));
         let has_their_passed = their_head.is_some_and(|(_, expires)| has_passed(expires));
         let only_one_lives = own_change.is_some()
@@ -206,19 +243,22 @@ impl Reconciler {
             && their_head.is_some()
             && has_own_passed != has_their_passed;
         let is_newer = if only_one_lives { has_their_passed } else { own_change > their_change };
-        // Nothing tells which site has added or removed an element, so all stay. Lists have no names to unite by.
+        // Nothing tells which site has added or removed an element, so all stay. Lists have no names to unite
+        // by.
         let unites = their_change.is_some()
             && !only_one_lives
             && entry.map(kind_of) == their_kind
             && matches!(their_kind, Some(Kind::Hash | Kind::Set | Kind::SortedSet | Kind::Stream));
         let exists = definition.is_some() || entry.is_some();
-        let is_carried = match exists {
-            // An older value still adds its elements, and outlasts a delete.
-            true => own_change.is_some() && (is_newer || unites || their_kind.is_none()),
-            // The delete is the later change, or the only way in which the key can have gone.
-            false => their_kind.is_some() && (is_newer || their_change.is_none() && has_all),
+        let is_carried = if exists {
+            // An older value still adds its elements to a union, and outlasts a delete.
+            own_change.is_some() && (is_newer || unites || their_kind.is_none())
+        } else {
+            // The delete is the later change, or the only way in which the key can have gone. A key that the
+            // other site has changed may be one that it has created, and that this site has never had.
+            their_kind.is_some() && (is_newer || their_change.is_none() && has_all)
         };
-        // The rest decides only whether a loss is reported, and in doubt it is.
+        // The following decides only whether a loss is reported, and in doubt it is.
         let has_changed =
             own_change.is_some() || !exists && own.state.changed.may_have_deleted(key, is_new_there);
         let have_deleted =
@@ -230,7 +270,8 @@ impl Reconciler {
             !is_current || self.their_keys.as_ref().is_some_and(|keys| keys.has_appended(key, is_new_here))
         };
         let is_same = match (entry, their_kind) {
-            // Equal appends give equal strings, where a merge would have kept both.
+            // If fra and nyc each append "x", their strings are equal, but a merge would have kept both
+            // appends.
             (Some(_), _) if has_appended && have_appended() => false,
             (Some(entry), Some(Kind::String)) => is_same_text(entry, key, &theirs),
             _ => !exists && their_kind.is_none(),
@@ -243,6 +284,7 @@ impl Reconciler {
         if !is_carried {
             return Ok(());
         }
+        // Finally, describe the key by the effects that would send it whole, and apply those that count.
         let (their_state, theirs) = changes.received.state_and_keys();
         let has_expired =
             own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
@@ -251,7 +293,8 @@ impl Reconciler {
             None if entry.is_none() => author.note(key, Change::DELETE),
             None => write_key(author, key, has_expired, has_appended),
         });
-        // A union deletes nothing. The older site adds only the elements that are missing, and no expiry time.
+        // A union deletes nothing. The older site adds only the elements that are missing, and no expiry
+        // time. Of two values of a field, one that has expired yields to one that lives.
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,
             Change::Delete { .. } | Change::Begin => false,
@@ -262,9 +305,10 @@ impl Reconciler {
             },
             _ => is_newer,
         });
-        // It keeps its time, for a third site that has changed it too.
-        let (seen, unix_ms) =
-            (&their_state.ledger.seen, own_change.max(their_change).map_or(0, |it| it.unix_ms));
+        let seen = &their_state.ledger.seen;
+        // The batch has the time of the change that it carries. With the present time, it would win against a
+        // later change of a third site in the next reconciliation.
+        let unix_ms = own_change.max(their_change).map_or(0, |it| it.unix_ms);
         let version = Version { unix_ms, writer: self.writer, number: seen.of(self.writer) + 1 };
         // A writer's first batch names its site and all that it has seen. This one learns nothing afterwards.
         let batch = match version.number {
@@ -275,7 +319,12 @@ impl Reconciler {
     }
 }
 
-/// Marks the key for a third site, which may have prolonged its old value, or made the same append.
+/// Sends a key whole, with two marks that a later reconciliation with a third site needs to report its
+/// losses.
+///
+/// With `has_expired`, a delete says that the old value has expired, which the third site may have prolonged.
+/// With `has_appended`, an empty append says that the string was appended to, as the third site may have done
+/// with the same bytes.
 fn write_key(author: &mut Author<'_>, key: Key<'_>, has_expired: bool, has_appended: bool) {
     if has_expired {
         author.note(key, Change::DELETE_EXPIRED);
@@ -287,7 +336,8 @@ fn write_key(author: &mut Author<'_>, key: Key<'_>, has_expired: bool, has_appen
     }
 }
 
-/// Equal numbers may be the results of different increments.
+/// Whether both sites have the same string with the same time, so that neither write is lost. Numbers never
+/// count as the same: if fra and nyc each increment 10, both have 11, and a merge would have given 12.
 fn is_same_text(entry: &Entry, key: Key<'_>, theirs: &impl Store) -> bool {
     let text = entry.string().and_then(|_| content_of(entry, b"")).filter(|it| it.decimal().is_none());
     text.is_some()

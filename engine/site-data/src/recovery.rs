@@ -1,5 +1,15 @@
-//! The primary adds its site's writes to a dataset that it has received, in slices, while clients go on with the old one.
-//! Its replicas get the same changes as records.
+//! Adds this site's writes to a [copy](crate::copy), so that installing the copy does not lose them.
+//!
+//! The exchange with the other sites chooses the way, as a [`Recovery`]:
+//!
+//! | way | when | result |
+//! | --- | --- | --- |
+//! | merge | the copy has the versions of all concurrent writes | nothing is lost |
+//! | rebase | those versions are gone, but this site's batches are in its log | the batches come last |
+//! | compare keys | this site's batches have left its log | see [`crate::reconciliation`] |
+//!
+//! The primary works in slices, while clients go on with the live dataset. Its replicas get each slice as a
+//! record, so they need not repeat its decisions.
 
 use rand_core::Rng;
 use squall_dataset::Dataset;
@@ -17,9 +27,10 @@ use crate::reconciliation::Reconciler;
 use crate::records::{FindLocalCommand, NO_DATASET, propagate_record};
 use crate::site::{Shared, SiteData};
 
-/// A slice ends when its batches are so long: a few milliseconds of work.
+/// A slice ends when its batches have this size, which is a few milliseconds of work.
 const SLICE_BYTES: usize = 64 << 10;
-/// So much of a log is read or dropped in a slice. Each turn has one, so a request may wait for several.
+/// The bytes of a log that one slice reads or drops. Each turn has a slice, so a request may wait for
+/// several.
 pub(crate) const SLICE_LOG_BYTES: usize = 32 << 10;
 
 /// How far a [`Recovery`] has come.
@@ -28,20 +39,25 @@ pub struct RecoveryProgress {
     has_begun: bool,
     stage: Stage,
     reconciled: Reconciled,
-    /// How long the next slice has to be, after one with late edits.
+    /// The size that the next slice needs, so that ordering its late edits stays a fixed share of its work.
     run_bytes: usize,
 }
 
+/// The state that the slices of a recovery hand on to each other.
 #[derive(Default)]
 struct Stage {
     rebaser: Option<Rebaser>,
     reconciler: Option<Reconciler>,
-    /// The writer that resolves the contests between the two sites' writes. Each one stays in the version vectors for good.
+    /// The writer that resolves the contests between the two sites' writes. All slices use the same one,
+    /// because each writer stays in the version vectors for good.
     resolver: Option<Writer>,
 }
 
 impl Stage {
-    /// `token` is a writer that nobody has. With `forks`, the result is a fork by it. True when it is complete.
+    /// Does one slice, and returns true when the copy is ready to be installed.
+    ///
+    /// `token` is an unused writer, for the batches that the recovery writes itself. With `forks`, the result
+    /// is a fork by that writer.
     fn step(
         &mut self,
         data: &Dataset,
@@ -57,6 +73,8 @@ impl Stage {
             now_ms: data.now.unix_ms().0,
             has_expired: &|key, field| has_expired(data, key, field),
         };
+        // A slice with losses is never the last, because their values have to reach the disk first. The
+        // resolver's writer differs from `token`, which may adopt orphans and fork in the same slice.
         let has_all = catch_up((data, own), rebase, &mut self.rebaser, present, changes)?
             && !changes.has_losses()
             && resolve_contests(*self.resolver.get_or_insert(Writer(token.0 ^ 1)), data, own, changes)?;
@@ -65,18 +83,24 @@ impl Stage {
             their_keys.now = data.now;
             let adoption =
                 adopt_as(their_keys, token, theirs, &own.home, find_orphans_beside(data, own, theirs));
-            adoption.map_or(Ok(()), |record| changes.make(record))?;
+            if let Some(record) = adoption {
+                changes.make(record)?;
+            }
         }
-        match has_all && forks {
-            true if changes.drop_log()? => changes.fork(own, token).map(|()| true),
-            true => Ok(false),
-            false => Ok(has_all),
+        if !has_all || !forks {
+            return Ok(has_all);
         }
+        // A fork has no log. Dropping it in slices first keeps the fork itself short.
+        if !changes.drop_log()? {
+            return Ok(false);
+        }
+        changes.fork(own, token)?;
+        Ok(true)
     }
 }
 
-/// Resolves a slice of the contests that this site's batches have opened, so that clients never see what has expired. True
-/// when none is left.
+/// Resolves a slice of the contests that this site's batches have opened in the copy, so that clients never
+/// see what has expired. Returns true when none is left.
 fn resolve_contests(
     writer: Writer,
     data: &Dataset,
@@ -87,6 +111,7 @@ fn resolve_contests(
         Resolver { writer, site: &own.home, stable_elsewhere: &VersionVector::default(), home: Some(data) };
     changes.received.put_in_order();
     let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
+    // Nothing else advances the clock of the copy.
     their_keys.now = data.now;
     if let Some(record) = resolver.take_resolutions(their_keys, theirs) {
         changes.make(record)?;
@@ -94,11 +119,13 @@ fn resolve_contests(
     Ok(!changes.received.shared.state.versions.has_contests())
 }
 
-/// The changes of one slice.
+/// The changes that one slice makes to the copy.
 pub(crate) struct Changes<'a> {
     pub received: &'a mut Received,
     find: FindLocalCommand,
+    /// The records that have been applied, and that the replicas have yet to get.
     made: Vec<Record>,
+    /// The size of the batches among those records.
     bytes: usize,
     bytes_max: usize,
     reconciled: &'a mut Reconciled,
@@ -113,20 +140,24 @@ impl<'a> Changes<'a> {
         Changes { received, find, made: Vec::new(), bytes: 0, bytes_max: SLICE_BYTES, reconciled }
     }
 
-    /// Before a change that may lose a write of the key. `own` is this site's dataset.
+    /// Notes that a write of the key may be lost. This has to precede the change, while the losing value
+    /// still exists. `own` is this site's live dataset.
     pub fn lose(&mut self, key: Key<'_>, loser: Loser, own: &Dataset) {
         self.reconciled.note(key, loser, (own, &self.received.data));
     }
 
-    /// Then the slice must not be the last: the losing values reach the disk before they are lost.
+    /// Whether the slice has noted losses. It must not be the last one then, because the losing values have
+    /// to reach the disk before the copy replaces them.
     pub fn has_losses(&self) -> bool {
         !self.reconciled.losses.commands.is_empty()
     }
 
+    /// The ledger of the copy.
     pub fn ledger(&self) -> &Ledger {
         &self.received.shared.state.ledger
     }
 
+    /// Applies a record to the copy, and keeps it for the replicas.
     pub fn make(&mut self, record: Record) -> Result<(), String> {
         self.received.change(&record, self.find)?;
         self.bytes += record.batches().iter().map(|batch| batch.bytes.len()).sum::<usize>();
@@ -138,7 +169,7 @@ impl<'a> Changes<'a> {
         self.bytes >= self.bytes_max
     }
 
-    /// Drops a slice of the log. True if that was all of it.
+    /// Drops a slice of the copy's log, whose keys become changed keys. Returns true when the log is empty.
     pub fn drop_log(&mut self) -> Result<bool, String> {
         let ledger = self.ledger();
         if ledger.dropped != ledger.seen {
@@ -148,7 +179,8 @@ impl<'a> Changes<'a> {
         Ok(self.ledger().dropped == self.ledger().seen)
     }
 
-    /// The dataset counts all batches of `own`, and one more of `writer`, which no site has.
+    /// Makes the copy a fork. It then counts all batches of `own` as seen, and one more of `writer`. No site
+    /// has that batch or can get it, so the others can follow only by a full sync.
     pub fn fork(&mut self, own: &Shared, writer: Writer) -> Result<(), String> {
         let mut writers = own.state.ledger.writers();
         writers.push((writer, own.home.clone(), self.ledger().seen.of(writer) + 1));
@@ -156,7 +188,8 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// Merges a slice of the batches of `own` into a received dataset. True when that has all.
+/// Merges a slice of the batches of `own` into the copy, after rebasing them if there is a `rebase`. Returns
+/// true when the copy has all of them.
 pub(crate) fn catch_up(
     (data, own): (&Dataset, &Shared),
     rebase: Option<&Rebase>,
@@ -178,7 +211,8 @@ pub(crate) fn catch_up(
             return Ok(true);
         };
         if let Some(rebaser) = rebaser {
-            // The rebaser reads what these replace.
+            // The rebaser reads the values that these effects replace, so deferred work on them has to be
+            // done first. It would otherwise read a HyperLogLog before its values are united, and lose items.
             if batch.effects().any(|it| {
                 matches!(it.change, Change::Put { merging: Merging::Sketch, .. } | Change::Expired(_))
             }) {
@@ -196,8 +230,10 @@ pub(crate) fn catch_up(
 }
 
 impl SiteData<'_> {
-    /// Does a slice of the recovery, and propagates it. Once that is complete, returns the record that has to follow in the
-    /// same turn.
+    /// Does a slice of the recovery, and propagates it.
+    ///
+    /// Once the copy has all writes of this site, this returns the record that installs it. The caller has to
+    /// apply that in the same turn, before a client writes something that the copy lacks.
     pub fn recover(
         &mut self,
         slots: SlotRange,
@@ -211,11 +247,13 @@ impl SiteData<'_> {
             && slots.is_all()
             && range.ledger().is_some_and(|it| !it.is_upgraded())
         {
-            // A replica of the first release knows only this record.
+            // A replica with the first release of sites knows only this record, and recovers by itself.
             return Ok(Some(Record::FullSyncEnd { keeps_own: true, rebase: rebase.cloned() }));
         }
+        // The copy is taken out for the slice, which also needs the rest of the site.
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;
+        // Before the first merge, the live dataset still tells which keys have expired at this site.
         if !std::mem::replace(&mut progress.has_begun, true) && *recovery == Recovery::Merge {
             self.delete_expired_namesakes_beside(slots, &received.shared);
             received.shared.state.versions.reopen_late_writes(|key| has_expired(self.data, key, None));
@@ -237,6 +275,10 @@ impl SiteData<'_> {
         }
         let range = self.site.range_mut(slots).expect("it was there above");
         range.copy = copy;
-        Ok(is_complete?.then(|| range.next_installing_record(self.data)))
+        // An error is returned only now, after the replicas have got the changes that preceded it.
+        if !is_complete? {
+            return Ok(None);
+        }
+        Ok(Some(range.next_installing_record(self.data)))
     }
 }

@@ -7,7 +7,8 @@ use crate::keys::Keys;
 use crate::site::SiteData;
 
 impl SiteData<'_> {
-    /// With `element`, only the values of that one.
+    /// Replies with the values of a key that still have versions, or with `element` only with those of that
+    /// element.
     pub fn reply_values(&mut self, reply: &mut Reply<'_>, key: Key<'_>, element: Option<&[u8]>) {
         self.select_range_of(key);
         let range = self.site.ranges.get_mut(self.site.selected);
@@ -17,6 +18,7 @@ impl SiteData<'_> {
         let keys = Keys { data: self.data, beside: &mut shared.beside, list_event: "" };
         reply.array(values.len());
         for (kind, name, value) in values {
+            // The versions hold no content for a value that is the only one and is shown. The store has it.
             let content =
                 value.content.map(|content| *content).or_else(|| keys.get(key, &name)).unwrap_or_default();
             reply.map(4);
