@@ -115,7 +115,7 @@ impl SiteData<'_> {
             // A key with versions is not stable. Another site may still hold a different time for it, or have
             // a longer one on its way. The next pass finds the key again.
             let may_delete = !room.is_empty()
-                && self.select_range_of(key)
+                && self.select_range_to_expire(key)
                 && self.author().is_some_and(|it| !it.shared.state.versions.has(key));
             if may_delete {
                 slice.deleted += self.within_window(room, |data| {
@@ -146,7 +146,7 @@ impl SiteData<'_> {
                 return;
             }
             let key = Key { db, name: &name };
-            if !self.select_range_of(key) {
+            if !self.select_range_to_expire(key) {
                 return;
             }
             let count_max = left.min(room.keys).min(room.bytes.div_ceil(FIELD_HISTORY_BYTES));
@@ -155,6 +155,11 @@ impl SiteData<'_> {
             slice.deleted += count;
             left -= count.max(1);
         }
+    }
+
+    /// Selects the range of a key. Returns false if that range takes no writes, or is under backpressure.
+    fn select_range_to_expire(&mut self, key: Key<'_>) -> bool {
+        self.select_range_of(key) && !self.site.ranges[self.site.selected].holds_writes
     }
 
     /// Lets `expire` delete keys or fields of the selected range, and charges the window with them. Returns

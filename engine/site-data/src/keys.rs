@@ -131,9 +131,10 @@ impl Keys<'_> {
             Change::Remove { kind, element } => (kind, element, 2),
             Change::FieldExpired(element) => (Kind::Hash, element, 2),
             // The field stays, with the values that are left.
-            Change::FieldValuesExpired { element, .. } | Change::FieldValuesRemoved { element, .. } => {
-                (Kind::Hash, element, 0)
-            }
+            Change::FieldValuesExpired { element, .. }
+            | Change::ValuesRemoved { kind: Kind::Hash, element, .. } => (Kind::Hash, element, 0),
+            // These values of a string were hidden where they were removed.
+            Change::ValuesRemoved { .. } => return,
             Change::Expire(Some(_)) | Change::Prolong { expires: Some(_), .. } => {
                 return self.data.notify(EventClass::Generic, "expire", db, name);
             }

@@ -54,6 +54,8 @@ pub(crate) struct Reconciler {
     pending: BTreeMap<OwnedKey, Version>,
     /// The keys to which those batches have appended.
     appended: BTreeSet<OwnedKey>,
+    /// The keys that both sites have changed, and at which this site's value has replaced the other one.
+    won: BTreeSet<OwnedKey>,
     /// The position of the pass. The number counts this site's databases first, and then those of the other
     /// dataset.
     scan: (usize, Cursor),
@@ -74,6 +76,7 @@ impl Reconciler {
                 .map(|name| ((DEFINITIONS_DB, name.clone()), Version::STABLE))
                 .collect(),
             appended: BTreeSet::new(),
+            won: BTreeSet::new(),
             scan: (0, Cursor::START),
         }
     }
@@ -199,7 +202,7 @@ impl Reconciler {
     /// In the names below, `has_…` is said of this site, and `have_…` of the other one. Only changes that the
     /// opposite site lacks count.
     fn carry(
-        &self,
+        &mut self,
         key: Key<'_>,
         logged: Version,
         (data, own, scratch): (&Dataset, &Shared, &mut Shared),
@@ -253,10 +256,18 @@ impl Reconciler {
         let is_carried = if exists {
             // An older value still adds its elements to a union, and outlasts a delete.
             own_change.is_some() && (is_newer || unites || their_kind.is_none())
+        } else if their_change.is_some() {
+            // Even a later delete must not take what its author has never seen:
+            //
+            // 1. fra adds a job to a set.
+            // 2. nyc, which lacks that job, has done all of its own and deletes the set.
+            // 3. If the delete were carried, fra's job would be gone without having been done.
+            //
+            // But where this site's value has won in an earlier slice, that value is all that the delete takes.
+            their_kind.is_some() && self.won.contains(&(key.db, key.name.to_vec()))
         } else {
-            // The delete is the later change, or the only way in which the key can have gone. A key that the
-            // other site has changed may be one that it has created, and that this site has never had.
-            their_kind.is_some() && (is_newer || their_change.is_none() && has_all)
+            // The delete is in the log, or is the only way in which the key can have gone.
+            their_kind.is_some() && (own_change.is_some() || has_all)
         };
         // The following decides only whether a loss is reported, and in doubt it is.
         let has_changed =
@@ -283,6 +294,9 @@ impl Reconciler {
         }
         if !is_carried {
             return Ok(());
+        }
+        if their_change.is_some() && !unites {
+            self.won.insert((key.db, key.name.to_vec()));
         }
         // Finally, describe the key by the effects that would send it whole, and apply those that count.
         let (their_state, theirs) = changes.received.state_and_keys();

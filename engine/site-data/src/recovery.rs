@@ -199,7 +199,7 @@ pub(crate) fn catch_up(
 ) -> Result<bool, String> {
     if let Some(rebase) = rebase {
         let (state, keys) = changes.received.state_and_keys();
-        let rebaser = rebaser.get_or_insert_with(|| Rebaser::new(rebase, state));
+        let rebaser = rebaser.get_or_insert_with(|| Rebaser::new(rebase, state, &own.state.ledger));
         if !rebaser.prepare(state, &keys, SLICE_LOG_BYTES)
             || !rebaser.read_own_log(&own.state.ledger, SLICE_LOG_BYTES)
         {

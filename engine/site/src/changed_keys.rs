@@ -109,7 +109,8 @@ impl ChangedKeys {
     /// Notes the keys of a batch that is about to leave the log. `store` shows the keys as they are now, and
     /// not as the batch left them.
     pub(crate) fn note(&mut self, batch: &Batch, store: &impl Store) {
-        for effect in batch.effects().filter(|effect| store.owns(effect.key)) {
+        // A flush names no key, and reaches every range of a cluster.
+        for effect in batch.effects().filter(|it| it.change == Change::Flush || store.owns(it.key)) {
             let id = id_of(effect.key);
             if effect.change.is_expiry() {
                 self.raise(expiry_id(id), batch.version);
@@ -133,6 +134,8 @@ impl ChangedKeys {
                         Change::Delete { has_expired: false, .. }
                             | Change::Remove { .. }
                             | Change::FieldExpired(_)
+                            | Change::FieldValuesExpired { .. }
+                            | Change::ValuesRemoved { .. }
                             | Change::Edit { .. }
                     ) {
                         self.raise(deletion_id(id), batch.version);

@@ -145,8 +145,9 @@ pub enum Change<'a> {
         element: &'a [u8],
         context: &'a [u8],
     },
-    /// A final removal of those values of a field that are among the batches `context`.
-    FieldValuesRemoved {
+    /// A final removal of those values of a field or a string that are among the batches `context`.
+    ValuesRemoved {
+        kind: Kind,
         element: &'a [u8],
         context: &'a [u8],
     },
@@ -236,9 +237,7 @@ impl<'a> Change<'a> {
         let (plain, context) = match self {
             Change::GenerationExpired { stamp, context, .. } => (Change::Expired(stamp), context),
             Change::FieldValuesExpired { element, context } => (Change::FieldExpired(element), context),
-            Change::FieldValuesRemoved { element, context } => {
-                (Change::Remove { kind: Kind::Hash, element }, context)
-            }
+            Change::ValuesRemoved { kind, element, context } => (Change::Remove { kind, element }, context),
             _ => return None,
         };
         Some((plain, VersionVector::read(&mut Reader(context))?))
@@ -363,9 +362,8 @@ impl<'a> Effect<'a> {
                 out.string(element);
                 out.string(context);
             }
-            Change::FieldValuesRemoved { element, context } => {
-                out.push(20);
-                out.string(element);
+            Change::ValuesRemoved { kind, element, context } => {
+                begin(20, kind, element);
                 out.string(context);
             }
             Change::Unite { expires, origins } => {
@@ -440,7 +438,11 @@ impl<'a> Effect<'a> {
                 context: batches(from)?,
             },
             19 => Change::FieldValuesExpired { element: from.string()?, context: batches(from)? },
-            20 => Change::FieldValuesRemoved { element: from.string()?, context: batches(from)? },
+            20 => Change::ValuesRemoved {
+                kind: Kind::read(from)?,
+                element: from.string()?,
+                context: batches(from)?,
+            },
             21 => Change::Unite { expires: from.time()?, origins: batches(from)? },
             22 => Change::IfMissing { kind: Kind::read(from)?, element: from.string()? },
             23 => {

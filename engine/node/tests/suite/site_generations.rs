@@ -121,6 +121,26 @@ fn a_rebase_tells_apart_the_namesakes_of_two_writers() {
 }
 
 #[test]
+fn a_rebase_knows_what_its_site_had_seen_although_another_site_has_rebased_its_first_batches() {
+    let mesh = &mut limited(3);
+    mesh.isolate(A);
+    say(mesh, B, "SET first 1");
+    mesh.run(seconds(1));
+    mesh.isolate(B);
+    say(mesh, A, "RPUSH list new");
+    say(mesh, B, "RPUSH list old; EXPIRE list 1");
+    mesh.run(seconds(4));
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    // `C` rebases the first write of `B` onto the dataset of `A`, before `B` comes back with the rest.
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(20));
+    assert_eq!(say(mesh, A, "GET first"), "1");
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_eq!(say(mesh, B, "LRANGE list 0 -1"), "new");
+}
+
+#[test]
 fn a_late_write_of_an_expired_session_does_not_outlast_its_delete() {
     in_parallel(PATHS.to_vec(), |path| {
         let mesh =
@@ -164,6 +184,25 @@ fn a_value_that_a_reader_has_seen_replaced_does_not_return() {
     reconcile(mesh);
     assert_eq!([say(mesh, C, "GET k"), say(mesh, C, "HGET h f")], ["new", "nil"]);
     assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn a_replaced_value_does_not_return_when_the_successor_of_the_newer_one_expires() {
+    let mesh = &mut sites(3);
+    mesh.isolate(A);
+    say(mesh, A, "SET k older EX 900");
+    mesh.run(Nanos::from_millis(10));
+    say(mesh, B, "SET k newer EX 900");
+    mesh.run(Nanos::from_millis(500));
+    // `C` brings the newer value to `A`, while `B` sets the key again.
+    mesh.isolate(B);
+    say(mesh, B, "SET k short EX 1");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(4));
+    assert_eq!(say(mesh, A, "GET k"), "newer");
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    assert_ne!(say(mesh, A, "GET k"), "older");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
+use crate::versions::Element;
 
 /// The database and the name of a key, and one of its fields unless the whole key is meant.
 type Subject = (usize, Vec<u8>, Option<Vec<u8>>);
@@ -126,6 +127,20 @@ impl OwnExpiries {
         self.read.raise(writer, number);
     }
 
+    /// Notes an expiry of some generations. Whoever writes after it does so into the others.
+    pub fn note_end_of_generations(&mut self, Effect { key, change }: Effect<'_>, version: Version) {
+        let field = match change {
+            Change::GenerationExpired { .. } => None,
+            Change::FieldValuesExpired { element, .. } => Some(element),
+            _ => return,
+        };
+        if let Some(beginnings) = self.beginnings.get_mut(&subject(key, field))
+            && let Some((_, context)) = change.narrowed()
+        {
+            beginnings.add(version, &context, false);
+        }
+    }
+
     /// Whether the author of an effect has written into a key or a field that is left out.
     fn is_left_out(&self, key: Key<'_>, field: Option<&[u8]>, knew: &VersionVector) -> bool {
         self.beginnings.get(&subject(key, field)).is_some_and(|beginnings| beginnings.are_left_out_for(knew))
@@ -172,7 +187,10 @@ impl Rebaser {
                     beginnings.add(out.version, &out.knew, false);
                 }
             }
-            if expiries.is_left_out(key, None, &out.knew) || expiries.is_left_out(key, field, &out.knew) {
+            let is_left_out =
+                expiries.is_left_out(key, None, &out.knew) || expiries.is_left_out(key, field, &out.knew);
+            // An author who has seen all of the stored key has written into that one too, or has ended it.
+            if is_left_out && self.may_differ(key, out) {
                 return true;
             }
         }
@@ -192,6 +210,17 @@ impl Rebaser {
                 let has_passed =
                     meets_field && self.own_expiries.has_passed(key, field, out.version, out.present);
                 has_passed.then_some(field)
+            }
+            // The field has expired here. The others may have prolonged it, or may have begun another one, to which
+            // this increment does not belong. Nothing tells which, so it is kept, and the key is counted.
+            Some((Kind::Hash, _))
+                if let Change::Step { kind: Kind::Hash, element, .. } = change
+                    && out.store.has(key, element)
+                    && !out.has_field_passed(key, element)
+                    && self.own_expiries.has_passed(key, field, out.version, out.present) =>
+            {
+                self.lose(key, Loser::OtherSite);
+                None
             }
             // The others have deleted the key with its time, so this write would never expire.
             None if !begins_key && (out.present.has_expired)(key, None) => Some(None),
@@ -222,7 +251,15 @@ impl Rebaser {
             Change::GenerationExpired { .. } | Change::Unite { .. } => {
                 versions.has_several_generations(key) && !self.is_open(key, out)
             }
-            Change::FieldValuesExpired { element, .. } | Change::FieldValuesRemoved { element, .. } => {
+            // The value that has hidden these may have expired since, and they must stay away all the same.
+            Change::ValuesRemoved { kind: Kind::String, element, .. } => {
+                let is_versioned = |string: &Element| {
+                    !string.values.is_empty()
+                        && string.values.iter().all(|value| value.version != Version::STABLE)
+                };
+                versions.with_element(key, Kind::String, element, is_versioned) == Some(true)
+            }
+            Change::FieldValuesExpired { element, .. } | Change::ValuesRemoved { element, .. } => {
                 let Some((_, context)) = change.narrowed() else { return false };
                 let takes_only_some = versions.with_element(key, Kind::Hash, element, |field| {
                     let is_versioned = field.values.iter().all(|value| value.version != Version::STABLE);

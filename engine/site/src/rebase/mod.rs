@@ -9,7 +9,7 @@
 //! | --- | --- | --- |
 //! | an increment, a new element, an append, an item of a sketch | the same | nothing |
 //! | it begins a counter, a bitmap, a HyperLogLog, or a value with edits | effects that add to what is there | nothing |
-//! | the expiry of a key that the others have prolonged | nothing | nothing |
+//! | the expiry of a key or a field that the others have prolonged | nothing | nothing |
 //! | it prolongs a key that the others have deleted as expired | the same | this site's value |
 //! | an edit by index; SET or DEL of a string with a later change | nothing | this site's write |
 //! | a delete that names its elements | their removals | the other site's write |
@@ -28,7 +28,7 @@ pub use self::expired::Present;
 use crate::changed_keys::ChangedKeys;
 use crate::edit::{Edit, Operation, Patch, Stamp};
 use crate::effect::{Change, Effect, Kind, Merging};
-use crate::ledger::Batch;
+use crate::ledger::{Batch, Ledger};
 use crate::message::Protocol;
 use crate::state::State;
 use crate::store::{Content, Key, Store};
@@ -97,24 +97,35 @@ struct Rewrite<'a, S> {
 }
 
 impl Rebaser {
-    /// `state` is that of the other site's dataset.
-    pub fn new(rebase: &Rebase, state: &State) -> Rebaser {
-        let (mut onto, mut read) = (rebase.onto.clone(), state.ledger.dropped.clone());
+    /// `state` is that of the other site's dataset, and `own` is the ledger of this site.
+    pub fn new(rebase: &Rebase, state: &State, own: &Ledger) -> Rebaser {
+        let mut onto = rebase.onto.clone();
         onto.unite(&state.ledger.stable);
+        let mut read = state.ledger.dropped.clone();
         read.unite(&state.ledger.agreed);
-        let (knew, steps, replaced, begun, own, absent, losses) = Default::default();
+        // The other dataset may overstate what a writer had seen, but this site's own ledger does not:
+        //
+        // 1. sgp has the first of nyc's batches, and rebases them onto fra's dataset. They now claim to have
+        //    seen fra's writes.
+        // 2. nyc rebases its later batches onto the dataset of sgp.
+        // 3. If it believed that claim, it would overwrite fra's keys without reporting a loss.
+        let really_seen_by = |writer| {
+            let mut knew = state.ledger.knew(writer);
+            knew.intersect(&own.knew(writer));
+            (writer, knew)
+        };
         Rebaser {
             onto,
-            knew,
-            steps,
-            replaced,
-            begun,
-            own,
-            absent,
+            knew: own.seen.iter().map(|(writer, _)| really_seen_by(writer)).collect(),
+            steps: BTreeSet::new(),
+            replaced: BTreeSet::new(),
+            begun: BTreeSet::new(),
+            own: BTreeSet::new(),
+            absent: BTreeSet::new(),
             changed: state.changed.clone(),
             read,
             own_expiries: OwnExpiries::after(&state.ledger.seen),
-            losses,
+            losses: Vec::new(),
         }
     }
 
@@ -145,12 +156,12 @@ impl Rebaser {
         let knew = self.knew.entry(writer).or_insert_with(|| state.ledger.knew(writer));
         knew.unite(&batch.learned);
         knew.raise(writer, number);
-        let (mut learned, mut claims) = (batch.learned.clone(), state.ledger.knew(writer));
+        let mut learned = batch.learned.clone();
+        let mut claims = state.ledger.knew(writer);
         // With these claims `Ledger::fit` calls the batch the next one, and not a late one.
         learned.unite(&self.onto);
         learned.raise(writer, number - 1);
         claims.unite(&learned);
-        let (keys, elements, missing) = Default::default();
         let mut out = Rewrite {
             state,
             store,
@@ -160,10 +171,10 @@ impl Rebaser {
             claims,
             bytes: Vec::with_capacity(batch.bytes.len()),
             clock: state.clock,
-            keys,
-            elements,
+            keys: BTreeSet::new(),
+            elements: BTreeSet::new(),
             has_flushed: false,
-            missing,
+            missing: BTreeSet::new(),
         };
         Batch::write_head(&mut out.bytes, batch.version, &batch.site, &learned);
         for effect in batch.effects() {
@@ -199,8 +210,12 @@ impl Rebaser {
     /// Whether one of those batches may have deleted the key as expired, which nothing can cancel any more.
     fn may_have_expired<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
         let is_unseen = |other| self.onto.has(other) && !out.knew.has(other);
+        // A row stands for many keys, and has only the last of a writer's expiries. One that has left the log without being
+        // stable may therefore hide an earlier one that is.
+        let may_hide_unseen =
+            |other: Version| self.onto.of(other.writer).min(other.number) > out.knew.of(other.writer);
         !out.knew.covers(&out.state.ledger.agreed)
-            || self.changed.may_have_expired(key, is_unseen)
+            || self.changed.may_have_expired(key, may_hide_unseen)
                 && (out.store.head(key).is_none()
                     || self.absent.contains(&(key.db, key.name.to_vec()))
                     || self.changed.newest(key, is_unseen).is_some())
@@ -222,7 +237,8 @@ impl Rebaser {
 
     /// Notes what the effect may lose. True if it is left out, or others are written in its place.
     fn reconcile<'a, S: Store>(&mut self, effect: Effect<'a>, out: &mut Rewrite<'a, S>) -> bool {
-        let (Effect { key, change }, store) = (effect, out.store);
+        let Effect { key, change } = effect;
+        let store = out.store;
         if change == Change::Flush && !out.knew.covers(&self.onto) {
             self.lose(key, Loser::OtherDatabase);
         }
@@ -231,6 +247,7 @@ impl Rebaser {
         }
         // Where the versions are gone, the primary finds the contest again in the result, and resolves it anew.
         if change.names_versions() {
+            self.own_expiries.note_end_of_generations(effect, out.version);
             return !self.finds_named_versions(effect, out);
         }
         if self.leaves_out_expired(effect, out) {
@@ -269,6 +286,14 @@ impl Rebaser {
         }
         if matches!(change, Change::Expired(_)) && time.is_none_or(|time| time > out.version.unix_ms) {
             self.own_expiries.note_outlived(key);
+            return true;
+        }
+        // The others have prolonged the field, or have begun it anew. A merge would not take their value either.
+        if let Change::FieldExpired(field) = change
+            && shown == Kind::Hash
+            && let Some(stored) = store.get(key, field)
+            && stored.expires.is_none_or(|time| time > out.version.unix_ms)
+        {
             return true;
         }
         if self.is_overtaken(effect, out) {

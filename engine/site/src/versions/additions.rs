@@ -96,6 +96,8 @@ impl Additions {
             }
             Change::Put { kind, element, .. } if self.yields(merge, if_missing.as_ref(), (kind, element)) => {
             }
+            // The removal of a new value that has yielded would take the old value in its place.
+            Change::ValuesRemoved { kind: Kind::String, .. } if self.names_added_string(change) => {}
             // The key has never expired, so its generation goes on.
             Change::Begin if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
                 merge.apply_as(change, Some(Event::Writes))
@@ -121,6 +123,13 @@ impl Additions {
             }
             _ => merge.apply(change),
         }
+    }
+
+    /// Whether a change that takes only some values names a new string that does not exist in the replay.
+    fn names_added_string(&self, change: Change<'_>) -> bool {
+        let Some((_, context)) = change.narrowed() else { return false };
+        let is_named = |version: &Version| context.of(version.writer) == version.number;
+        self.added.iter().any(|(version, kind, _)| *kind == Kind::String && is_named(version))
     }
 
     /// Whether a put was made with NX, and would have found the old value if its author had known of the

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | one has passed, and another lives | an expiry of the one that has passed |
 //! | all live, with different deadlines | their union, so that the longer time counts at every site |
+//! | several values of a string live | a removal of those that the newest one hides |
 //! | all have passed, or all have one deadline | nothing |
 //!
 //! Each value of a hash field is a generation of its own. Every primary that merges the writes resolves their contest, so the
@@ -22,7 +23,7 @@ use super::name::Name;
 use super::times::Time;
 use super::{Form, Versions};
 use crate::edit::Stamp;
-use crate::effect::{Change, Kind};
+use crate::effect::{Change, Kind, Merging};
 use crate::store::Key;
 use crate::version_vector::{Version, VersionVector, Writer};
 
@@ -57,7 +58,7 @@ pub enum Resolution {
     Expire { deadline_ms: u64, context: Vec<u8> },
     Unite { expires: Option<u64>, origins: Vec<u8> },
     ExpireFieldValues { field: Name, context: Vec<u8> },
-    RemoveFieldValues { field: Name, context: Vec<u8> },
+    RemoveValues { kind: Kind, element: Name, context: Vec<u8> },
 }
 
 impl Contest {
@@ -77,8 +78,8 @@ impl Resolution {
             Resolution::ExpireFieldValues { field, context } => {
                 Change::FieldValuesExpired { element: field, context }
             }
-            Resolution::RemoveFieldValues { field, context } => {
-                Change::FieldValuesRemoved { element: field, context }
+            Resolution::RemoveValues { kind, element, context } => {
+                Change::ValuesRemoved { kind: *kind, element, context }
             }
         }
     }
@@ -136,8 +137,15 @@ impl Versions {
         // 2. nyc returns to an old backup, and merges the same batches again from fra's backlog, at a later time.
         // 3. If nyc now expired one generation, fra would expire the whole key.
         let is_cause_stable = circumstances.stable_elsewhere.has(contest.cause);
+        // A value that is not stable there keeps the versions of the others, or else comes late and is rebased.
+        let are_values_stable = |field: &Name| {
+            let element = versions.elements.get(&(Kind::Hash, field.clone()));
+            element.is_none_or(|it| {
+                it.values.iter().all(|value| circumstances.stable_elsewhere.has(value.version))
+            })
+        };
         match (&contest.field, &versions.generations) {
-            (Some(_), _) if is_cause_stable => Vec::new(),
+            (Some(field), _) if is_cause_stable && are_values_stable(field) => Vec::new(),
             (Some(field), _) => Vec::from_iter(versions.resolve_field(field, circumstances.now_ms)),
             (None, Some(all)) if is_cause_stable && circumstances.stable_elsewhere.covers(&all.contested) => {
                 Vec::new()
@@ -185,7 +193,35 @@ impl KeyVersions {
             resolutions.push(Resolution::Expire { deadline_ms, context: context.to_bytes() });
         }
         resolutions.extend(self.union_of(&living));
+        resolutions.extend(self.removal_of_hidden_strings(&living));
         resolutions
+    }
+
+    /// The removal of the living values of a string that a newer living one hides. A union alone would not keep
+    /// them away:
+    ///
+    /// 1. fra and nyc set a key concurrently. fra merges nyc's value, which is the newer, and shows it.
+    /// 2. nyc, which still lacks fra's value, sets the key again with a short time.
+    /// 3. That value expires. It has replaced nyc's first one, so fra would show its own again.
+    ///
+    /// The times of those values stay, because the longer time counts for the key.
+    fn removal_of_hidden_strings(&self, living: &[(&Family, Option<u64>)]) -> Option<Resolution> {
+        let string = self.elements.get(&(Kind::String, b"".as_slice().into()))?;
+        let is_alive = |version: &Version| living.iter().any(|(family, _)| family.reach.has(*version));
+        // Values of any other sort are combined with the newest one, and not hidden by it.
+        let replacing = string.values.iter().filter(|value| value.merging == Merging::Newest);
+        let versions = Vec::from_iter(replacing.map(|value| value.version).filter(is_alive));
+        let newest = versions.iter().max().filter(|_| versions.len() > 1)?;
+        // Each writer has at most one value, so these batches name no other.
+        let mut context = VersionVector::default();
+        for hidden in versions.iter().filter(|version| *version != newest) {
+            context.raise(hidden.writer, hidden.number);
+        }
+        Some(Resolution::RemoveValues {
+            kind: Kind::String,
+            element: b"".as_slice().into(),
+            context: context.to_bytes(),
+        })
     }
 
     /// The longest running prolongation of a generation that the family has concurrently replaced. It counts for the family, as the
@@ -265,8 +301,10 @@ impl KeyVersions {
         if living.iter().all(|(_, deadline_ms)| deadline_ms == first_deadline_ms) {
             return None;
         }
-        let unites_all =
-            |time: &Time| living.iter().all(|(family, _)| time.unites_with_others(&family.reach));
+        // A union has to name each family itself. That it names a value which the family has replaced is known here, but
+        // maybe not at the site that is about to expire the family.
+        let names = |time: &Time, family: &Family| time.origins().any(|origin| origin == family.member);
+        let unites_all = |time: &Time| time.is_union && living.iter().all(|(family, _)| names(time, family));
         if self.times.iter().any(unites_all) {
             return None;
         }
@@ -313,14 +351,14 @@ impl KeyVersions {
             if values.iter().any(|value| has_passed(value) && value.is_number) {
                 return Some(Resolution::ExpireFieldValues { field: field.clone(), context });
             }
-            return Some(Resolution::RemoveFieldValues { field: field.clone(), context });
+            return Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context });
         }
         // A field has the time of the value that it shows. A hidden value that lives longer goes now, or it would come back
         // when a site that merges both later expires only the shown one.
         let shown_until_ms =
             values.iter().filter(|value| value.is_shown).map(|value| value.deadline_ms).min()?;
         let context = context_of(&values, |value| !value.is_shown && value.deadline_ms > shown_until_ms)?;
-        Some(Resolution::RemoveFieldValues { field: field.clone(), context })
+        Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context })
     }
 }
 

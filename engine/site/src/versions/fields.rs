@@ -127,9 +127,8 @@ impl Fields {
             Change::ExpiryCancelled { field: Some(name), expiry } => {
                 (name, Change::ExpiryCancelled { field: None, expiry })
             }
-            Change::FieldValuesRemoved { element, .. } | Change::IfMissing { kind: Kind::Hash, element } => {
-                (element, change)
-            }
+            Change::ValuesRemoved { kind: Kind::Hash, element, .. }
+            | Change::IfMissing { kind: Kind::Hash, element } => (element, change),
             Change::GenerationExpired { context, .. } => {
                 return self.log_removal_of_values(context, author, period, stale);
             }
@@ -194,7 +193,8 @@ impl Fields {
         mut stale: impl FnMut(&[u8]),
     ) {
         for (element, field) in &mut self.by_name {
-            self.bytes += field.log(Change::FieldValuesRemoved { element, context }, author, period);
+            self.bytes +=
+                field.log(Change::ValuesRemoved { kind: Kind::Hash, element, context }, author, period);
             if field.needs_replay {
                 stale(element);
             }

@@ -261,7 +261,7 @@ impl KeyVersions {
             | Change::WithinSite(_) => {}
             Change::GenerationExpired { .. }
             | Change::FieldValuesExpired { .. }
-            | Change::FieldValuesRemoved { .. }
+            | Change::ValuesRemoved { .. }
             | Change::Unite { .. } => {
                 unreachable!("a primary merges its resolutions like the effects of others")
             }
@@ -480,7 +480,7 @@ impl<S: Store> Merge<'_, S> {
             | Change::WithinSite(_) => {}
             Change::GenerationExpired { .. }
             | Change::FieldValuesExpired { .. }
-            | Change::FieldValuesRemoved { .. } => unreachable!("the caller has narrowed the author"),
+            | Change::ValuesRemoved { .. } => unreachable!("the caller has narrowed the author"),
             Change::Delete { .. } | Change::Flush => {
                 self.remove_seen_times();
                 self.delete(head.map(|(kind, _)| kind));

@@ -209,7 +209,7 @@ impl World {
                 }
             }
             Recovery::Rebase(rebase) | Recovery::RebaseAndFork(rebase) => {
-                let mut rebaser = Rebaser::new(rebase, &data.state);
+                let mut rebaser = Rebaser::new(rebase, &data.state, &own);
                 while let Some(batch) = own.next_batch_for(&data.state.ledger, Some(rebase))? {
                     self.has_rebased = true;
                     data.merge(&rebaser.rebase(
