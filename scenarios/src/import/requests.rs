@@ -37,7 +37,7 @@ pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOp
     if has_test && !is_asked_for {
         return Ok(());
     }
-    let to = match receiver(stack, services, options.to.as_deref()) {
+    let to = match receiver(stack, services, options) {
         Ok(to) => to,
         Err(reason) if is_asked_for => return Err(format!("the load cannot be added: {reason}")),
         Err(_) => {
@@ -74,15 +74,18 @@ pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOp
 }
 
 /// The service that gets the load, with its port. By default it is the first one of the user's own that publishes a port.
-fn receiver(stack: &Stack, services: &[Service], wanted: Option<&str>) -> Result<String, String> {
+/// If the user has given requests, it may also be one that runs from a public image, such as `node`.
+fn receiver(stack: &Stack, services: &[Service], options: &LoadOptions) -> Result<String, String> {
     if stack.program(LOAD).is_some() {
         return Err(format!("the stack has a service called `{LOAD}` already"));
     }
     find_on_path("curl").ok_or("it needs curl, which is not on this computer")?;
     let mut programs =
         services.iter().filter(|it| stack.program(&it.name).is_some_and(|spec| spec.user.is_none()));
-    let Some(wanted) = wanted else {
-        let first = programs.filter(|it| it.is_own).find_map(|it| Some(format!("{}:{}", it.name, it.port?)));
+    let Some(wanted) = options.to.as_deref() else {
+        let own = programs.clone().filter(|it| it.is_own);
+        let others = programs.filter(|_| options.file.is_some());
+        let first = own.chain(others).find_map(|it| Some(format!("{}:{}", it.name, it.port?)));
         return first
             .ok_or("no service of your own publishes a port; name one with --load-to web:8000".to_owned());
     };

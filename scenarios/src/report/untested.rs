@@ -11,13 +11,16 @@ use crate::run::program::ProgramRun;
 use crate::run::run_record::RunRecord;
 use crate::traffic::{Access, Command, HTTP};
 
+/// A program may try a command once or twice to learn something, as with an XGROUP CREATE of an existing group.
+const REFUSALS_MIN: usize = 3;
+
 /// Why a run without any failure is no pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum NothingTested {
     /// The scenario has nodes, but none of them has served a program.
     NoTraffic,
-    /// The load got nothing but server errors of HTTP, or no response.
+    /// The load got nothing but errors of HTTP, or no response.
     EveryRequestFailed,
 }
 
@@ -117,6 +120,32 @@ fn has_reached_a_node(scenario: &Scenario, record: &RunRecord, program: &Program
     is_unreadable || program.traffic.commands.iter().any(is_work)
 }
 
+/// Whether some program has sent more than handshakes and PINGs, or may have in traffic that cannot be read.
+fn has_accessed_data(scenario: &Scenario, record: &RunRecord) -> bool {
+    let mut programs = record.programs.iter().filter(|program| !scenario.is_setup(&program.machine));
+    scenario.nodes.is_empty()
+        || programs.any(|ProgramRun { traffic, .. }| {
+            traffic.commands.iter().any(|command| command.access != Access::None)
+                || traffic.connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer))
+        })
+}
+
+/// The commands that a program has sent several times, and that a node has never executed. Each comes with its first error.
+fn refused_commands(program: &ProgramRun) -> Vec<(&'static str, &str)> {
+    let mut errors: BTreeMap<&'static str, Vec<&str>> = BTreeMap::new();
+    let commands = program.traffic.commands.iter().filter(|command| command.access != Access::None);
+    for command in commands.clone().filter(|command| !command.is_routine_error()) {
+        if let Some(error) = command.error() {
+            errors.entry(command.name).or_default().push(error);
+        }
+    }
+    for command in commands.filter(|command| command.result().is_some()) {
+        errors.remove(command.name);
+    }
+    let refused = errors.into_iter().filter(|(_, errors)| errors.len() >= REFUSALS_MIN);
+    refused.map(|(name, errors)| (name, errors[0])).collect()
+}
+
 /// Whether the scenario is about something other than what its programs do with the nodes.
 fn has_another_subject(scenario: &Scenario, record: &RunRecord) -> bool {
     let bounds_the_nodes = scenario.expectations.iter().any(|expectation| {
@@ -137,6 +166,14 @@ fn has_another_subject(scenario: &Scenario, record: &RunRecord) -> bool {
 
 /// Why the run has tested nothing, if that is so, and the same in words.
 pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<(NothingTested, String)> {
+    // A file with only servers has always passed if they recover, and still does unless it is strict.
+    let has_only_servers = scenario.programs.is_empty() && scenario.clients.is_empty();
+    if scenario.strict && has_only_servers && !has_another_subject(scenario, record) {
+        return Some((
+            NothingTested::NoTraffic,
+            "no traffic reached Redis; add clients or a program".to_owned(),
+        ));
+    }
     // Simulated clients test the nodes, whatever the programs do. Beside real processes, not all traffic is seen.
     let is_simulated = record.programs.iter().any(|program| !program.traffic.starts.is_empty());
     if !is_simulated || !scenario.clients.is_empty() {
@@ -145,7 +182,9 @@ pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<
     let requests = Requests::of(scenario, record);
     // Requests that fail only from a fault on have tested that fault.
     let failed_before_the_faults = record.first_trouble().is_none_or(|at| requests.first_result < Some(at));
-    if requests.have_all_failed_from(500) && failed_before_the_faults {
+    // A 404 may be the right answer about a missing key. Without any access to data, it is a mistyped address.
+    let lowest_failure = if has_accessed_data(scenario, record) { 500 } else { 400 };
+    if requests.have_all_failed_from(lowest_failure) && failed_before_the_faults {
         let text = format!("every request failed ({})", requests.describe());
         return Some((NothingTested::EveryRequestFailed, text));
     }
@@ -180,6 +219,15 @@ pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: 
     let requests = Requests::of(scenario, record);
     if requests.have_all_failed_from(400) {
         parts.push(format!("a request that succeeds: the load got {}", requests.describe()));
+    }
+    for program in &record.programs {
+        for (name, error) in refused_commands(program) {
+            let command = name.replace('|', " ").to_uppercase();
+            parts.push(format!(
+                "{command} of {}: it got nothing but errors, such as {error}",
+                program.machine
+            ));
+        }
     }
     let has_replica = scenario.nodes.iter().any(|node| node.get_ref().replica_of.is_some())
         || scenario.cluster.is_some_and(|cluster| cluster.replicas > 0);

@@ -256,7 +256,7 @@ impl ServerProcess {
         let last_warnings = Rc::clone(&self.last_warnings);
         let log = move |line: LogLine<'_>| {
             if matches!(line.level, LogLevel::Warning) {
-                last_warnings.push(&line.message.to_string());
+                last_warnings.push(line.message);
             }
             logs.set(log(&logging_host, line) || logs.get());
         };

@@ -83,10 +83,12 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Since when messages have piled up in the program's socket. Reading shows only at the next arrival, so this is `None`
-    /// once nothing arrives any more.
+    /// once nothing arrives any more, unless that is because they have filled the socket.
     pub(crate) fn unread_since(&self, now: Mono) -> Option<Mono> {
         let is_current = now.since(self.last_arrival) <= ARRIVALS_APART_MAX;
-        (is_current && self.first_unread < self.last_arrival).then_some(self.first_unread)
+        let is_full =
+            self.stalled.is_some() && self.last_arrival.since(self.first_unread) > ARRIVALS_APART_MAX;
+        (is_full || is_current && self.first_unread < self.last_arrival).then_some(self.first_unread)
     }
 }
 

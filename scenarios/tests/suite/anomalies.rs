@@ -50,12 +50,16 @@ try:
 except OSError: pass
 connection = subscribe()
 time.sleep(999)";
-    let folder = project(&format!(
-        "[[program]]\nname = 'listener'\nrun = 'python3 -S -c \"$CODE\"'\nbackground = true\nenv.CODE = {listener:?}\n\
-         [[program]]\nname = 'publisher'\nrun = 'redis-cli -h a -r -1 -i 1 PUBLISH news x'\nbackground = true\n\
-         [[fault]]\nat = '2s'\nfault = 'reset'\nfrom = ['listener']\nto = ['a']"
-    ));
-    if has("python3 -V && redis-cli --version") {
+    if !has("python3 -V && redis-cli --version") {
+        return;
+    }
+    // The faster publisher fills the listener's socket, so that nothing arrives at the end of the run.
+    for pause in ["1", "0.2"] {
+        let folder = project(&format!(
+            "[[program]]\nname = 'listener'\nrun = 'python3 -S -c \"$CODE\"'\nbackground = true\nenv.CODE = {listener:?}\n\
+             [[program]]\nname = 'publisher'\nrun = 'redis-cli -h a -r -1 -i {pause} PUBLISH news x'\nbackground = true\n\
+             [[fault]]\nat = '2s'\nfault = 'reset'\nfrom = ['listener']\nto = ['a']"
+        ));
         let failures = report(&folder, &["scenario.toml", "--no-replay-check"])["failures"].to_string();
         assert!(failures.contains("listener fell silent: it has not read `news`"), "{failures}");
     }

@@ -26,7 +26,10 @@ pub(crate) fn command(program: &str, folder: impl AsRef<Path>) -> Command {
 }
 
 pub(crate) fn squall(folder: impl AsRef<Path>, arguments: &[&str]) -> Output {
-    command(env!("CARGO_BIN_EXE_squall"), folder).args(arguments).output().expect("squall can be run")
+    command(env!("CARGO_BIN_EXE_squall"), folder.as_ref())
+        .args(arguments)
+        .output()
+        .expect("squall can be run")
 }
 
 pub(crate) fn text(output: &Output) -> String {

@@ -76,6 +76,39 @@ fn a_hunt_whose_seeds_all_test_nothing_is_inconclusive() {
 }
 
 #[test]
+fn a_hunt_with_only_servers_is_inconclusive_if_it_is_strict() {
+    let folder = project(&[PAIR]);
+    assert_eq!(hunt(&folder, &["--seeds", "1"]).0, Some(0));
+    assert_eq!(hunt(&folder, &["--seeds", "1", "--strict"]).0, Some(7));
+}
+
+#[test]
+fn a_command_that_is_always_refused_is_not_tested() {
+    let counter = "program = [{ background = true, run = 'redis-cli -u $REDIS_URL set n text; \
+        while true; do redis-cli -u $REDIS_URL incr n; sleep 1; done' }]";
+    if has("redis-cli --version") {
+        let run = report(project(&[PAIR, counter, "faults.duration = '5s'"]), &["s.toml"]);
+        let untested = run["not_tested"].to_string();
+        assert!(untested.contains("INCR of") && !untested.contains("SET of"), "{untested}");
+    }
+}
+
+#[test]
+fn faults_are_drawn_for_a_failure_detector_that_takes_a_day() {
+    let sentinels = "sentinel = [{ config = { down-after-milliseconds = 86400000 } }]";
+    let output =
+        squall(project(&[PAIR, CLIENT, sentinels]), &["hunt", "s.toml", "--seeds", "2", "--for", "2s"]);
+    assert!(matches!(output.status.code(), Some(0 | 7)), "{}", text(&output));
+}
+
+#[test]
+fn a_folder_for_findings_that_cannot_be_made_is_refused_before_the_hunt() {
+    let output = squall(project(&[PAIR, CLIENT]), &["hunt", "s.toml", "--out", "s.toml"]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output).contains("s.toml/hunt.json"), "{}", text(&output));
+}
+
+#[test]
 fn harm_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
     // The holder of a lock stays with the old primary, while the other client takes it at the new one.
     let folder = project(&[

@@ -163,10 +163,9 @@ fn a_load_that_tests_nothing_makes_the_run_inconclusive() {
     if !has(NEEDS) {
         return;
     }
-    for (status, kind, words) in [
-        (500, "every-request-failed", "every request failed"),
-        (404, "no-traffic", "no traffic reached Redis"),
-    ] {
+    for (status, kind, words) in
+        [(500, "every-request-failed", "every request failed"), (404, "every-request-failed", "HTTP 404")]
+    {
         let folder = stack(status, "every = '1s'", &[]);
         let run = squall(
             &folder,

@@ -32,7 +32,15 @@ impl Progress {
         })
     }
 
-    /// `tell` gets the seconds of the run, and the seconds that have passed in reality.
+    /// Shows that a hunt is at work, until its first seed has ended. With a large dataset that takes a while.
+    pub fn show_first_seed(name: &str) -> Progress {
+        let name = name.to_owned();
+        Progress::with_text(move |_, elapsed| {
+            format!("{name}: playing the first seed, for {elapsed:.0} s now")
+        })
+    }
+
+    /// `report` gets the seconds of the run, and the seconds that have passed in reality.
     #[allow(clippy::disallowed_methods, reason = "people wait in real time")]
     fn with_text(report: impl Fn(f64, f64) -> String + Send + 'static) -> Progress {
         let (simulated, over) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));

@@ -12,6 +12,9 @@ use crate::run::rehearsal::Rehearsal;
 /// The defaults of `cluster-node-timeout` and `group-timeout`.
 const NODE_TIMEOUT_MS: u64 = 15_000;
 const GROUP_TIMEOUT_MS: u64 = 400;
+/// No drawn failure waits for a slower detector, since the faults of a scenario have to end within a day. Such a set-up is
+/// left with its planned failovers.
+const DETECTION_MS_MAX: u64 = 15 * 60_000;
 /// An operator, or the control plane of a managed service, notices a failed primary within this time.
 const OPERATOR_NOTICES_MS: u64 = 3_000;
 
@@ -82,6 +85,14 @@ impl ReplicaSet {
 
 /// All replica sets of the scenario.
 pub(super) fn replica_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
+    let mut sets = configured_sets(scenario);
+    for set in &mut sets {
+        set.detection_ms = set.detection_ms.min(DETECTION_MS_MAX);
+    }
+    sets
+}
+
+fn configured_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
     if let Some(cluster) = scenario.cluster {
         return (1..=cluster.primaries).map(|number| shard_of_cluster(scenario, cluster, number)).collect();
     }

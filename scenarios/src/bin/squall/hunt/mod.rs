@@ -22,7 +22,7 @@ use squall_sim::Span;
 
 use self::timer::HuntTimer;
 use crate::additions::{GuestArguments, exit_status};
-use crate::progress::StatusLine;
+use crate::progress::{Progress, StatusLine};
 use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
 
 #[derive(Args)]
@@ -86,7 +86,9 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let mut cases = Vec::new();
     let mut error = None;
     let mut halt = None;
+    let mut first_seed = Some(Progress::show_first_seed(source.name()));
     let summary = hunt(&source, range, arguments.jobs, &signals, |result, summary| {
+        first_seed.take().into_iter().for_each(Progress::end);
         if let Some(Replayed::Differs(difference)) = &result.replayed {
             line.clear();
             eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed);
@@ -107,6 +109,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         }
         line.show(&table::status_line(source.name(), summary, &timer));
     });
+    first_seed.into_iter().for_each(Progress::end);
     line.clear();
     if arguments.json {
         print_text(&format!("{:#}\n", summary.to_json(&source)));
@@ -140,6 +143,9 @@ fn prepare(arguments: &mut HuntArguments, cancel: &StopSignal) -> Result<Source,
     let source = arguments.guests.add_to(source)?;
     if let Some(path) = &arguments.junit {
         prepare_output(path)?;
+    }
+    if let Some(directory) = &arguments.out {
+        prepare_output(&directory.join("hunt.json"))?;
     }
     // The first ^C ends the hunt with its results, the second one at once.
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
