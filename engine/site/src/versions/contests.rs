@@ -166,8 +166,11 @@ impl KeyVersions {
         let mut passed = Vec::new();
         let mut living = Vec::new();
         for family in &families {
-            let own_time_ms = latest_time_within(&self.times, &family.reach)
-                .max(self.inherited_time_ms(family, circumstances.now_ms));
+            let own_time_ms = latest_time_within(&self.times, &family.reach).max(self.inherited_time_ms(
+                family,
+                generations,
+                circumstances.now_ms,
+            ));
             // The only values of a key take the longest of its concurrent times, which the store shows already.
             if own_time_ms.is_some() && families.len() == 1 {
                 return Vec::new();
@@ -226,10 +229,22 @@ impl KeyVersions {
 
     /// The longest running prolongation of a generation that the family has concurrently replaced. It counts for the family, as the
     /// longer of two concurrent times does for any key: fra prolongs a session, while nyc sets it again with KEEPTTL.
-    fn inherited_time_ms(&self, family: &Family, now_ms: u64) -> Option<u64> {
+    fn inherited_time_ms(&self, family: &Family, generations: &Generations, now_ms: u64) -> Option<u64> {
+        // A prolongation names no origins once they are stable, because every site then knows its key. A primary that
+        // was cut off and replaced does not, and its own expired key must not take the time of that namesake.
+        let is_of_namesake = |time: &Time| {
+            generations.list.iter().any(|generation| {
+                generation.life == Life::Current
+                    && generation.reach.has(time.by)
+                    && !generation.is_known_to(&family.reach)
+            })
+        };
         let prolongations =
             self.shown_times().filter(|time| time.origins.is_some() && time.end_ms() > now_ms);
-        prolongations.filter(|time| time.is_of_key_known_to(&family.reach)).map(Time::end_ms).max()
+        prolongations
+            .filter(|time| time.is_of_key_known_to(&family.reach) && !is_of_namesake(time))
+            .map(Time::end_ms)
+            .max()
     }
 
     /// Groups the generations that have values. `None` if a value belongs to none, so that nothing can be told apart.

@@ -101,7 +101,7 @@ impl Generation {
         Generation { origins, reach: author.knew.clone(), life }
     }
 
-    fn is_known_to(&self, knew: &VersionVector) -> bool {
+    pub fn is_known_to(&self, knew: &VersionVector) -> bool {
         self.origins.is_empty() || knew.has_any(&self.origins)
     }
 
