@@ -311,11 +311,15 @@ impl Exchange {
                 _ => (now, lacked),
             });
         }
-        let is_due = |(_, peer): &(&String, &Peer)| match (peer.stalled, peer.connected()) {
-            (Some((since, _)), Some(status)) => {
-                now >= since + Nanos::from_secs(TURN_SECONDS * self.turn(ledger, status))
-            }
-            _ => false,
+        // A site that yields to one of the stalled sites waits for that one before it forks from any. Otherwise:
+        //
+        // 1. fra, nyc and sgp have all parted. nyc and sgp yield to fra, whose turn is the last of the three.
+        // 2. sgp forks from nyc's dataset, and nyc then from that of sgp, since neither has fra's stable values.
+        // 3. Each of these full syncs makes fra's wait begin anew, so they go on for ever.
+        let stalled = self.peers.values().filter(|peer| peer.stalled.is_some()).filter_map(Peer::connected);
+        let turn = stalled.map(|status| self.turn(ledger, status)).max()?;
+        let is_due = |(_, peer): &(&String, &Peer)| {
+            peer.stalled.is_some_and(|(since, _)| now >= since + Nanos::from_secs(TURN_SECONDS * turn))
         };
         let (site, peer) = self.peers.iter().find(is_due)?;
         let mut delivered = peer.connected()?.seen.clone();
