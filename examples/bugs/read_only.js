@@ -1,4 +1,4 @@
-// Counts through one address that follows the primary, as a managed service has.
+// Records its progress through one address that follows the primary, as a managed service has.
 //
 // The bug: after a planned failover the connection stays with the old primary, which answers READONLY for good.
 // The fix (--fixed): connect again on that error.
@@ -13,7 +13,7 @@ redis.on("error", () => {});
   let last;
   // The last write is repeated for a while, in case a failover is just under way.
   for (let step = 0; step < 50 || (last instanceof Error && step < 100); step++) {
-    last = await redis.incr("count").catch((error) => error);
+    last = await redis.set("step", step).catch((error) => error);
     await sleep(200);
   }
   redis.disconnect();

@@ -12,6 +12,8 @@ import threading
 import time
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 FIXED = "--fixed" in sys.argv
 URL = os.environ["REDIS_URL"]
@@ -35,10 +37,13 @@ def work() -> None:
 
 
 threading.Thread(target=work, daemon=True).start()
-producer = redis.Redis.from_url(URL, socket_timeout=1, retry_on_error=[redis.ReadOnlyError])
+# A retry could queue a job twice. So the producer gives a job up after an error, and connects again.
+producer = redis.Redis.from_url(URL, socket_timeout=1, retry=Retry(NoBackoff(), 0))
 for job in range(20):
-    with contextlib.suppress(redis.RedisError):
+    try:
         producer.lpush("jobs", job)
+    except redis.RedisError:
+        producer.connection_pool.disconnect()
     time.sleep(1)
 
 # The worker may still be connecting after a late fault.

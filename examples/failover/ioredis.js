@@ -22,7 +22,8 @@ let served = 0, failed = 0, last = 0;
 const work = async () => {
   while (Date.now() < end) {
     try {
-      await redis.incr("visits");
+      // The library repeats a command whose reply was lost. That does no harm to a SET, but would double an INCR.
+      await redis.set("visits", served + 1);
       served++;
       last = Date.now();
     } catch {

@@ -17,7 +17,8 @@ end = time.monotonic() + int(os.environ["SQUALL_FAULTS_SECONDS"])
 served, failed, last = 0, 0, 0.0
 while time.monotonic() < end:
     try:
-        primary.incr("visits")
+        # The library repeats a command whose reply was lost. That does no harm to a SET, but would double an INCR.
+        primary.set("visits", served + 1)
         served, last = served + 1, time.monotonic()
     except redis.RedisError:
         failed += 1

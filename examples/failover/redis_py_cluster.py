@@ -17,7 +17,8 @@ served, failed, last = 0, 0, {}
 while time.monotonic() < end:
     for visitor in ["a", "b", "c", "d", "e", "f"]:
         try:
-            cluster.incr("visits:" + visitor)
+            # The library repeats a command whose reply was lost. That does no harm to a SET, but would double an INCR.
+            cluster.set("last-visit:" + visitor, served + 1)
             served, last[visitor] = served + 1, time.monotonic()
         except redis.RedisError:
             failed += 1

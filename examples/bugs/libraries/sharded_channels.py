@@ -14,6 +14,10 @@ while True:
     try:
         if message := subscriber.get_sharded_message():
             print(message)
+            # The server ends a subscription when the channel's slot moves to another shard.
+            if message["type"] == "sunsubscribe":
+                cluster.nodes_manager.initialize()
+                subscriber.ssubscribe(message["channel"])
     except redis.RedisError as error:
         print("error:", error)
     time.sleep(0.2)

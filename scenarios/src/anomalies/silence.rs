@@ -16,6 +16,8 @@ const DEAD_CONNECTION: &str = "The program still waits on a connection that lead
     timeout, a PING or TCP keepalive would tell it.";
 const UNREAD: &str = "The program has a subscription, but does not read its messages. Its output may show \
     an error that ended the loop or thread.";
+const REVOKED: &str = "The server has ended the subscription, as it does when the channel's slot moves. The \
+    program has to subscribe again when it gets that message.";
 const REFUSED: &str = "The program tried to listen again, and did not get past that failure.";
 const GIVEN_UP: &str = "The program is alive, but never asked again. Its output may show an error that \
     ended the loop or thread.";
@@ -202,8 +204,11 @@ fn explain(calls: &Calls<'_>, number: usize, group: &[Activity]) -> Anomaly {
 
     let is_open = link.broken.is_none() && link.closed.is_none_or(|at| at + SLACK >= program.ended);
     let is_waiting = activity.role == Role::Subscriber || last.answered.is_none();
+    let mut subscriptions = program.traffic.subscriptions.iter();
+    let was_revoked = subscriptions.any(|it| it.channel == activity.name && it.revoked == Some(stop));
     let conclusion = match activity.failed_attempt {
         Some(_) => REFUSED,
+        None if was_revoked => REVOKED,
         None if link.unread_since(program.ended).is_some() => UNREAD,
         None if activity.was_cut_off && is_open && is_waiting => DEAD_CONNECTION,
         None if !last.jobs_taken().is_empty() => BUSY,
