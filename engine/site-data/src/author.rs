@@ -238,6 +238,8 @@ impl<'a> Author<'a> {
             })
             .expect("each name has a content");
         }
+        // `Expire(None)` would mean "never", and win against the time of a concurrent namesake. Without any word about a
+        // time, the key takes that one.
         if expires.is_some() {
             self.note(key, Change::Expire(expires));
         }

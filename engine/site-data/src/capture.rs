@@ -373,7 +373,8 @@ impl SiteData<'_> {
             // Otherwise the handler would drop expired fields by itself, and no effect would say that they
             // have expired.
             if matches!(command.group, Group::Hash | Group::Set) {
-                self.expire_fields_before_write(Key { db, name }, call.args.iter().skip(2));
+                let fields = (command.group == Group::Hash).then(|| call.args.iter().skip(2));
+                self.expire_fields_before_write(Key { db, name }, fields);
             }
             let stored = self.data.keyspace.db(db).lookup(name);
             let live = stored.filter(|entry| !entry.is_expired(now) || self.data.caller.sees_expired);

@@ -29,7 +29,7 @@ impl SiteData<'_> {
     }
 
     /// Removes the expired elements of a hash or a set before a command writes it. `names` has all that the
-    /// command names.
+    /// command names. It is `None` for a command of sets, which must not find a hash whose fields have all expired.
     ///
     /// Each expired number needs a history until the other sites have confirmed its expiry. So when many
     /// fields have expired, the write removes only those that it names, and leaves the others to the
@@ -42,7 +42,7 @@ impl SiteData<'_> {
     pub(crate) fn expire_fields_before_write<'a>(
         &mut self,
         key: Key<'_>,
-        names: impl Iterator<Item = &'a [u8]>,
+        names: Option<impl Iterator<Item = &'a [u8]>>,
     ) {
         let now = self.data.now.unix_ms();
         if self.key_with_expired_fields(key.db, now).is_none() || !self.select_range_of(key) {
@@ -51,7 +51,8 @@ impl SiteData<'_> {
         // Before the sixth protocol, `keep_later_value` has to see every field before a write does.
         let has_generations = self.author().is_some_and(|author| author.has_generations());
         let entry = self.data.keyspace.db(key.db).lookup(key.name);
-        let Some(entry) = entry.filter(|entry| has_generations && may_keep_expired_fields(entry, now)) else {
+        let entry = entry.filter(|entry| has_generations && may_keep_expired_fields(entry, now));
+        let Some((entry, names)) = entry.zip(names) else {
             self.remove_expired_fields(key, now, usize::MAX);
             return;
         };

@@ -44,6 +44,7 @@ fn a_write_of_a_hash_with_many_expired_fields_removes_only_those_that_it_names()
     mesh.isolate(B);
     repeat(mesh, A, 2_000, "'HSETEX', 'open', 'EX', 1, 'FIELDS', 1, n, 7");
     repeat(mesh, A, 100, "'HSETEX', 'timed', 'EX', 1, 'FIELDS', 1, n, 7");
+    repeat(mesh, A, 100, "'HSETEX', 'retyped', 'EX', 1, 'FIELDS', 1, n, 7");
     say(mesh, A, "EXPIRE timed 900");
     mesh.run(seconds(2));
     let bytes_before = figure(mesh, A, "site_version_bytes");
@@ -53,6 +54,7 @@ fn a_write_of_a_hash_with_many_expired_fields_removes_only_those_that_it_names()
     assert_eq!(say(mesh, A, "HMGET open 5 6"), "1 2");
     // A key whose fields have all expired is gone, and the next one of its name has no time.
     assert_eq!(say(mesh, A, "HINCRBY timed 5 1; TTL timed"), "-1");
+    assert_eq!(say(mesh, A, "SADD retyped member"), "1");
     reconcile(mesh);
     mesh.run(seconds(10));
     assert_at_rest(mesh, &[A, B]);
