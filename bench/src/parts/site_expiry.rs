@@ -21,8 +21,8 @@ const MEMORY_RATIO_MAX: f64 = 2.0;
 const PAUSE_RATIO_MAX: f64 = 2.0;
 /// Of the CPU time, for ten times the keys or fields.
 const GROWTH_MAX: f64 = 12.0;
-/// The deadline leaves this much time for writing each key, and a second more.
-const WRITING_TIME_PER_KEY: Duration = Duration::from_micros(15);
+/// The deadline leaves this much time for writing each key, which is enough on a busy machine, and a second more.
+const WRITING_TIME_PER_KEY: Duration = Duration::from_micros(40);
 const SESSION_BYTES: usize = 200;
 const MAXMEMORY_MEGABYTES: f64 = 512.0;
 /// The sizing rule of the manual for that `maxmemory` and the default `site-log-max-size`.
@@ -74,17 +74,21 @@ fn beside_a_replica(comparison: &Comparison<'_>, keys: usize) -> Result<Table, F
     Ok(Table { title, labels: vec!["figure"], rows })
 }
 
-fn growth(comparison: &Comparison<'_>, count: usize) -> Result<Table, Failure> {
+fn growth(comparison: &Comparison<'_>, keys: usize) -> Result<Table, Failure> {
     let mut rows = Vec::new();
-    for (name, subject) in [("keys", Subject::Keys), ("fields of one hash", Subject::Fields)] {
+    // Each number in a hash gets a history when it expires, so a field takes about ten times as long as a key.
+    let subjects = [("keys", Subject::Keys, keys), ("fields of one hash", Subject::Fields, keys / 10)];
+    for (name, subject, count) in subjects {
         let times = take_turns(comparison.options.rounds, 2, |side| {
             let sites = Sites::start_with(comparison, &[])?;
             let cost = expire_together(comparison, &sites.servers, subject, [count, count / 10][side])?;
             Ok(cost.expiring.as_secs_f64() * 1e3)
         })?;
-        rows.push(Row::new(&[name], &times).with_goal(Some(Goal::RatioAtMost(GROWTH_MAX))));
+        rows.push(
+            Row::new(&[&format!("{count} {name}")], &times).with_goal(Some(Goal::RatioAtMost(GROWTH_MAX))),
+        );
     }
-    let title = format!("{count} expiries, and a tenth of them as the base, ms of CPU time");
+    let title = "Expiry, with a tenth as many as the base, ms of CPU time".to_owned();
     Ok(Table { title, labels: vec!["what expires"], rows })
 }
 

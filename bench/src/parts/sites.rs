@@ -52,7 +52,10 @@ impl Sites {
         };
         let servers = [start(0)?, start(1)?];
         for port in &ports[..2] {
-            Client::connect(*port)?.await_info("sites", "site_takes_writes", "1", &comparison.interrupt)?;
+            let mut client = Client::connect(*port)?;
+            client.await_info("sites", "site_takes_writes", "1", &comparison.interrupt)?;
+            // A site that has never reached the other one would not call it away in a partition.
+            await_true(comparison, || Ok(client.info("sites", "site_peer0")?.contains("state=connected")))?;
         }
         Ok(Sites { servers, ports })
     }
