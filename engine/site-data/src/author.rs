@@ -113,12 +113,15 @@ impl<'a> Author<'a> {
         self.shared.state.note(&Effect { key, change });
     }
 
-    /// Marks the put that follows as conditional, if an expired value of the key may come back:
+    /// Marks the put that follows as conditional, because an expired value of the key may come back:
     ///
     /// 1. A counter of 50 expires at nyc, while fra prolongs it.
     /// 2. A client at nyc runs `SET n 0 NX`, which succeeds.
     /// 3. fra's time cancels the expiry. NX would have found the key, so the replay has to leave that put
     ///    out. Without the mark it would reset the counter.
+    ///
+    /// The mark is needed even if this site remembers no expiry of the key. fra may have failed over to a
+    /// replica that still has the counter, while its old primary has let the expiry become stable.
     #[cold]
     fn note_condition(&mut self, key: Key<'_>, change: Change<'_>) {
         let condition = match change {
@@ -126,7 +129,7 @@ impl<'a> Author<'a> {
             Change::Put { kind, element, .. } => Change::IfMissing { kind, element },
             _ => return,
         };
-        if self.has_generations() && self.shared.state.versions.follows_expiries(key) {
+        if self.has_generations() {
             self.shared.state.note(&Effect { key, change: condition });
         }
     }

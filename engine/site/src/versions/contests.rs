@@ -147,7 +147,7 @@ impl Versions {
         match (&contest.field, &versions.generations) {
             (Some(field), _) if is_cause_stable && are_values_stable(field) => Vec::new(),
             (Some(field), _) => Vec::from_iter(versions.resolve_field(field, circumstances.now_ms)),
-            (None, Some(all)) if is_cause_stable && circumstances.stable_elsewhere.covers(&all.contested) => {
+            (None, Some(all)) if is_cause_stable && all.are_settled_by(circumstances.stable_elsewhere) => {
                 Vec::new()
             }
             (None, Some(all)) => versions.resolve_key(all, circumstances),

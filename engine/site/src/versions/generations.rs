@@ -130,6 +130,18 @@ impl Generations {
             + of_vectors
     }
 
+    /// Whether a site at which these batches are stable has had the whole contest, and so has resolved it.
+    ///
+    /// The writes that have outlasted the end of their generation are a part of the contest:
+    ///
+    /// 1. fra fails over to a replica that is cut off, where a client adds a field to a session.
+    /// 2. The session expires at nyc, and fra's old primary lets that become stable.
+    /// 3. fra's new primary merges the expiry. nyc has never seen the field, so only fra can expire it.
+    pub fn are_settled_by(&self, stable: &VersionVector) -> bool {
+        let mut ended = self.list.iter().filter(|generation| matches!(generation.life, Life::Ended { .. }));
+        stable.covers(&self.contested) && ended.all(|generation| stable.covers(&generation.reach))
+    }
+
     /// Ends the generations that an author had seen. Those without concurrent writes leave nothing behind.
     fn end(&mut self, author: Author<'_>, deadline_of: impl Fn(&Generation) -> Option<u64>) {
         self.list.retain(|generation| !author.knew.covers(&generation.reach));

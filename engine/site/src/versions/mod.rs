@@ -492,6 +492,8 @@ impl Versions {
             change if change.is_about_field_expiry() || self.follows_expiries(key) => {
                 self.note_in_history(key, change, version, seen)
             }
+            // Only a history has a use for the mark.
+            Change::IfMissing { .. } => {}
             Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
             // A delete needs no tombstone. With causal delivery, no write that it has removed can arrive
             // again.
@@ -537,6 +539,7 @@ impl Versions {
                 self.insert(key, Form::Set { version: author.version, expires, period: self.period });
             }
             Change::WithinSite(_) => {}
+            Change::IfMissing { .. } if !self.follows_expiries(key) => {}
             Change::Expired(stamp) if self.add_small_expiry(key, stamp, author, seen, || store.save(key)) => {
                 store.delete(key)
             }

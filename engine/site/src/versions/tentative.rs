@@ -38,7 +38,7 @@ impl Versions {
 
     /// Whether an expired value of the key or of one of its fields may yet come back.
     #[inline]
-    pub fn follows_expiries(&self, key: Key<'_>) -> bool {
+    pub(super) fn follows_expiries(&self, key: Key<'_>) -> bool {
         self.with_expiries(key).is_some()
     }
 
