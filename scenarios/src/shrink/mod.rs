@@ -357,13 +357,8 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));
         let failed = failure_unless_stopped(&candidate, self.seed, self.stop)
             .filter(|failed| failed.causes.iter().all(is_allowed));
-        // A failure is blamed on the faults around its time. If it stays when only they are gone, none of them was its cause.
-        let mut wanted = self.wanted.clone();
-        if candidate.faults.is_empty() {
-            wanted.faults.clear();
-        }
         let alike = failed.and_then(|failed| {
-            Some((failed.causes.iter().position(|cause| cause.is_like(&wanted))?, failed))
+            Some((failed.causes.iter().position(|cause| cause.is_like(&self.wanted))?, failed))
         });
         let accepted = alike.is_some();
         if let Some((position, failed)) = alike {
@@ -467,10 +462,12 @@ impl Failed {
         let is_reached = |name: &&String| report.probes.iter().any(|probe| probe.name() == name.as_str());
         let covered = scenario.covers.iter().filter(is_reached).count();
         let causes = report.failures.iter().map(|failure| {
-            // The words for one kind of harm vary with its details, so its measure stands for it.
-            let harm = report.harm.iter().find(|harm| harm.text == failure.text);
-            let kind = harm.map_or_else(|| failure_kind(&failure.text), |harm| harm.measure.to_owned());
-            Cause { kind, faults: failure.faults.clone(), covered }
+            match report.harm.iter().find(|harm| harm.text == failure.text) {
+                // The words for one kind of harm vary with its details, so its measure stands for it. It is tied
+                // to no fault, because the smallest scenario should show whether the harm needs one at all.
+                Some(harm) => Cause { kind: harm.measure.to_owned(), faults: Vec::new(), covered },
+                None => Cause { kind: failure_kind(&failure.text), faults: failure.faults.clone(), covered },
+            }
         });
         let causes = causes.collect();
         let texts = report.failures.into_iter().map(|failure| failure.text).collect();
