@@ -45,6 +45,7 @@ fn tools_log_in_although_the_default_user_is_off() {
         assert!(!has_succeeded && said.contains("as admin: WRONGPASS"), "{line}: {said}");
     }
     assert!(tool(&format!("--ready-check {address} --user admin"), "secret").0);
+    assert!(tool(&format!("status --user admin {address}"), "secret").0);
 }
 
 #[test]

@@ -36,11 +36,14 @@ pub fn of_user(user: &str, config: &Config) -> Login {
 
 /// Removes `--user NAME` from the arguments, and returns the name. With rules behind it, it is a line of the configuration.
 pub fn take_user(words: &mut Vec<String>) -> Option<String> {
+    // No rule is the name of a file, and none begins with a letter or a digit and has a colon, as an address does.
+    let is_no_rule = |word: &String| {
+        let is_address = word.starts_with(char::is_alphanumeric) && word.contains(':');
+        word.starts_with("--") || is_address || std::path::Path::new(word).is_file()
+    };
     let names_user = |at: &usize| match &words[*at..] {
         [option, name, rest @ ..] => {
-            option == "--user"
-                && !name.contains(' ')
-                && rest.first().is_none_or(|next| next.starts_with("--"))
+            option == "--user" && !name.contains(' ') && rest.first().is_none_or(is_no_rule)
         }
         _ => false,
     };
