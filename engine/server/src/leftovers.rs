@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use squall_net::real::platform;
 use squall_node::Config;
+use squall_node::check::Manifest;
 
 /// A server creates a file, then locks it, then writes. So an empty file that is younger may not be locked yet.
 const EMPTY_AGE_MIN: Duration = Duration::from_secs(60);
@@ -118,9 +119,10 @@ fn may_hold_dataset(file: &File, leftover: Leftover) -> bool {
 /// Whether the server has files with the same data, or with newer data.
 fn is_superseded(path: &Path, leftover: Leftover, folder: &Path, config: &Config) -> bool {
     let log_folder = folder.join(&config.appenddirname);
-    let manifest = fs::read_to_string(log_folder.join(format!("{}.manifest", config.appendfilename)));
+    let manifest = fs::read(log_folder.join(format!("{}.manifest", config.appendfilename)));
+    let manifest = manifest.ok().and_then(|text| Manifest::parse(&text).ok());
     // A log that has got its first base has all writes since.
-    let has_whole_log = manifest.is_ok_and(|manifest| manifest.contains(" type b"));
+    let has_whole_log = manifest.is_some_and(|manifest| manifest.base.is_some());
     if config.appendonly && has_whole_log {
         return true;
     }
