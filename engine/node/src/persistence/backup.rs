@@ -128,7 +128,10 @@ impl Backup {
         if [".", "..", &config.appenddirname].contains(&self.directory.as_str()) {
             return Err("backupdirname has to name a directory of its own");
         }
-        (self.state, self.requester, self.started, self.sealed) = (state, requester, 0, 0);
+        self.state = state;
+        self.requester = requester;
+        self.started = 0;
+        self.sealed = 0;
         self.error.clear();
         self.steps.extend([
             DiskOp::CreateDir { path: self.directory.clone() },
@@ -141,10 +144,12 @@ impl Backup {
 
     /// The snapshot begins now, and later writes go to the increment.
     pub fn begin_base(&mut self, engine: &Engine, effects: &mut Effects) -> SaveTarget {
-        let ([base, increment, _], file) =
-            (self.names().map(|name| self.path_of(&name)), effects.next_file());
-        (self.state, self.started) = (State::Snapshotting, engine.data.now.unix_seconds());
-        (self.increment, self.selected) = (Some(file), None);
+        let [base, increment, _] = self.names().map(|name| self.path_of(&name));
+        let file = effects.next_file();
+        self.state = State::Snapshotting;
+        self.started = engine.data.now.unix_seconds();
+        self.increment = Some(file);
+        self.selected = None;
         self.steps.push_back(DiskOp::Open { file, path: increment, mode: OpenFor::Replacing });
         self.go_on(effects);
         SaveTarget { path: base, as_commands: false, sync_often: engine.config.rdb_save_incremental_fsync }
@@ -180,8 +185,10 @@ impl Backup {
         };
         let [base, increment, name] = self.names();
         let manifest = Manifest::default().rebased(LogFile::new(base, 1), Some(LogFile::new(increment, 1)));
-        let (temporary, path) = (self.path_of(TEMPORARY_MANIFEST), self.path_of(&name));
-        (self.state, self.requester) = (State::Sealing, Some(requester));
+        let temporary = self.path_of(TEMPORARY_MANIFEST);
+        let path = self.path_of(&name);
+        self.state = State::Sealing;
+        self.requester = Some(requester);
         self.steps.extend([
             DiskOp::Append { file, data: std::mem::take(&mut self.unwritten).freeze() },
             DiskOp::Sync { file },
@@ -206,14 +213,18 @@ impl Backup {
                 request(DiskOp::Remove { path: self.path_of(name) }, effects);
             }
         }
-        (self.state, self.error, self.ticket) = (State::Failed, reason.to_owned(), None);
-        (self.steps, self.unwritten) = Default::default();
+        self.state = State::Failed;
+        self.error = reason.to_owned();
+        self.ticket = None;
+        self.steps = VecDeque::new();
+        self.unwritten = BytesMut::new();
         self.answers.extend(self.requester.take().map(|requester| (requester, Err(reason.to_owned()))));
     }
 
     /// `backup-sealed-ttl`.
     pub fn expire(&mut self, engine: &Engine, effects: &mut Effects) {
-        let (ttl, now) = (engine.config.backup_sealed_ttl_seconds, engine.data.now.unix_seconds());
+        let ttl = engine.config.backup_sealed_ttl_seconds;
+        let now = engine.data.now.unix_seconds();
         if self.state == State::Sealed && ttl > 0 && now.saturating_sub(self.sealed) >= ttl {
             self.clean_up(&engine.config, None, effects).expect("a sealed backup can be removed");
         }
@@ -246,8 +257,9 @@ impl Backup {
                 State::Preparing => self.state = State::Pending,
                 State::Cleaning => self.state = State::Idle,
                 State::Sealing => {
-                    (self.state, self.increment, self.sealed) =
-                        (State::Sealed, None, engine.data.now.unix_seconds())
+                    self.state = State::Sealed;
+                    self.increment = None;
+                    self.sealed = engine.data.now.unix_seconds();
                 }
                 _ => {}
             }
@@ -275,7 +287,9 @@ impl Backup {
             State::Failed => "failed",
         };
         reply.map(4);
-        ["state", state, "error", &self.error].into_iter().for_each(|text| reply.bulk_str(text));
+        for text in ["state", state, "error", &self.error] {
+            reply.bulk_str(text);
+        }
         for (name, time) in [("start_time", self.started), ("end_time", self.sealed)] {
             reply.bulk_str(name);
             reply.integer(time as i64);
@@ -291,7 +305,9 @@ impl Backup {
             _ => &[],
         };
         reply.array(complete.len());
-        complete.iter().for_each(|name| reply.bulk_str(&format!("{}/{}", config.dir, self.path_of(name))));
+        for name in complete {
+            reply.bulk_str(&format!("{}/{}", config.dir, self.path_of(name)));
+        }
     }
 
     fn names(&self) -> [String; 3] {

@@ -21,7 +21,8 @@ impl Persistence {
                 "ERR BACKUP would copy only one shard of this server. Use squall-server --backup",
             ));
         }
-        let (backup, requester) = (&mut self.backup, session.ticket());
+        let backup = &mut self.backup;
+        let requester = session.ticket();
         let mut wait_for = |ordered: Result<(), &str>| {
             ordered
                 .map(|()| session.reply_later())

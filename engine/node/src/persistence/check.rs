@@ -124,9 +124,9 @@ impl FileCheck {
 
     fn read_dataset(&mut self, kind: FileKind) {
         if matches!(self.content, Content::Unknown) && self.input.len() >= b"VALKEY".len() {
-            let begins = self.input.starts_with(b"REDIS") || self.input.starts_with(b"VALKEY");
+            let is_rdb = self.input.starts_with(b"REDIS") || self.input.starts_with(b"VALKEY");
             self.content =
-                if begins { dataset() } else { Content::Commands(Box::new(Scanner::starting_at(0))) };
+                if is_rdb { dataset() } else { Content::Commands(Box::new(Scanner::starting_at(0))) };
         }
         let Content::Dataset { loader, entries } = &mut self.content else { return };
         match loader.feed(&mut self.input, entries) {
@@ -276,7 +276,9 @@ pub fn is_in_no_cluster(nodes_conf: &str) -> bool {
 pub fn nodes_conf_with(ranges: &[(u16, u16)], seed: [u8; 32], now: Now) -> String {
     let mut slots = SlotSet::default();
     let numbers = ranges.iter().flat_map(|(first, last)| u64::from(*first)..=u64::from(*last));
-    numbers.filter_map(Slot::checked).for_each(|slot| _ = slots.insert(slot));
+    for slot in numbers.filter_map(Slot::checked) {
+        _ = slots.insert(slot);
+    }
     let mut cluster = Cluster::create(Options::default(), seed, now);
     cluster.add_slots(&slots, now).expect("a new node knows no owners");
     cluster.nodes_conf_text()

@@ -18,9 +18,11 @@ pub(crate) fn reload_snapshot(engine: &mut Engine, aux: &Aux) -> Result<(), Stri
     let mut input = BytesMut::new();
     let mut state = SnapshotState::Running;
     while state == SnapshotState::Running {
-        let pieces;
-        (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
-        pieces.iter().for_each(|piece| input.extend_from_slice(piece));
+        let (pieces, next_state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
+        state = next_state;
+        for piece in &pieces {
+            input.extend_from_slice(piece);
+        }
     }
     let mut fresh = engine.data.create_keyspace();
     let mut loader = Loader::new(LoadOptions {

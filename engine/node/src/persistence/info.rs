@@ -41,8 +41,8 @@ impl Persistence {
         fields.add("rdb_saves", self.saves);
         fields.add("rdb_saves_consecutive_failures", self.failed_saves);
         fields.add("rdb_last_cow_size", 0);
-        fields.add("rdb_last_load_keys_expired", self.last_load.1);
-        fields.add("rdb_last_load_keys_loaded", self.last_load.0);
+        fields.add("rdb_last_load_keys_expired", self.last_load_expired_keys);
+        fields.add("rdb_last_load_keys_loaded", self.last_load_keys);
         fields.add("backup_in_progress", self.backup.is_in_progress());
         self.backup_status.info(engine, &mut fields);
         self.log.info(text, engine.data.now.mono);

@@ -81,7 +81,9 @@ pub(crate) struct Persistence {
     /// How many have failed since the last one that succeeded.
     failed_saves: u64,
     /// Keys that were loaded at start, and expired ones that were not.
-    last_load: (u64, u64),
+    last_load_keys: u64,
+    /// The number of keys that the last load has skipped because they had expired.
+    last_load_expired_keys: u64,
     loading_since: UnixMs,
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
@@ -116,7 +118,8 @@ impl Persistence {
             last_save_seconds: None,
             saves: 0,
             failed_saves: 0,
-            last_load: (0, 0),
+            last_load_keys: 0,
+            last_load_expired_keys: 0,
             loading_since: engine.data.now.unix_ms(),
             loading_from: engine.data.now.mono,
             delayed_load: None,
@@ -128,7 +131,8 @@ impl Persistence {
 
     pub fn start_loading(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !engine.config.preload_file.is_empty() {
-            (engine.data.loading, self.loading_from) = (true, engine.data.now.mono);
+            engine.data.loading = true;
+            self.loading_from = engine.data.now.mono;
             self.log_loading = Some(Box::new(LogLoad::begin_preload(engine, effects)));
             return;
         }
@@ -339,7 +343,8 @@ impl Persistence {
                 });
             }
             Err(reason) => {
-                let (directory, file) = (&engine.config.dir, &engine.config.dbfilename);
+                let directory = &engine.config.dir;
+                let file = &engine.config.dbfilename;
                 let path = match engine.config.shard {
                     Some(_) => format!("this shard's '{file}'"),
                     None => format!("'{directory}/{file}'"),
@@ -443,7 +448,8 @@ impl Persistence {
             (SaveFor::LogBase, self.log.switch(&engine.config, Stamp::of(engine), engine.data.now.mono))
         } else {
             // A restored dataset begins a history of its own.
-            (aux.replication, aux.dataset_id) = (None, None);
+            aux.replication = None;
+            aux.dataset_id = None;
             aux.attachments.group_records.clear();
             aux.attachments.slot_migrations.retain(|line| !Mark::is_mark(line));
             (SaveFor::BackupBase, self.backup.begin_base(engine, effects))
@@ -471,7 +477,8 @@ impl Persistence {
     /// The dataset is loaded.
     fn note_loaded(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: &Loaded) {
         warn_of_skipped_modules(effects, &loaded.aux);
-        self.last_load = (loaded.keys, loaded.expired_keys);
+        self.last_load_keys = loaded.keys;
+        self.last_load_expired_keys = loaded.expired_keys;
         engine.data.dirty = 0;
     }
 }
@@ -520,7 +527,8 @@ impl Persistence {
             return None;
         }
         if self.log.owns(done.ticket) {
-            let (saving, now) = (self.is_saving(), engine.data.now.mono);
+            let saving = self.is_saving();
+            let now = engine.data.now.mono;
             if engine.config.latency_monitor_threshold_ms != 0 {
                 for (event, began) in self.log.delays(&engine.config, saving, done.ticket) {
                     engine.latency_monitor.record_delay(event, now.since(began), &engine.data);

@@ -51,7 +51,7 @@ pub(crate) struct Save {
     file: FileId,
     temporary: String,
     target: String,
-    transcript: Option<CommandEncoder>,
+    command_encoder: Option<CommandEncoder>,
     sync_often: bool,
     /// Bytes written and not covered by a sync yet.
     unsynced_bytes: usize,
@@ -106,7 +106,8 @@ impl Save {
             file,
             temporary,
             target: path,
-            transcript: as_commands.then(|| CommandEncoder::beginning(engine.data.create_keyspace(), aux)),
+            command_encoder: as_commands
+                .then(|| CommandEncoder::beginning(engine.data.create_keyspace(), aux)),
             sync_often,
             unsynced_bytes: 0,
             syncing: None,
@@ -141,9 +142,9 @@ impl Save {
     pub fn write_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::SAVED_BYTES);
         for piece in pieces {
-            let data = match &mut self.transcript {
+            let data = match &mut self.command_encoder {
                 None => piece,
-                Some(transcript) => transcript.take(&piece).expect("a snapshot is well-formed RDB"),
+                Some(command_encoder) => command_encoder.take(&piece).expect("a snapshot is well-formed RDB"),
             };
             self.append(effects, data);
         }
@@ -202,7 +203,8 @@ impl Save {
             Stage::Writing => return None,
             Stage::Draining => (Stage::Syncing, DiskOp::Sync { file: self.file }),
             Stage::Syncing => {
-                let (from, to) = (self.temporary.clone(), self.target.clone());
+                let from = self.temporary.clone();
+                let to = self.target.clone();
                 (Stage::Renaming, DiskOp::Rename { from, to })
             }
             Stage::Renaming => {

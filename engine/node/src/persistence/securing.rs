@@ -34,17 +34,16 @@ impl Persistence {
 
     /// Whether these writes are secured. The error says why they cannot be now.
     pub fn poll_securing(&mut self, engine: &Engine, goal: DiskGoal) -> Poll<Result<(), String>> {
-        let (config, now) = (&engine.config, engine.data.now.mono);
+        let config = &engine.config;
+        let now = engine.data.now.mono;
         // After CONFIG SET, the next start may lack `appendonly yes` and load the snapshot.
         let may_load_snapshot =
             !(config.appendonly && self.has_started_with_log) && self.keeps_snapshots(engine);
-        let in_log = match config.appendonly {
-            true => {
-                let no_base =
-                    self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
-                progress(self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))?
-            }
-            false => Poll::Ready(()),
+        let in_log = if config.appendonly {
+            let no_base = self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
+            progress(self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))?
+        } else {
+            Poll::Ready(())
         };
         if may_load_snapshot {
             self.import_log.want(now);

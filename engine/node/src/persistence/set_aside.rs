@@ -51,7 +51,11 @@ impl Persistence {
 
     pub(super) fn dataset_set_aside(&mut self, result: Result<(), String>, effects: &mut Effects) {
         match result {
-            Ok(()) => self.set_aside.iter_mut().for_each(|attempt| attempt.is_done = true),
+            Ok(()) => {
+                if let Some(attempt) = &mut self.set_aside {
+                    attempt.is_done = true;
+                }
+            }
             Err(reason) => effects.warning(format!("The keys cannot be set aside, and stay: {reason}")),
         }
     }

@@ -100,9 +100,12 @@ fn copy(db: usize, entry: &Entry) -> CopiedKey {
         put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut commands);
     }
     with_flags_command(entry, |command| encode_command(&mut commands, command.iter().copied()));
-    let (mut parser, mut rest, mut command_count) = (RequestParser::new(), &commands[..], 0);
+    let mut parser = RequestParser::new();
+    let mut rest = &commands[..];
+    let mut command_count = 0;
     while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
-        (rest, command_count) = (&rest[consumed..], command_count + 1);
+        rest = &rest[consumed..];
+        command_count += 1;
     }
     let first_expiry = entry.expire_at().into_iter().chain(entry.next_field_expiry()).min();
     CopiedKey { db, name: entry.key().to_vec(), commands: commands.freeze(), command_count, first_expiry }

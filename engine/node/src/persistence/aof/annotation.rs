@@ -127,14 +127,14 @@ pub(crate) fn begin_group(log: &mut BytesMut) {
 }
 
 /// Fills in the number of durable bytes of the group that begins at `group_start`.
-pub(crate) fn state_synced(log: &mut BytesMut, group_start: usize, synced_bytes: u64) {
+pub(crate) fn set_synced_bytes(log: &mut BytesMut, group_start: usize, synced_bytes: u64) {
     let digits = group_start + b"#SYNCED:".len();
     log[digits..digits + 16].copy_from_slice(&hexadecimal(synced_bytes));
 }
 
 /// Ends the group that begins at `group_start`.
 pub(crate) fn end_group(log: &mut BytesMut, group_start: usize, synced_bytes: u64, offset: Option<u64>) {
-    state_synced(log, group_start, synced_bytes);
+    set_synced_bytes(log, group_start, synced_bytes);
     let checksum = crc64(0, &log[group_start..]);
     put_group_end(log, checksum, offset);
 }

@@ -42,7 +42,9 @@ impl Manifest {
 
 impl AppendLog {
     pub fn note_increments<'a>(&mut self, sizes: impl Iterator<Item = (&'a str, u64)>) {
-        sizes.for_each(|size| self.increment_sizes.note(size));
+        for size in sizes {
+            self.increment_sizes.note(size);
+        }
     }
 
     /// Removes the files that are history and do not stay, if there are new ones. With `aof-disable-auto-gc` another

@@ -57,9 +57,9 @@ impl CommandEncoder {
         for db in 0..self.entries.databases() {
             if !self.entries.db(db).is_empty() {
                 self.select(db);
-                self.entries.db(db).iter().for_each(|entry| {
-                    put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut self.commands)
-                });
+                for entry in self.entries.db(db).iter() {
+                    put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut self.commands);
+                }
                 drop(self.entries.flush(db));
             }
         }

@@ -188,7 +188,8 @@ impl ImportLog {
 
     /// The dataset was loaded from a snapshot and the log that it names. A new snapshot replaces both.
     pub fn note_loaded(&mut self) {
-        (self.owes_snapshot, self.may_have_leftovers) = (true, true);
+        self.owes_snapshot = true;
+        self.may_have_leftovers = true;
     }
 
     /// Whether a snapshot has to begin the log, shorten it, or end it.
@@ -221,8 +222,10 @@ impl ImportLog {
         let is_between_writes =
             engine.data.propagation.is_empty() && !engine.data.propagation.has_unfinished_request();
         let goes_on = self.is_wanted(now) && self.failure(now).is_none() && is_between_writes && !is_last;
-        self.named_by_save = goes_on.then(|| self.begin_file(engine, effects));
-        if !goes_on {
+        if goes_on {
+            self.named_by_save = Some(self.begin_file(engine, effects));
+        } else {
+            self.named_by_save = None;
             self.end(effects);
         }
         self.named_by_save
@@ -233,7 +236,8 @@ impl ImportLog {
             Some(log) => log.last.next(),
             None => LogName { series: engine.data.rng.next_u32(), number: 1 },
         };
-        let (file, path) = (effects.next_file(), name.path(&engine.config.dbfilename));
+        let file = effects.next_file();
+        let path = name.path(&engine.config.dbfilename);
         let steps = [
             DiskOp::Open { file, path: path.clone(), mode: OpenFor::Replacing },
             DiskOp::SyncDir { path: directory_of(&path).to_owned() },
@@ -244,7 +248,8 @@ impl ImportLog {
             Some(log) => {
                 log.writer.switch(file, path);
                 log.creating.extend(creating);
-                (log.last, log.last_begins) = (name, begins);
+                log.last = name;
+                log.last_begins = begins;
             }
             None => {
                 self.open = Some(OpenLog {
@@ -266,7 +271,8 @@ impl ImportLog {
 
     /// That snapshot is on disk, with so many bytes, or has failed.
     pub fn snapshot_ended(&mut self, result: Result<u64, &str>, engine: &Engine, effects: &mut Effects) {
-        let (named, now) = (self.named_by_save.take(), engine.data.now.mono);
+        let named = self.named_by_save.take();
+        let now = engine.data.now.mono;
         let bytes = match result {
             Ok(bytes) => bytes,
             Err(reason) => {
@@ -281,7 +287,8 @@ impl ImportLog {
         self.named_on_disk = named;
         self.owes_snapshot = named.is_some() && self.open.is_none();
         if let Some(log) = &mut self.open {
-            (log.saved, log.snapshot_bytes) = (Some(log.last_begins), bytes);
+            log.saved = Some(log.last_begins);
+            log.snapshot_bytes = bytes;
         }
         if self.may_have_leftovers {
             let list = DiskOp::List { path: directory_of(&engine.config.dbfilename).to_owned() };

@@ -73,9 +73,15 @@ impl Manifest {
             text.push_str(&format!("file {} seq {} type {kind}", quoted(&file.name), file.sequence));
             text.push_str(&file.kept_bytes.map_or("\n".to_owned(), |bytes| format!(" kept {bytes}\n")));
         };
-        self.base.iter().for_each(|file| put(file, 'b'));
-        self.history.iter().for_each(|file| put(file, 'h'));
-        self.increments.iter().for_each(|file| put(file, 'i'));
+        if let Some(file) = &self.base {
+            put(file, 'b');
+        }
+        for file in &self.history {
+            put(file, 'h');
+        }
+        for file in &self.increments {
+            put(file, 'i');
+        }
         Bytes::from(text)
     }
 
@@ -116,7 +122,10 @@ impl Manifest {
         if words.len() < 6 || !words.len().is_multiple_of(2) {
             return Err("a line consists of 'file', 'seq' and 'type', each with its value");
         }
-        let (mut name, mut sequence, mut kind, mut kept_bytes) = (None, None, None, None);
+        let mut name = None;
+        let mut sequence = None;
+        let mut kind = None;
+        let mut kept_bytes = None;
         for pair in words.chunks_exact(2) {
             let value = std::str::from_utf8(&pair[1]).map_err(|_| "it is not UTF-8")?;
             match pair[0].to_ascii_lowercase().as_slice() {
@@ -162,7 +171,8 @@ impl fmt::Display for ManifestError {
 impl std::error::Error for ManifestError {}
 
 fn words_of(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let (mut text, mut ranges) = (Vec::new(), Vec::new());
+    let mut text = Vec::new();
+    let mut ranges = Vec::new();
     split_line(line, &mut text, &mut ranges).ok()?;
     Some(
         ranges

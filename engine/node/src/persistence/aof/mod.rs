@@ -154,14 +154,17 @@ impl AppendLog {
         if self.unsynced_note.may_be_there {
             writer.distrust("a sync of it has failed before");
         }
-        (self.published, self.has_leftovers) = (true, true);
+        self.published = true;
+        self.has_leftovers = true;
         self.stats.earlier_bytes = sizes.earlier_bytes;
         self.stats.base_bytes = sizes.earlier_bytes + sizes.last_bytes;
     }
 
     /// The log that was loaded had been given up.
     pub fn revoke_end(&mut self) {
-        self.writer.iter_mut().for_each(Writer::revoke_end);
+        if let Some(writer) = &mut self.writer {
+            writer.revoke_end();
+        }
     }
 
     /// There is no append-only file yet. It starts as soon as the snapshot cursor is free.
@@ -176,8 +179,8 @@ impl AppendLog {
             self.failed_to_begin = false;
             self.stats.last_attempt = None;
         } else {
-            let writes = self.rewrite.as_ref().is_some_and(|rewrite| !rewrite.is_apart());
-            if writes {
+            let has_increment = self.rewrite.as_ref().is_some_and(|rewrite| !rewrite.is_base_only());
+            if has_increment {
                 self.give_up_rewrite(effects);
             }
             self.end_log(effects);
@@ -301,14 +304,16 @@ impl AppendLog {
     /// Starts the disk operations that are possible, and releases replies that need not wait any more.
     pub fn flush(&mut self, config: &Config, saving: bool, effects: &mut Effects, now: Mono) {
         let policy = policy(config, saving);
-        let Some(writer) = self.writer.as_mut().filter(|_| !self.unsynced_note.is_last()) else { return };
+        let Some(writer) = self.writer.as_mut().filter(|_| !self.unsynced_note.is_exit_pending()) else {
+            return;
+        };
         writer.pump(policy, effects, now);
         let released = if self.published { writer.released(policy) } else { LogPosition(u64::MAX) };
         self.release(released, effects);
     }
 
     pub fn next_timeout(&self, config: &Config, saving: bool) -> Option<Mono> {
-        let writer = self.writer.as_ref().filter(|_| !self.unsynced_note.is_last())?;
+        let writer = self.writer.as_ref().filter(|_| !self.unsynced_note.is_exit_pending())?;
         writer.next_timeout(policy(config, saving))
     }
 
@@ -351,7 +356,7 @@ impl AppendLog {
     }
 
     fn release(&mut self, released: LogPosition, effects: &mut Effects) {
-        if !self.unsynced_note.is_last() {
+        if !self.unsynced_note.is_exit_pending() {
             effects.release_logged(released.0);
         }
     }
@@ -404,19 +409,20 @@ impl AppendLog {
 
     /// `auto-aof-rewrite-percentage` and `auto-aof-rewrite-min-size`.
     fn has_outgrown(&self, config: &Config) -> bool {
-        let (now, base) = (self.current_bytes(), self.stats.base_bytes.max(1));
+        let current_bytes = self.current_bytes();
+        let base_bytes = self.stats.base_bytes.max(1);
         let percentage = u64::from(config.auto_aof_rewrite_percentage);
-        let growth = now.saturating_sub(base).saturating_mul(100) / base;
+        let growth = current_bytes.saturating_sub(base_bytes).saturating_mul(100) / base_bytes;
         self.published
             && percentage > 0
-            && now > config.auto_aof_rewrite_min_size_bytes
+            && current_bytes > config.auto_aof_rewrite_min_size_bytes
             && growth >= percentage
     }
 
     /// Whether the rewrite waits only for the snapshot cursor.
     pub fn wants_cursor(&mut self) -> bool {
-        let (Some(rewrite), writer) = (&mut self.rewrite, &self.writer) else { return false };
-        if rewrite.is_settling() && writer.as_ref().is_none_or(Writer::is_settled) {
+        let Some(rewrite) = &mut self.rewrite else { return false };
+        if rewrite.is_settling() && self.writer.as_ref().is_none_or(Writer::is_settled) {
             rewrite.settled();
         }
         rewrite.is_ready()
@@ -468,9 +474,10 @@ impl AppendLog {
         self.end_rewrite(true, now);
         self.rewrite = None;
         effects.probe(Probe::LogRewritten);
-        effects.notice(match self.published {
-            true => "Background AOF rewrite finished successfully",
-            false => "The append-only file has its base",
+        effects.notice(if self.published {
+            "Background AOF rewrite finished successfully"
+        } else {
+            "The append-only file has its base"
         });
         if let Some(writer) = &mut self.writer {
             writer.forget_earlier(effects);
@@ -496,7 +503,7 @@ impl AppendLog {
         self.writer.as_ref().is_some_and(|writer| writer.owns(ticket))
             || self.rewrite.as_ref().is_some_and(|rewrite| rewrite.owns(ticket))
             || self.reading.as_ref().is_some_and(|reading| reading.owns(ticket))
-            || self.cleanup.as_ref().is_some_and(|tidying| tidying.owns(ticket))
+            || self.cleanup.as_ref().is_some_and(|cleanup| cleanup.owns(ticket))
             || self.unsynced_note.owns(ticket)
     }
 
@@ -525,8 +532,8 @@ impl AppendLog {
         }
         if self.reading.is_some() {
             self.manifest_read(effects, done, now);
-        } else if let Some(tidying) = &mut self.cleanup {
-            if tidying.advance(&self.names, &mut self.manifest, effects, done) {
+        } else if let Some(cleanup) = &mut self.cleanup {
+            if cleanup.advance(&self.names, &mut self.manifest, effects, done) {
                 self.cleanup = None;
             }
         } else if let Some(rewrite) = &mut self.rewrite {
@@ -541,7 +548,7 @@ impl AppendLog {
 
     /// The manifest names the increment. The old files are synced before the switch.
     fn settle_rewrite(&mut self, effects: &mut Effects) {
-        self.leave_continuation(effects);
+        self.abort_unsafe_rewrite(effects);
         if self.rewrite.as_ref().is_some_and(Rewrite::is_settling) {
             self.sync_soon();
         }
@@ -625,7 +632,8 @@ impl FileNames {
 
     fn next_base(&mut self, as_commands: bool) -> LogFile {
         self.last_base += 1;
-        let (sequence, extension) = (self.last_base, if as_commands { "aof" } else { "rdb" });
+        let sequence = self.last_base;
+        let extension = if as_commands { "aof" } else { "rdb" };
         LogFile::new(format!("{}.{sequence}.base.{extension}", self.file), sequence)
     }
 

@@ -43,7 +43,8 @@ impl Recorded<'_> {
             self.stream.iter().filter_map(move |part| {
                 let start = end;
                 end += part.len();
-                let (from, to) = (range.start.max(start), range.end.min(end));
+                let from = range.start.max(start);
+                let to = range.end.min(end);
                 (from < to).then(|| part.slice(from - start..to - start))
             })
         })

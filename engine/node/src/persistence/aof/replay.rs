@@ -242,14 +242,11 @@ impl Replay {
         if self.session.close_after_reply {
             return Err("a transaction is too long (client-query-buffer-limit)".to_owned());
         }
-        match succeeds {
-            true => Ok(()),
-            false => explain(engine, args),
-        }
+        if succeeds { Ok(()) } else { check_failed_command(engine, args) }
     }
 }
 
-fn explain(engine: &Engine, args: Args<'_>) -> Result<(), String> {
+fn check_failed_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
     let name = args.at(0).escape_ascii();
     match engine.table.find(args) {
         CommandLookup::Row(row) if row.full_name == "select" => {

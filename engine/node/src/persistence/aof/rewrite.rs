@@ -6,7 +6,7 @@
 //! Continuing  open increment n+1 - manifest: base b, 1..n, n+1 - switch, save base b+1 - manifest: base b+1, n+1
 //! Beginning   open increment n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
 //! Renewing    open increment n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
-//! Apart                                                                  save base b+1 - manifest: base b+1
+//! RewriteOnly                                                            save base b+1 - manifest: base b+1
 //! ```
 //! A crash before the last step leaves the log that was: with `Continuing` the manifest names the increment
 //! before a byte of it is promised to anybody, with the others no manifest names it before its base is there.
@@ -84,13 +84,16 @@ impl Rewrite {
             rest.push_back(DiskOp::CreateDir { path: names.directory.clone() });
             rest.push_back(DiskOp::SyncDir { path: ".".to_owned() });
         }
-        let increment = (kind != Kind::RewriteOnly).then(|| {
-            let (file, entry) = (effects.next_file(), names.next_increment());
+        let increment = if kind == Kind::RewriteOnly {
+            None
+        } else {
+            let file = effects.next_file();
+            let entry = names.next_increment();
             let path = names.path_of(&entry);
             rest.push_back(DiskOp::Open { file, path, mode: OpenFor::Replacing });
             rest.push_back(DiskOp::SyncDir { path: names.directory.clone() });
-            (file, entry)
-        });
+            Some((file, entry))
+        };
         let first = rest.pop_front().expect("every kind has something to prepare");
         Rewrite {
             kind,
@@ -114,7 +117,7 @@ impl Rewrite {
         }
     }
 
-    pub fn is_apart(&self) -> bool {
+    pub fn is_base_only(&self) -> bool {
         self.kind == Kind::RewriteOnly
     }
 

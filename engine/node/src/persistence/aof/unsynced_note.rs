@@ -38,7 +38,8 @@ impl UnsyncedNote {
         if std::mem::replace(&mut self.may_be_there, true) {
             return None;
         }
-        let (file, path) = (effects.next_file(), self.path.clone());
+        let file = effects.next_file();
+        let path = self.path.clone();
         let ticket = effects.disk(
             DiskOwner::AppendLog,
             DiskQueue::Meta,
@@ -55,7 +56,7 @@ impl UnsyncedNote {
     }
 
     /// Whether the process exits as soon as the note exists.
-    pub fn is_last(&self) -> bool {
+    pub fn is_exit_pending(&self) -> bool {
         self.ending.is_some()
     }
 
@@ -77,7 +78,7 @@ impl AppendLog {
         effects: &mut Effects,
     ) -> Result<(), String> {
         let ticket = self.unsynced_note.leave(effects);
-        self.leave_continuation(effects);
+        self.abort_unsafe_rewrite(effects);
         match (verdict, ticket) {
             (Err(reason), Some(ticket)) => {
                 self.unsynced_note.ending = Some((ticket, reason));
@@ -89,7 +90,7 @@ impl AppendLog {
 
     /// A rewrite that has not switched yet would append an increment to data that may be missing, and no process could
     /// read it after a loss of power. Another kind of rewrite replaces it.
-    pub(super) fn leave_continuation(&mut self, effects: &mut Effects) {
+    pub(super) fn abort_unsafe_rewrite(&mut self, effects: &mut Effects) {
         let continues = self.rewrite.as_ref().is_some_and(|rewrite| rewrite.is_about_to_continue());
         if continues && self.is_distrusted() {
             self.give_up_rewrite(effects);

@@ -138,11 +138,11 @@ impl Writer {
     /// A sync of the file has failed in an earlier process, or the file cannot be synced: its durable length is
     /// unknown.
     pub fn distrust(&mut self, reason: &str) {
-        let (durable, position) = (self.synced, None);
+        let durable = self.synced;
         let last = self.last();
         last.durable_bytes = 0;
         let file = last.file;
-        self.failed_sync = Some(FailedSync { file, reason: reason.to_owned(), durable, position });
+        self.failed_sync = Some(FailedSync { file, reason: reason.to_owned(), durable, position: None });
     }
 
     /// The path and the size of the last file.
@@ -153,7 +153,8 @@ impl Writer {
 
     /// Later commands go to another file, which is open and empty.
     pub fn switch(&mut self, file: FileId, path: String) {
-        let (position, end) = (self.position, self.end);
+        let position = self.position;
+        let end = self.end;
         let last = self.last();
         last.end_group(position);
         last.handed_over = position;
@@ -188,7 +189,8 @@ impl Writer {
     pub fn close(self, effects: &mut Effects) {
         for mut target in self.files {
             target.end_group(self.position);
-            let (file, rest) = (target.file, target.recorded.split().freeze());
+            let file = target.file;
+            let rest = target.recorded.split().freeze();
             for data in std::iter::from_fn(|| target.next_long_slice()).chain([rest]) {
                 effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data });
             }
@@ -211,7 +213,8 @@ impl Writer {
             return;
         }
         let id = recorded.position.map(|position| position.id);
-        let (position, db) = (self.position, self.db);
+        let position = self.position;
+        let db = self.db;
         let target = self.files.back_mut().expect("there is always a file");
         let is_long = recorded.logged_bytes() >= LONG_BYTES;
         if is_long {
@@ -222,9 +225,10 @@ impl Writer {
         if let Some(begins_in) = recorded.begins_in.filter(|_| recorded.begins_in != db) {
             put_select(begins_in, &mut target.recorded);
         }
-        match is_long {
-            true => target.end_long_group(recorded.logged(), recorded.position),
-            false => recorded.logged().for_each(|part| target.recorded.extend_from_slice(&part)),
+        if is_long {
+            target.end_long_group(recorded.logged(), recorded.position);
+        } else {
+            recorded.logged().for_each(|part| target.recorded.extend_from_slice(&part));
         }
         target.end.0 += recorded.logged_bytes() as u64;
         self.end = self.last().end;
@@ -243,9 +247,11 @@ impl Writer {
 
     /// The replication offsets of everything until now count no more, also those of operations that are under way.
     pub fn forget_positions(&mut self) {
-        (self.written_position, self.synced_position) = (None, None);
+        self.written_position = None;
+        self.synced_position = None;
         for target in &mut self.files {
-            (target.handed_over, target.written_to) = (None, None);
+            target.handed_over = None;
+            target.written_to = None;
         }
         if let Some(syncing) = &mut self.syncing {
             syncing.position = None;
@@ -325,7 +331,8 @@ impl Writer {
 
     /// Syncs everything that is recorded as soon as possible.
     pub fn sync_soon(&mut self) {
-        (self.sync_up_to, self.owes_sync) = (self.end, true);
+        self.sync_up_to = self.end;
+        self.owes_sync = true;
     }
 
     /// Whether everything that `sync_soon` asked for is durable.
@@ -443,18 +450,19 @@ impl Writer {
             return;
         }
         if let Some(slice) = first.next_long_slice() {
-            return self.promote_successor(effects, slice, self.written, now);
+            return self.start_append(effects, slice, self.written, now);
         }
         if !first.sealed {
             first.end_group(position);
             first.handed_over = position;
         }
         first.group_start = 0;
-        let (data, end) = (first.recorded.split().freeze(), first.end);
-        self.promote_successor(effects, data, end, now);
+        let data = first.recorded.split().freeze();
+        let end = first.end;
+        self.start_append(effects, data, end, now);
     }
 
-    fn promote_successor(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, now: Mono) {
+    fn start_append(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, now: Mono) {
         let file = self.files[0].file;
         let ticket =
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data: data.clone() });
@@ -495,10 +503,13 @@ impl Writer {
 
     fn retry(&mut self, effects: &mut Effects, now: Mono) {
         match std::mem::replace(&mut self.appending, Appending::Idle) {
-            Appending::Waiting { until, data, end, clean } if until <= now => match clean {
-                true => self.promote_successor(effects, data, end, now),
-                false => self.cut(effects, data, end),
-            },
+            Appending::Waiting { until, data, end, clean } if until <= now => {
+                if clean {
+                    self.start_append(effects, data, end, now);
+                } else {
+                    self.cut(effects, data, end);
+                }
+            }
             other => self.appending = other,
         }
     }
@@ -548,7 +559,8 @@ impl Writer {
         let first = &self.files[0];
         let ticket =
             effects.disk(DiskOwner::AppendLog, DiskQueue::LogSync, DiskOp::Sync { file: first.file });
-        (self.last_sync_began, self.owes_sync) = (now, false);
+        self.last_sync_began = now;
+        self.owes_sync = false;
         self.syncing = Some(Syncing {
             ticket,
             file: first.file,
@@ -589,7 +601,8 @@ impl Writer {
                      is taken until the dataset is in another base."
                 ));
                 effects.probe(Probe::LogSyncFailed);
-                let (durable, position) = (self.durable(), self.durable_position());
+                let durable = self.durable();
+                let position = self.durable_position();
                 self.failed_sync = Some(FailedSync { file: syncing.file, reason, durable, position });
                 Ok(())
             }

@@ -161,7 +161,8 @@ impl LogLoad {
         let source = &mut self.sources[self.current];
         source.size_bytes = len;
         effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Close { file: source.file });
-        let (file, path) = (effects.next_file(), source.path.clone());
+        let file = effects.next_file();
+        let path = source.path.clone();
         let steps = [
             DiskOp::Open { file, path, mode: OpenFor::Appending },
             DiskOp::Truncate { file, len },

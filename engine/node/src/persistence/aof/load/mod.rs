@@ -446,18 +446,17 @@ impl LogLoad {
     /// Reads the part of the input that is an RDB file: the base, or the beginning of a single file.
     fn read_dataset(&mut self, engine: &mut Engine) -> Result<(), String> {
         if matches!(self.content, Content::Unknown) {
-            let begins = self.input.starts_with(b"REDIS") || self.input.starts_with(b"VALKEY");
+            let is_rdb = self.input.starts_with(b"REDIS") || self.input.starts_with(b"VALKEY");
             // Expired keys stay: their deletion is in the log.
             let options = LoadOptions {
                 drop_expired_at: None,
                 verify_checksum: engine.config.rdbchecksum,
                 access_clock: access_clock::stored_recency(&engine.config, engine.data.now),
             };
-            self.content = match begins {
-                true => Content::Dataset(Box::new(Loader::new(options))),
-                false => Content::Commands,
-            };
-            if !begins {
+            if is_rdb {
+                self.content = Content::Dataset(Box::new(Loader::new(options)));
+            } else {
+                self.content = Content::Commands;
                 self.replay.begin_file(0);
             }
         }
@@ -576,7 +575,8 @@ impl LogLoad {
                 return Some(self.end_other(engine, effects));
             }
             Then::OpenLast => {
-                let (file, path) = (effects.next_file(), self.names.unsynced_note());
+                let file = effects.next_file();
+                let path = self.names.unsynced_note();
                 let open = DiskOp::Open { file, path, mode: OpenFor::Reading };
                 self.stage =
                     Stage::Asking { ticket: effects.disk(DiskOwner::LogLoad, DiskQueue::Load, open), file };

@@ -71,7 +71,8 @@ impl LogLoad {
     }
 
     pub(super) fn look_for_predecessor(&mut self, effects: &mut Effects) {
-        let (file, path) = (effects.next_file(), self.names.file.clone());
+        let file = effects.next_file();
+        let path = self.names.file.clone();
         let ticket = effects.disk(
             DiskOwner::LogLoad,
             DiskQueue::Load,

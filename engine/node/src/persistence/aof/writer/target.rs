@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use squall_replication::{Position, ReplId};
 use squall_store::rdb::crc64;
 
-use super::super::annotation::{begin_group, end_group, put_group_end, put_history, state_synced};
+use super::super::annotation::{begin_group, end_group, put_group_end, put_history, set_synced_bytes};
 use super::LogPosition;
 use crate::effect::FileId;
 
@@ -92,7 +92,7 @@ impl Target {
 
     /// Ends the open group with these commands. An empty one follows, whose append moves the positions of the log.
     pub fn end_long_group(&mut self, commands: impl Iterator<Item = Bytes>, position: Option<Position>) {
-        state_synced(&mut self.recorded, self.group_start, self.durable_bytes);
+        set_synced_bytes(&mut self.recorded, self.group_start, self.durable_bytes);
         let earlier = self.recorded.split_to(self.group_start).freeze();
         let parts = [self.recorded.split().freeze()].into_iter().chain(commands).collect();
         let offset = position.map(|position| position.offset.0);

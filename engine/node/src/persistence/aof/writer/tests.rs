@@ -10,7 +10,9 @@ use crate::effect::{DiskResult, Effect};
 
 fn record(writer: &mut Writer, position: Position) {
     let stream = &[Bytes::from_static(b"*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n")];
-    let (begins_in, ends_in, position) = (Some(0), Some(0), Some(position));
+    let begins_in = Some(0);
+    let ends_in = Some(0);
+    let position = Some(position);
     writer.record(&Recorded { stream, unlogged: &[], begins_in, ends_in, position }, None);
 }
 
