@@ -1,5 +1,6 @@
-//! BACKUP: an append-only file of its own in `backupdirname`, whatever `appendonly` says. It has a base, one increment
-//! with the writes up to BACKUP SEAL, and a manifest, which is written last.
+//! The files of the BACKUP command: a separate append-only file in `backupdirname`, whatever `appendonly`
+//! says. It has a base, one increment with the writes up to BACKUP SEAL, and a manifest. The manifest is
+//! written last, so that an unfinished backup cannot be taken for a complete one.
 //!
 //! No reply waits for these files. If they cannot be written, the backup fails and the server goes on.
 
@@ -25,21 +26,23 @@ const TEMPORARY_MANIFEST: &str = "temp-manifest";
 pub(crate) struct Backup {
     state: State,
     directory: String,
-    /// What the names of the files begin with.
+    /// The common prefix of the file names.
     stem: String,
     /// Why the last backup has failed.
     error: String,
-    /// Unix seconds; zero until then.
+    /// The Unix second in which the base began, or zero before that.
     started: u64,
+    /// The Unix second in which the backup was sealed, or zero before that.
     sealed: u64,
     increment: Option<FileId>,
     unwritten: BytesMut,
     /// The database that is selected at the end of the increment.
     selected: Option<usize>,
-    /// The operation that is under way, and those that follow it.
+    /// The running disk operation.
     ticket: Option<DiskTicket>,
+    /// The disk operations that follow, one at a time.
     steps: VecDeque<DiskOp>,
-    /// The client that waits for these operations.
+    /// The client that is answered when all `steps` are done.
     requester: Option<ReplyTicket>,
     /// Replies that the node has to send.
     pub answers: Vec<(ReplyTicket, Result<(), String>)>,
@@ -50,17 +53,20 @@ enum State {
     Idle,
     /// The directory is created, and has to be empty.
     Preparing,
-    /// Another snapshot has the cursor.
+    /// The backup waits for the snapshot cursor.
     Pending,
+    /// The base is being saved, and writes go to the increment.
     Snapshotting,
+    /// The base is complete, and writes go to the increment until BACKUP SEAL.
     Incrementing,
+    /// The increment is synced, and then the manifest is written.
     Sealing,
     Sealed,
     Failed,
     Cleaning,
 }
 
-/// The error is the text after `ERR `.
+/// Whether a subcommand has been accepted. The error is the text after `ERR `.
 type Ordered = Result<(), &'static str>;
 
 impl Backup {
@@ -125,6 +131,7 @@ impl Backup {
         requester: Option<ReplyTicket>,
         effects: &mut Effects,
     ) -> Ordered {
+        // CLEANUP removes files by their prefix, which the server's own log and temporary files share.
         if [".", "..", &config.appenddirname].contains(&self.directory.as_str()) {
             return Err("backupdirname has to name a directory of its own");
         }
@@ -142,7 +149,7 @@ impl Backup {
         Ok(())
     }
 
-    /// The snapshot begins now, and later writes go to the increment.
+    /// Directs later writes to the increment, and returns the file for the snapshot that begins now.
     pub fn begin_base(&mut self, engine: &Engine, effects: &mut Effects) -> SaveTarget {
         let [base, increment, _] = self.names().map(|name| self.path_of(&name));
         let file = effects.next_file();
@@ -221,7 +228,7 @@ impl Backup {
         self.answers.extend(self.requester.take().map(|requester| (requester, Err(reason.to_owned()))));
     }
 
-    /// `backup-sealed-ttl`.
+    /// Removes a sealed backup that is older than `backup-sealed-ttl`.
     pub fn expire(&mut self, engine: &Engine, effects: &mut Effects) {
         let ttl = engine.config.backup_sealed_ttl_seconds;
         let now = engine.data.now.unix_seconds();
@@ -239,7 +246,8 @@ impl Backup {
         match done.result {
             Err(error) => return self.fail(&format!("{}: {}", self.directory, error.message), effects),
             Ok(DiskResult::Names(names)) if self.state == State::Cleaning => {
-                // The manifest is sorted behind the files that it names, and goes first.
+                // In reverse order, the manifest is removed before the files that it names. So an interrupted
+                // cleanup leaves nothing that looks like a complete backup.
                 let own = names
                     .iter()
                     .rev()
@@ -296,7 +304,7 @@ impl Backup {
         }
     }
 
-    /// The paths of the files that do not change any more.
+    /// Replies with the paths of the files that no longer change.
     pub fn reply_files(&self, config: &Config, reply: &mut Reply<'_>) {
         let names = self.names();
         let complete = match self.state {
@@ -310,6 +318,7 @@ impl Backup {
         }
     }
 
+    /// The file names of the base, the increment and the manifest.
     fn names(&self) -> [String; 3] {
         ["1.base.rdb", "1.incr.aof", "manifest"].map(|end| format!("{}.{end}", self.stem))
     }
@@ -319,7 +328,8 @@ impl Backup {
     }
 }
 
-/// The base has the same queue, so that its removal follows its creation.
+/// Starts a disk operation in the queue that also writes the base, so that the removal of the base cannot
+/// overtake its creation.
 fn request(op: DiskOp, effects: &mut Effects) -> DiskTicket {
     effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, op)
 }

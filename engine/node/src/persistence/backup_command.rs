@@ -1,4 +1,4 @@
-//! BACKUP. A subcommand that changes files is answered when they are changed.
+//! The BACKUP command. START, SEAL and CLEANUP are answered only when their disk operations are done.
 
 use squall_commands::node_control::BackupOrder;
 use squall_commands::{CommandError, CommandResult, Engine, Session};

@@ -7,19 +7,21 @@ use crate::effect::{DiskOp, DiskOwner, DiskQueue, Effects, OpenFor};
 
 /// A file in the server's directory. Its age is that of the last backup.
 pub const LAST_BACKUP_NOTE: &str = "last-backup";
-/// `REPLCONF backed-up 1`: the backup of a cluster, which reaches no directory, has succeeded.
+/// The option in `REPLCONF backed-up 1`. The backup of a cluster reports its success in this way, because it
+/// has no access to the server's directory.
 pub const BACKED_UP: &str = "backed-up";
 
 #[derive(Default)]
 pub(crate) struct BackupStatus {
-    /// When this process was told last that its cluster was backed up, in seconds since 1970.
+    /// The Unix second in which a backup of the cluster last reported its success to this process.
     last_cluster_backup: u64,
     /// The second up to which `--follow` has shipped the log. None if the server is not followed.
     pub followed_until: Option<u64>,
 }
 
 impl BackupStatus {
-    /// The note keeps the time for the next process. Nothing depends on it, so no one waits for the disk.
+    /// Records the time of a cluster backup, and touches `LAST_BACKUP_NOTE` for the next process. The time is
+    /// only informative, so nothing waits for the disk.
     pub fn note_cluster_backup(&mut self, engine: &Engine, effects: &mut Effects) {
         self.last_cluster_backup = engine.data.now.unix_seconds();
         let file = effects.next_file();

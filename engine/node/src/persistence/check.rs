@@ -1,5 +1,6 @@
-//! `--check-rdb` and `--check-aof`: whether files of a dataset are whole, judged by the code that loads them, without a
-//! server. The caller reads the files piece by piece. [`LogReader`] and the functions at the end are for backups.
+//! `--check-rdb` and `--check-aof`: checks files for damage without a server, using the parsers that load
+//! them. The caller reads the files piece by piece. [`LogReader`] and the functions at the end are for
+//! backups.
 
 use bytes::{Buf, BytesMut};
 use squall_clock::Now;
@@ -32,9 +33,9 @@ pub struct FileCheck {
     read_bytes: u64,
     keys: u64,
     commands: u64,
-    /// Start of the open transaction, and the last position outside of one.
+    /// The file offset of the open transaction's MULTI.
     unit: Option<u64>,
-    /// Length of the whole units at the front.
+    /// The length of the prefix that holds only complete commands and transactions.
     whole_bytes: u64,
     fault: Option<String>,
 }
@@ -58,7 +59,7 @@ pub struct FileReport {
     pub size_bytes: u64,
     /// Length of the front part that can be loaded.
     pub whole_bytes: u64,
-    /// The damage after it.
+    /// A description of the damage that follows `whole_bytes`, if there is any.
     pub fault: Option<String>,
 }
 
@@ -87,7 +88,7 @@ impl FileCheck {
         }
     }
 
-    /// The next bytes of the file. False when more input cannot change the result.
+    /// Checks the next bytes of the file. Returns false once more input cannot change the result.
     pub fn take(&mut self, kind: FileKind, bytes: &[u8]) -> bool {
         self.read_bytes += bytes.len() as u64;
         if self.fault.is_none() {
@@ -98,7 +99,7 @@ impl FileCheck {
         self.fault.is_none()
     }
 
-    /// The end of the file. `size_bytes` is its length.
+    /// Ends the check of a file whose length is `size_bytes`.
     pub fn finish(mut self, size_bytes: u64) -> FileReport {
         if self.fault.is_none() {
             self.fault = match &self.content {
@@ -131,6 +132,7 @@ impl FileCheck {
         let Content::Dataset { loader, entries } = &mut self.content else { return };
         match loader.feed(&mut self.input, entries) {
             Ok(Loading::NeedMore) => {
+                // Decoded keys are dropped at once, so that the dataset need not fit into memory.
                 for db in 0..entries.databases() {
                     if !entries.db(db).is_empty() {
                         drop(entries.flush(db));
@@ -173,7 +175,7 @@ impl FileCheck {
                     }
                 }
                 Err(damage) => {
-                    // Data that does not match its checksum has been counted as whole.
+                    // A wrong checksum shows only at the end of a group, whose commands are already counted.
                     self.whole_bytes = self.whole_bytes.min(damage.offset);
                     self.fault = Some(damage.to_string());
                     break;
@@ -195,7 +197,7 @@ fn dataset() -> Content {
     Content::Dataset { loader, entries }
 }
 
-/// For the RDB file of any server.
+/// A loader, and a keyspace with enough databases for the RDB file of any configuration.
 pub(super) fn loader_and_keyspace() -> (Box<Loader>, Box<Keyspace>) {
     (Box::new(Loader::new(LOAD_OPTIONS)), Box::new(Keyspace::new(DATABASES_MAX, 0, Partitioning::ByHash)))
 }
@@ -207,16 +209,17 @@ pub struct BaseHeader {
     pub dataset_ids: Vec<String>,
     /// The server says that it has no dataset id, as a replica does before its first synchronisation.
     pub denies_dataset: bool,
-    /// When it was written, in seconds since 1970. Zero if that is unknown.
+    /// The Unix second in which the file was written, or zero if that is unknown.
     pub created: u64,
     /// The replication id and offset.
     pub position: Option<(String, u64)>,
-    /// It is a snapshot of a server that also had an append-only file in use.
+    /// Whether the file is a snapshot of a server that also had an append-only file in use.
     pub is_beside_log: bool,
 }
 
 impl BaseHeader {
-    /// Reads the first and the last bytes of the file. A base that consists of commands has its position at its end.
+    /// Reads the first and the last bytes of the file. A base that consists of commands has its position at
+    /// its end.
     pub fn read(front: &[u8], tail: &[u8]) -> BaseHeader {
         if let Some(rest) = front.strip_prefix(b"#LINEAGE:") {
             let line = rest.split(|byte| *byte == b'\r').next().unwrap_or_default();
@@ -266,7 +269,8 @@ pub fn shard_in(nodes_conf: &str) -> Option<(String, Vec<(u16, u16)>)> {
     Some((shard.to_string(), ranges.map(|(first, last)| (first.number(), last.number())).collect()))
 }
 
-/// Whether the node with this nodes.conf has no slots and knows no other: it was drained, or has never joined.
+/// Whether the node with this nodes.conf has no slots and knows no other: it was drained, or has never
+/// joined.
 pub fn is_in_no_cluster(nodes_conf: &str) -> bool {
     let cluster = Cluster::restore(Options::default(), [0; 32], nodes_conf, Now::default());
     cluster.is_ok_and(|cluster| cluster.members().count() == 1 && cluster.myself().slots.is_empty())

@@ -7,7 +7,8 @@ use squall_store::{SnapshotOptions, SnapshotState};
 
 use crate::{slice, snapshot};
 
-/// Encodes the dataset, decodes it into an empty keyspace, and replaces the old one. After an error the old one stays.
+/// Encodes the dataset, decodes it into an empty keyspace, and replaces the old one. After an error the old
+/// one stays.
 pub(crate) fn reload_snapshot(engine: &mut Engine, aux: &Aux) -> Result<(), String> {
     let options = SnapshotOptions { checksum: true, ..snapshot::options(engine) };
     engine

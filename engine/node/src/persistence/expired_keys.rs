@@ -1,5 +1,5 @@
-//! For a restore that keeps what has expired since the moment of its data: takes the expiry time from those keys, fields
-//! and members.
+//! Removes the expiry times of the keys, fields and members that have expired since a backup was taken, for a
+//! restore that is asked to keep them.
 
 use squall_clock::UnixMs;
 use squall_store::{Db, EncodingLimits, ExpiringCollection, Hash, Keyspace, Set};
@@ -12,7 +12,7 @@ pub struct ExpiredBetween {
 }
 
 impl ExpiredBetween {
-    /// Returns the number of keys that were changed.
+    /// Removes all expiry times that lie in this interval. Returns the number of keys that were changed.
     pub(crate) fn persist_in(self, keyspace: &mut Keyspace) -> u64 {
         let mut changed_keys = 0;
         for number in 0..keyspace.databases() {
@@ -44,7 +44,7 @@ impl ExpiredBetween {
         changed_keys
     }
 
-    /// True if there were any.
+    /// Removes the elements' expiry times that lie in this interval. Returns whether there were any.
     fn persist_elements(self, collection: &mut impl ExpiringCollection, limits: &EncodingLimits) -> bool {
         let Some(times) = collection.expiry_times() else { return false };
         let expired = times.iter().filter(|(_, at)| self.contains(UnixMs(*at as u64)));

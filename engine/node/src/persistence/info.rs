@@ -12,12 +12,12 @@ use super::save::SaveFor;
 pub(crate) struct IncomingSync {
     pub since: UnixMs,
     pub received_bytes: u64,
-    /// None if the primary sends the dataset while it encodes it.
+    /// The total size. `None` if the primary sends the dataset while it encodes it.
     pub length_bytes: Option<u64>,
 }
 
 impl Persistence {
-    /// `incoming` is a primary's dataset that is being received.
+    /// Appends the persistence section to `text`. `incoming` is a primary's dataset that is being received.
     pub fn info(&self, engine: &Engine, incoming: Option<IncomingSync>, text: &mut String) {
         let background = self.saving.as_ref().filter(|save| save.purpose == SaveFor::Background);
         let seconds = |value: Option<u64>| value.map_or(-1, |seconds| seconds as i64);

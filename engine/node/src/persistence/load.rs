@@ -1,5 +1,5 @@
-//! Loads `dbfilename` at start, in chunks. Clients get `-LOADING` in the meantime. If the file exists and cannot be
-//! read, the process exits, because serving without it would lose the dataset.
+//! Loads `dbfilename` at start, in chunks. Clients get `-LOADING` in the meantime. If the file exists and
+//! cannot be read, the process exits, because serving without it would lose the dataset.
 
 use std::io::ErrorKind;
 
@@ -16,6 +16,7 @@ use crate::persistence::aof::LogName;
 use crate::persistence::{Mark, Outcome};
 use crate::probes::Probe;
 
+/// A running load of the snapshot in `dbfilename`.
 pub(crate) struct Load {
     path: String,
     file: FileId,
@@ -44,8 +45,12 @@ impl Load {
         let open = DiskOp::Open { file, path: path.clone(), mode: OpenFor::Reading };
         let is_primary = engine.config.replicaof.is_none() && engine.config.group_members.is_empty();
         let options = LoadOptions {
-            // A future replica keeps expired keys: only its primary may delete them.
-            // Another site may have prolonged them.
+            // A server that may become a replica keeps expired keys. Otherwise it could diverge:
+            // 1. The replica saves a key with an expiry time, and stops.
+            // 2. The primary prolongs the key, and the old time passes.
+            // 3. The replica drops the key while it loads. A partial sync brings only the new time.
+            //
+            // A site keeps expired keys too, because another site may have prolonged them.
             drop_expired_at: (is_primary && engine.config.site_id.is_empty())
                 .then(|| engine.data.now.unix_ms()),
             verify_checksum: engine.config.rdbchecksum,
@@ -107,7 +112,8 @@ impl Load {
         self.input.extend_from_slice(data);
         let fed = self.loader.feed(&mut self.input, &mut engine.data.keyspace);
         let read = if let Ok(Loading::Done(loaded)) = &fed { loaded } else { self.loader.progress() };
-        // The mark precedes the keys, so little has been read in vain.
+        // A snapshot with an import log is loaded again from its start, as the base of that log. The mark
+        // precedes the keys, so little has been read in vain.
         if let Some(first) = Mark::ImportLog.of(&read.aux).and_then(LogName::parse) {
             effects.disk(DiskOwner::DatasetLoad, DiskQueue::Load, DiskOp::Close { file: self.file });
             return Some(Outcome::HasImportLog(first));

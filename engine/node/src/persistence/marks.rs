@@ -1,7 +1,8 @@
-//! Marks: short facts about a snapshot that only this server reads back, such as the import log that continues it.
+//! Marks: short facts about a snapshot that only this server reads back, such as the import log that
+//! continues it.
 //!
-//! A mark is a line `name=value` in the auxiliary field that holds the records of slot migrations. Every release skips
-//! the lines of that field that have no space, so a marked snapshot opens anywhere.
+//! A mark is a line `name=value` in the auxiliary field that holds the records of slot migrations. Every
+//! release skips the lines of that field that have no space, so a marked snapshot opens anywhere.
 
 use squall_store::rdb::Aux;
 
@@ -31,7 +32,7 @@ impl Mark {
         aux.attachments.slot_migrations.push(format!("{}={value}", self.name()));
     }
 
-    /// The value that was put last.
+    /// The value of this mark in `aux`. If the mark was put several times, the last value counts.
     pub fn of(self, aux: &Aux) -> Option<&str> {
         let mut lines = aux.attachments.slot_migrations.iter().rev();
         lines.find_map(|line| line.strip_prefix(self.name())?.strip_prefix('='))

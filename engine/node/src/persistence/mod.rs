@@ -1,9 +1,30 @@
-//! The dataset on disk: loading at start (`load`, or `aof` with an append-only file), snapshots (`save`), the
-//! append-only file (`aof`), BACKUP (`backup`), keys that move between nodes (`securing`, `set_aside`), and their part of
-//! INFO. `squall-store` defines the RDB format, and `marks` what this server adds to a snapshot for itself.
+//! The dataset on disk: snapshots, the append-only file, and loading them. This module does no I/O. It
+//! requests disk operations as effects, and gets their results through [`Persistence::disk_done`].
 //!
-//! The keyspace has one snapshot cursor, for a save to disk, a base of the append-only file, or a full synchronisation.
-//! While it is in use, `BGSAVE` and `BGREWRITEAOF` are refused or scheduled, and replicas wait.
+//! # Terms
+//!
+//! - A **snapshot** is the dataset of one moment in the RDB format, which `squall-store` defines. A **save**
+//!   writes one to a file. A **mark** is a fact that this server adds to a snapshot for itself (`marks`).
+//! - The **log** is the append-only file: a snapshot as its **base**, and the writes since (`aof`).
+//! - Data is **durable** when it has been synced, so that it survives a power failure.
+//! - A **ticket** identifies a disk operation. The part that waits for the result **owns** the ticket. A
+//!   result that nobody owns is dropped, which is how work is cancelled.
+//!
+//! # The normal course
+//!
+//! 1. A starting server loads the log if `appendonly` is on and a log exists, and otherwise the snapshot in
+//!    `dbfilename` (`load`).
+//! 2. The node passes the writes of each turn to [`Persistence::record`], and holds their replies until the
+//!    log has them.
+//! 3. A save point, a command or a rewrite of the log starts a save, which runs in slices while clients are
+//!    served (`save`).
+//!
+//! The keyspace has only one snapshot cursor, which saves share with full syncs. While it is in use, BGSAVE
+//! and BGREWRITEAOF are refused or scheduled, and replicas wait.
+//!
+//! In a cluster, `securing` makes imported keys durable before their source deletes them, and `set_aside`
+//! saves keys that this node has to delete. `backup` implements the BACKUP command. `check` and
+//! `snapshot_reader` read files without a server.
 
 mod aof;
 mod backup;
@@ -45,7 +66,7 @@ pub(crate) use securing::DiskGoal;
 use set_aside::SetAside;
 use test_delays::DelayedLoad;
 
-/// What finished disk work means for the node.
+/// A result of disk work on which the node has to act.
 pub(crate) enum Outcome {
     /// The dataset is loaded. None if there was no file.
     Loaded(Option<Box<Loaded>>),
@@ -53,7 +74,8 @@ pub(crate) enum Outcome {
     LoadFailed,
     /// The snapshot has to be loaded together with the import log that begins with this file.
     HasImportLog(LogName),
-    /// Commands of the append-only file have been read: the node executes them, then calls `log_commands_executed`.
+    /// Commands of the append-only file have been read: the node executes them, then calls
+    /// `log_commands_executed`.
     LogCommands(Box<LogLoad>),
     /// A snapshot ended.
     Saved { purpose: SaveFor, result: Result<(), String> },
@@ -67,24 +89,26 @@ pub(crate) struct Persistence {
     log_loading: Option<Box<LogLoad>>,
     loading: Option<Load>,
     saving: Option<Save>,
-    /// `BGSAVE SCHEDULE`, or a BGSAVE that waits for the snapshot cursor.
+    /// Whether a background save is to begin as soon as the snapshot cursor is free.
     pub scheduled: bool,
-    /// End of the last successful save.
+    /// The time at which the last successful save ended.
     pub last_save: UnixMs,
-    /// Start of the last attempt.
+    /// The time at which the last save was attempted.
     last_attempt: Mono,
     pub last_save_ok: bool,
-    /// Changes that the running save includes.
+    /// The number of changes that the running save includes. Later changes still count as unsaved after it.
     dirty_at_start: u64,
     last_save_seconds: Option<u64>,
     saves: u64,
-    /// How many have failed since the last one that succeeded.
+    /// The number of saves that have failed since the last successful one.
     failed_saves: u64,
-    /// Keys that were loaded at start, and expired ones that were not.
+    /// The number of keys that the last load has read.
     last_load_keys: u64,
     /// The number of keys that the last load has skipped because they had expired.
     last_load_expired_keys: u64,
+    /// The start of the load on the wall clock, for INFO.
     loading_since: UnixMs,
+    /// The start of the load on the monotonic clock, for `key-load-delay`.
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
     /// This process has loaded a snapshot, or saved one.
@@ -94,7 +118,7 @@ pub(crate) struct Persistence {
     set_aside: Option<SetAside>,
 }
 
-/// Empties the dataset when it is read from the append-only file.
+/// FLUSHALL and FUNCTION FLUSH, which empty the dataset when the append-only file is loaded.
 const DROP_DATASET: &[u8] = b"*1\r\n$8\r\nFLUSHALL\r\n*2\r\n$8\r\nFUNCTION\r\n$5\r\nFLUSH\r\n";
 
 /// How long automatic saves pause after a failure.
@@ -166,8 +190,8 @@ impl Persistence {
         self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::Background)
     }
 
-    /// Aborts a snapshot that no client has asked for, so that SAVE and BGSAVE are not refused because of it. Theirs serves
-    /// the import log as well.
+    /// Aborts a snapshot that only the import log has asked for, so that SAVE and BGSAVE are not refused
+    /// because of it. The client's snapshot serves the import log just as well.
     pub fn yield_to_client(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::ImportLog) {
             self.abort_snapshot(engine, effects);
@@ -198,7 +222,8 @@ impl Persistence {
         if !is_last && aux.replication.is_some() {
             Mark::Interim.put(&mut aux, "yes");
         }
-        // A log that still waits for its base has no manifest yet, or that of an abandoned log.
+        // The mark makes a backup prefer the log to this snapshot. That would be wrong while the log still
+        // waits for its base, because the manifest is then missing, or belongs to an abandoned log.
         if engine.config.appendonly && self.log.durable().is_some() {
             Mark::BesideLog.put(&mut aux, "yes");
         }
@@ -217,7 +242,7 @@ impl Persistence {
     /// Aborts a running save and a backup, for SHUTDOWN or a new dataset.
     pub fn abort_saving(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::LogBase) {
-            // Such a rewrite has not failed, and the next one need not wait.
+            // `abort_snapshot` would count the rewrite as failed, which would delay the next one.
             self.log.give_up_rewrite(effects);
         }
         self.abort_snapshot(engine, effects);
@@ -295,7 +320,7 @@ impl Persistence {
         }
     }
 
-    /// When the append-only file has to be synced.
+    /// The next time at which a log has to be synced or retried, or a delayed load ends.
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let log = self.log.next_timeout(&engine.config, self.is_saving());
         if self.delayed_load.is_none() && !self.import_log.is_recording() {
@@ -368,19 +393,20 @@ impl Persistence {
         self.backup.record(recorded, effects);
     }
 
-    /// The replication offset has advanced by something that is not logged.
+    /// Notes in both logs that the replication offset has advanced without a logged write.
     pub fn note_position(&mut self, position: Option<Position>) {
         self.log.note_position(position);
         self.import_log.note_position(position);
     }
 
-    /// Another dataset has replaced the logged one.
+    /// Ends both logs, because another dataset has replaced the one that they describe.
     pub fn dataset_replaced(&mut self, effects: &mut Effects) {
         self.log.dataset_replaced(effects);
         self.import_log.end(effects);
     }
 
-    /// The dataset was deleted: a restart must not bring it back. The append-only file says so at once, and begins anew.
+    /// Keeps a restart from bringing back a dataset that was deleted. The old log stays in force until a new
+    /// base is published, so the deletion is appended to it first.
     pub fn dataset_dropped(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let recorded = Recorded {
             stream: &[DROP_DATASET.into()],
@@ -394,14 +420,20 @@ impl Persistence {
         engine.snapshot_requested = !engine.config.save.is_empty();
     }
 
-    /// The position that the append-only file has to reach before output of this turn may leave. None if nothing of it
-    /// is in the file.
+    /// The position that the log has to reach before the output of this turn may be sent. `None` if the
+    /// output need not wait.
+    ///
+    /// With `appendfsync always`, reads wait too. Otherwise a client could see data that is then lost:
+    ///
+    /// 1. One client writes a key, and its reply waits for the sync.
+    /// 2. Another client reads the new value.
+    /// 3. The power fails before the sync has finished.
     pub fn shown_position(&self, engine: &Engine, has_written: bool) -> Option<LogPosition> {
         let shows_log = has_written || engine.config.appendfsync == AppendFsync::Always;
         (self.log.is_recording() && shows_log).then(|| self.log.position())
     }
 
-    /// BGREWRITEAOF. Returns its reply.
+    /// Starts or schedules a rewrite for BGREWRITEAOF, and returns the command's reply.
     pub fn rewrite_log(
         &mut self,
         engine: &Engine,
@@ -431,6 +463,7 @@ impl Persistence {
         !self.is_saving() && (self.log.wants_cursor() || self.backup.wants_cursor() && !engine.data.loading)
     }
 
+    /// Starts to save the base for which a rewrite or a backup waits. The rewrite goes first.
     pub fn begin_base(
         &mut self,
         engine: &mut Engine,
@@ -440,6 +473,7 @@ impl Persistence {
         if !self.wants_base(engine) {
             return;
         }
+        // A write that is not recorded yet would be in both the base and the increment, and be applied twice.
         assert!(engine.data.propagation.is_empty(), "what was done is in the history");
         let mut aux = Aux { aof_base: true, ..aux(engine) };
         let (purpose, target) = if self.log.wants_cursor() {
@@ -454,11 +488,13 @@ impl Persistence {
             aux.attachments.slot_migrations.retain(|line| !Mark::is_mark(line));
             (SaveFor::BackupBase, self.backup.begin_base(engine, effects))
         };
+        // The new increment cannot rely on a SELECT in the previous file.
         engine.data.propagation.force_select();
         self.saving = Some(Save::begin(engine, effects, &aux, purpose, target).expect("the cursor is free"));
     }
 
-    /// Starts disk operations of the append-only file.
+    /// Starts the due disk operations of the logs and the backup. Also tells the engine whether writes have
+    /// to be recorded, and whether they have to be refused.
     pub fn poll_log(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.abort_needless_base(engine, effects);
         self.backup.expire(engine, effects);
@@ -474,7 +510,7 @@ impl Persistence {
         }
     }
 
-    /// The dataset is loaded.
+    /// Updates the statistics after a load. Replayed commands do not count as unsaved changes.
     fn note_loaded(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: &Loaded) {
         warn_of_skipped_modules(effects, &loaded.aux);
         self.last_load_keys = loaded.keys;
@@ -492,7 +528,7 @@ pub(crate) fn warn_of_skipped_modules(effects: &mut Effects, aux: &Aux) {
 }
 
 impl Persistence {
-    /// A disk operation is done.
+    /// Passes a finished disk operation to the part that owns its ticket.
     pub fn disk_done(
         &mut self,
         engine: &mut Engine,
@@ -508,6 +544,7 @@ impl Persistence {
             self.loading = None;
             self.has_snapshot |= !matches!(outcome, Outcome::Loaded(None));
             if let Outcome::HasImportLog(first) = outcome {
+                // The log's loader reads the snapshot again, so the keys that were read so far have to go.
                 engine.drop_dataset();
                 self.import_log.note_loaded();
                 self.log_loading = Some(Box::new(LogLoad::begin_with_import_log(engine, effects, first)));
@@ -545,7 +582,7 @@ impl Persistence {
         self.finish_saving(engine, effects, save, result)
     }
 
-    /// The commands of [`Outcome::LogCommands`] have been executed.
+    /// Continues a load after the node has executed the commands of [`Outcome::LogCommands`].
     pub fn log_commands_executed(
         &mut self,
         engine: &mut Engine,
@@ -557,8 +594,7 @@ impl Persistence {
         self.log_load_advanced(engine, effects, load, step)
     }
 
-    /// Without a log, a snapshot is loaded if there is one. Otherwise `appendonly yes`, set between two starts, would
-    /// lose the dataset.
+    /// Acts on a step of the log's loader.
     fn log_load_advanced(
         &mut self,
         engine: &mut Engine,
@@ -577,6 +613,8 @@ impl Persistence {
                 Some(Outcome::Loaded(Some(Box::new(loaded))))
             }
             Some(LoadStep::Ended(LogLoaded::NoLog)) => {
+                // Without the fallback to the snapshot, switching `appendonly` on between two starts would
+                // lose the dataset.
                 self.log.begin_first_log();
                 self.loading = Some(Load::begin(engine, effects));
                 None

@@ -1,5 +1,5 @@
-//! One snapshot on its way to disk. It is written to a temporary file in slices and synced; the file is renamed over
-//! the target, and the directory is synced. A failed write therefore never damages the old file.
+//! Saves one snapshot. The snapshot is written to a temporary file in slices and synced. Then the file is
+//! renamed over the target, and the directory is synced. A failed save therefore never damages the old file.
 
 use bytes::Bytes;
 use squall_clock::Mono;
@@ -37,16 +37,16 @@ pub(crate) enum SaveFor {
 /// The target of a snapshot, and its format.
 pub(crate) struct SaveTarget {
     pub path: String,
-    /// Commands instead of RDB.
+    /// Whether the file consists of commands instead of RDB.
     pub as_commands: bool,
-    /// Sync while writing, so that the last sync is short.
+    /// Whether the file is synced while it is written, so that the last sync is short.
     pub sync_often: bool,
 }
 
 pub(crate) struct Save {
     pub purpose: SaveFor,
     pub started: Mono,
-    /// Changes at the start of the save.
+    /// The number of keys at the start of the save, for `rdb-key-save-delay`.
     keys: u64,
     file: FileId,
     temporary: String,
@@ -75,8 +75,8 @@ enum Stage {
     Failed(String),
 }
 
-/// Bytes written between two syncs, unless the disk takes longer. The kernel needs 0.2 ms for them, possibly on the
-/// core that serves clients.
+/// Bytes written between two syncs, unless the disk takes longer. The kernel needs 0.2 ms for them, possibly
+/// on the core that serves clients.
 const SYNC_BYTES: usize = 1024 * 1024;
 
 impl Save {
@@ -154,7 +154,7 @@ impl Save {
         }
     }
 
-    /// An operation is done. The result of the save, when it has ended.
+    /// Handles a finished disk operation. Returns the result of the save once it has ended.
     pub fn advance(
         &mut self,
         engine: &mut Engine,
@@ -169,6 +169,7 @@ impl Save {
         if let Err(error) = done.result
             && !matches!(self.stage, Stage::Failed(_))
         {
+            // In later stages this save has released the snapshot cursor, which may have another user by now.
             if self.stage == Stage::Writing {
                 snapshot::abort(engine);
             }
@@ -194,7 +195,7 @@ impl Save {
         effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, DiskOp::Remove { path: self.temporary });
     }
 
-    /// All operations so far are done: starts the next one, or ends.
+    /// Enters the next stage once all disk operations are done. Returns the result after the last stage.
     fn step(&mut self, effects: &mut Effects) -> Option<Result<(), String>> {
         if !self.in_flight.is_empty() {
             return None;
@@ -231,8 +232,8 @@ impl Save {
         self.written_bytes += bytes as u64;
     }
 
-    /// Syncs what has been written, beside the appends. If appends waited for the sync, the old content of changed
-    /// segments would pile up in memory.
+    /// Syncs what has been written, beside the appends. If appends waited for the sync, the old content of
+    /// changed segments would pile up in memory.
     fn sync_now_and_then(&mut self, effects: &mut Effects) {
         if self.sync_often && self.unsynced_bytes >= SYNC_BYTES && self.syncing.is_none() {
             let ticket =

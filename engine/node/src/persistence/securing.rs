@@ -1,5 +1,5 @@
-//! Makes the dataset as it is now survive a loss of power, by whichever means this node has: its append-only file, or an
-//! import log if it keeps only snapshots. `node::securing` decides when.
+//! Makes the current dataset survive a power failure: through the append-only file, or through an import log
+//! if the node keeps only snapshots. `node::securing` decides when that is needed.
 
 use std::task::{Poll, ready};
 
@@ -7,7 +7,8 @@ use squall_commands::Engine;
 
 use super::{LogPosition, Persistence};
 
-/// The dataset of one moment, as a position in each log. `appendonly` may change before the position is reached.
+/// The dataset of one moment, as a position in each log. Both are kept because `appendonly` may change before
+/// the goal is reached.
 #[derive(Clone, Copy)]
 pub(crate) struct DiskGoal {
     log: LogPosition,
@@ -20,7 +21,7 @@ impl Persistence {
         engine.config.appendonly || self.keeps_snapshots(engine)
     }
 
-    /// A node without save points has a snapshot if somebody has sent it SAVE.
+    /// Whether a restart may find a snapshot. Even a node without save points has one after SAVE.
     fn keeps_snapshots(&self, engine: &Engine) -> bool {
         !engine.config.save.is_empty() || self.has_snapshot
     }
@@ -32,11 +33,14 @@ impl Persistence {
         DiskGoal { log: self.log.position(), import_log: self.import_log.position() }
     }
 
-    /// Whether these writes are secured. The error says why they cannot be now.
+    /// Polls whether the writes up to `goal` are durable. The error says why they cannot be made durable now.
     pub fn poll_securing(&mut self, engine: &Engine, goal: DiskGoal) -> Poll<Result<(), String>> {
         let config = &engine.config;
         let now = engine.data.now.mono;
-        // After CONFIG SET, the next start may lack `appendonly yes` and load the snapshot.
+        // A log that was switched on at run time is not enough:
+        // 1. CONFIG SET turns `appendonly` on, but the configuration file still has it off.
+        // 2. The node logs imported keys, and their source deletes them.
+        // 3. The node restarts, ignores the log, and loads a snapshot that lacks the keys.
         let may_load_snapshot =
             !(config.appendonly && self.has_started_with_log) && self.keeps_snapshots(engine);
         let in_log = if config.appendonly {
@@ -47,6 +51,7 @@ impl Persistence {
         };
         if may_load_snapshot {
             self.import_log.want(now);
+            // A failed snapshot does not matter as long as the log of an earlier snapshot continues.
             let failure = self.import_log.failure(now).filter(|_| !self.import_log.is_recording());
             ready!(progress(self.import_log.durable() >= Some(goal.import_log), failure)?);
         }

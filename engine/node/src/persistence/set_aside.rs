@@ -1,5 +1,6 @@
-//! A snapshot before a node deletes keys that may exist nowhere else: because its cluster has forgotten it, or because
-//! their slots belong to other nodes. It goes to a file of its own, which nothing replaces.
+//! Saves a snapshot before a node deletes keys that may exist nowhere else, because its cluster has forgotten
+//! it or because their slots belong to other nodes. The snapshot gets a file of its own, so that later saves
+//! do not replace it.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
@@ -36,6 +37,7 @@ impl Persistence {
             .set_aside
             .as_ref()
             .is_some_and(|attempt| !attempt.is_done && now < attempt.began + Nanos::from_secs(RETRY_SECONDS));
+        // While a script is suspended, a snapshot could hold only a part of its writes.
         if has_just_tried || self.is_saving() || engine.data.loading || engine.scripts.is_suspended() {
             return;
         }
@@ -60,7 +62,9 @@ impl Persistence {
         }
     }
 
-    /// Whether the files hold the dataset as it is, after it was dropped.
+    /// Requests a sync, and returns whether the files have caught up with the dataset. A node that its
+    /// cluster has forgotten waits for this after it has dropped its keys, so that a restart cannot bring
+    /// them back.
     pub fn is_at_rest(&mut self, engine: &Engine) -> bool {
         self.log.sync_soon();
         let is_logged = !engine.config.appendonly || !self.log.is_busy() && self.log.is_durable();

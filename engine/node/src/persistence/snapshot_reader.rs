@@ -1,4 +1,4 @@
-//! An RDB file as the commands that give its keys to a running server, for restoring the backup of a cluster.
+//! Turns an RDB file into commands that copy its keys to a running server, to restore a cluster's backup.
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
@@ -10,22 +10,22 @@ use squall_store::{Entry, Keyspace, slot_of};
 use super::check::{ExpiredBetween, loader_and_keyspace};
 use crate::key_copy::{Form, LargeKey, put_entry};
 
-/// A larger key is sent in parts, since an argument has a limit.
+/// The largest key that is sent in one piece. Servers limit the length of an argument.
 const SMALL_BYTES_MAX: usize = 8 << 20;
 
 pub struct SnapshotReader {
     loader: Box<Loader>,
     entries: Box<Keyspace>,
     input: BytesMut,
-    /// Once the file is complete.
+    /// The functions, indexes and other data beside the keys. `None` until the whole file has been read.
     attachments: Option<Attachments>,
-    /// What has expired in this time loses its expiry time.
+    /// The interval whose expiry times are removed, so that the restore keeps what has expired in it.
     pub keeps_expired: Option<ExpiredBetween>,
-    /// The number of keys that this has changed.
+    /// The number of keys that `keeps_expired` has changed.
     pub kept_keys: u64,
 }
 
-/// A key, and the commands that replace it. They can be sent twice.
+/// A key, and the commands that replace it. Sending all of them a second time does no harm.
 pub struct CopiedKey {
     pub db: usize,
     pub name: Vec<u8>,

@@ -1,12 +1,13 @@
-//! `rdb-key-save-delay` and `key-load-delay`: a delay for each key that is saved or loaded. Tests set them to observe a
-//! server in the middle of a save or a load, and reset them to let it finish.
+//! `rdb-key-save-delay` and `key-load-delay`: a delay for each key that is saved or loaded. Tests set them to
+//! observe a server in the middle of a save or a load, and reset them to let it finish.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 
 use super::{Outcome, Persistence};
 
-/// When work that began at `start` may end. A negative delay is a fraction of a microsecond.
+/// The earliest time at which work on `keys` keys may end, if it began at `start`. A delay of `-n` means one
+/// n-th of a microsecond for each key.
 pub(crate) fn not_before(start: Mono, keys: u64, delay_us: i32) -> Mono {
     let delay_nanos = match delay_us {
         0 => return Mono(0),
@@ -20,7 +21,8 @@ pub(crate) fn not_before(start: Mono, keys: u64, delay_us: i32) -> Mono {
 pub(super) struct DelayedLoad(Outcome);
 
 impl Persistence {
-    /// The loaded dataset, if its delay is over.
+    /// Holds back the outcome of a successful load until `key-load-delay` is over. Other outcomes pass at
+    /// once.
     pub fn delay_load(&mut self, engine: &Engine, outcome: Outcome) -> Option<Outcome> {
         if !matches!(outcome, Outcome::Loaded(_)) {
             return Some(outcome);

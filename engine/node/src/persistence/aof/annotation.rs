@@ -1,27 +1,34 @@
-//! Lines in the log that are no commands. Redis ignores every line that begins with `#`, and so does
-//! whoever reads its files; this server writes eight kinds:
+//! Annotations: the lines of the log that are not commands. Redis skips every line that begins with `#`, so
+//! it can still load a log that has them. This server writes eight kinds:
 //!
 //! ```text
 //! #TS:1700000000                     Redis's own: what follows was written in this second
 //! #UNTIMED                           the times of what follows are unknown, until the next #TS
-//! #ROLE:<primary or replica>         after the first #TS of a run of them: what the server is during that run
+//! #ROLE:<primary or replica>         after the first #TS of a run: the server's role during that run
 //! #ENDED:1700000000                  the last line of a log that the server gave up in this second
 //! #LINEAGE:<40 hex digits, or ->     at the front of a base that is no RDB file: which dataset it is
-//! #SYNCED:<16 hex digits>            a group begins; so many bytes of the file were durable when it was written
+//! #SYNCED:<16 hex digits>            a group begins; the file's durable length when it was written
 //! #ID:<40 hex digits, or ->          what follows belongs to the replication history of this id
 //! #AT:<offset, or ->:<16 hex digits> the group ends; it brought the history to this offset
 //! ```
-//! A group is what was handed to the disk at once. `#AT` names the replication offset that the dataset has
-//! there, so that nobody ever has to infer one from the log's bytes (the stream of replication holds things
-//! that the log does not), and the CRC-64 of the group: of everything from its `#SYNCED` to the second colon
-//! of its `#AT`. So damage does not go unnoticed inside a value, and it is known which damage a loss of power
-//! may have left: none of it lies before what was durable. Commands between groups were written by others.
+//!
+//! A group encloses commands that are handed to the disk together. Its first and last lines state three
+//! facts:
+//!
+//! - The replication offset of the dataset after the group. A restarted replica cannot compute it from the
+//!   length of the log, because the replication stream contains bytes that the log does not.
+//! - The CRC-64 of everything from `#SYNCED` to the second colon of `#AT`. Without it, damage inside a value
+//!   would go unnoticed.
+//! - The durable length of the file. A power failure cannot damage anything before that point, so the loader
+//!   can tell a torn end from corruption.
+//!
+//! Commands between groups were written by another program, such as Redis.
 
 use bytes::BytesMut;
 use squall_replication::ReplId;
 use squall_store::rdb::crc64;
 
-/// The content of a line.
+/// A parsed annotation line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Annotation {
     DatasetId(Option<ReplId>),
@@ -37,15 +44,15 @@ pub(crate) enum Annotation {
         is_primary: bool,
     },
     Ended(u64),
-    /// A line for other readers.
+    /// An unknown or malformed line, which is taken for another program's and skipped.
     Other,
 }
 
-/// Longest line.
+/// The length limit of an annotation. The scanner reports a longer line as damage.
 pub(crate) const LINE_BYTES_MAX: usize = 1024;
 
 impl Annotation {
-    /// Parses a line, without its end.
+    /// Parses a line without its terminator.
     pub fn parse(line: &[u8]) -> Annotation {
         Annotation::parse_own(line).unwrap_or(Annotation::Other)
     }
@@ -86,6 +93,7 @@ impl Annotation {
 }
 
 fn parse_hexadecimal(digits: &str) -> Option<u64> {
+    // `from_str_radix` alone would also accept a leading `+` and fewer digits.
     let is_hexadecimal = digits.len() == 16 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
     u64::from_str_radix(digits, 16).ok().filter(|_| is_hexadecimal)
 }
@@ -121,7 +129,7 @@ pub(crate) fn put_history(log: &mut BytesMut, id: Option<ReplId>) {
     }
 }
 
-/// Starts a group. The number of durable bytes is filled in when it ends.
+/// Starts a group. The durable length has a fixed width, so that it can be filled in when the group ends.
 pub(crate) fn begin_group(log: &mut BytesMut) {
     log.extend_from_slice(b"#SYNCED:0000000000000000\r\n");
 }

@@ -1,5 +1,8 @@
-//! What becomes of the files that a rewrite has replaced. The manifest names them as history until they are removed.
-//! The newest increments may stay (`aof-history-max-size`), so that the next backup has the log without a gap.
+//! Removes the files that a rewrite has replaced. The manifest lists them as history until they are gone, so
+//! that the next process can finish the removal after a crash.
+//!
+//! The newest increments may stay (`aof-history-max-size`), so that the next backup finds the log without a
+//! gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +16,7 @@ use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects}
 /// Removes the files of the history, then drops them from the manifest.
 pub(super) struct Cleanup {
     removals: BTreeSet<DiskTicket>,
+    /// The write of the manifest that no longer lists the removed files.
     forgetting: Option<AtomicWrite>,
 }
 
@@ -34,6 +38,7 @@ impl Manifest {
         for file in self.history.iter_mut().rev() {
             // A base has no size here, and never stays.
             let Some(bytes) = file.kept_bytes.or_else(|| sizes.0.get(&file.name).copied()) else { continue };
+            // Once an increment does not fit, no older one stays either, or the kept log would have a gap.
             left = left.and_then(|left| left.checked_sub(bytes));
             file.kept_bytes = left.map(|_| bytes);
         }
@@ -47,8 +52,8 @@ impl AppendLog {
         }
     }
 
-    /// Removes the files that are history and do not stay, if there are new ones. With `aof-disable-auto-gc` another
-    /// program does that.
+    /// Removes the files that are history and do not stay, if there are new ones. With `aof-disable-auto-gc`
+    /// another program does that.
     pub fn clean_up(&mut self, config: &Config, effects: &mut Effects) {
         if !self.has_leftovers || config.aof_disable_auto_gc || self.cleanup.is_some() {
             return;
@@ -75,7 +80,8 @@ impl Cleanup {
             || self.forgetting.as_ref().is_some_and(|replacement| replacement.owns(ticket))
     }
 
-    /// True when it is done. A file that cannot be removed does no harm.
+    /// Handles a finished disk operation, and returns whether the cleanup has ended. Errors are ignored,
+    /// because a file that stays behind only takes up space.
     pub fn advance(
         &mut self,
         names: &FileNames,

@@ -1,5 +1,5 @@
-//! A snapshot as commands: the base of an append-only file with `aof-use-rdb-preamble no`. Strings become SET, all
-//! other types RESTORE.
+//! A snapshot as commands: the base of an append-only file with `aof-use-rdb-preamble no`. Strings become
+//! SET, all other types RESTORE.
 
 use bytes::{Bytes, BytesMut};
 use squall_replication::ReplId;
@@ -18,17 +18,20 @@ use crate::persistence::Mark;
 pub(crate) struct CommandEncoder {
     loader: Loader,
     input: BytesMut,
-    /// The entries of the latest pieces. It is emptied after each.
+    /// The keys that have been decoded from the current piece. They are dropped as soon as they are encoded,
+    /// so that the dataset is never in memory twice.
     entries: Keyspace,
     selected: Option<usize>,
-    /// The place of the dataset in the replication history. The next command may rely on the selected database.
+    /// The replication position of the snapshot, which is written at the end of the base. It includes the
+    /// selected database, on which the next command of the stream may rely.
     position: Option<ReplicationAux>,
     /// Commands that have not been handed out.
     commands: BytesMut,
 }
 
 impl CommandEncoder {
-    /// `entries` is an empty keyspace with the settings of the dataset's.
+    /// Creates an encoder for the snapshot with the metadata `aux`. `entries` must be an empty keyspace with
+    /// the same settings as the dataset's.
     pub fn beginning(entries: Keyspace, aux: &Aux) -> CommandEncoder {
         let mut commands = BytesMut::new();
         if let Some(dataset_id) = aux.dataset_id.as_deref() {
@@ -79,8 +82,8 @@ impl CommandEncoder {
     }
 }
 
-/// An empty group that states the replication offset. Without it, a member of a group would not know after a restart how
-/// far its data goes.
+/// Writes an empty group of commands that states the replication offset. Without it, a member of a consensus
+/// group would not know after a restart how far its data goes.
 fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     let start = commands.len();
     begin_group(commands);
@@ -88,7 +91,8 @@ fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     end_group(commands, start, 0, offset);
 }
 
-/// What travels beside the keys. The records of a group are in `group.conf`. A site writes no such base.
+/// Writes the commands that restore functions, indexes and slot migrations. The records of a consensus group
+/// are left out because `group.conf` has them. A site never writes a base as commands.
 fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
     let Attachments { functions, slot_migrations, group_records: _, site: _, indexes, graphs: _ } =
         attachments;

@@ -1,18 +1,26 @@
-//! The import log: an append-only file that a node with snapshots alone keeps while keys move to it.
+//! The import log: a temporary append-only file for a node that otherwise has only snapshots, kept while keys
+//! move to that node.
 //!
-//! The source of a slot deletes keys that it may have saved long ago, so the target has to have them on disk first. A
-//! snapshot takes too long for that: requests for the slots are paused meanwhile, and MIGRATE brings a few keys at a time.
-//! So the node takes one snapshot before the keys come, and logs every write after it.
+//! Without it, moving a slot could lose data that had been safe for a long time:
+//!
+//! 1. The target receives keys, and has them only in memory.
+//! 2. The source deletes the keys, and saves a snapshot without them.
+//! 3. The target loses power before its next snapshot. The keys are now on no disk.
+//!
+//! So the target has to have the keys on disk before step 2. A snapshot takes too long for that: requests for
+//! the slots are paused meanwhile, and MIGRATE brings a few keys at a time. Instead, the node takes one
+//! snapshot before the keys come, and logs every write after it.
 //!
 //! ```text
 //!   dump.rdb, marked with "import-log=7f3a09c2-1"      the dataset when the snapshot began
 //!   dump.rdb.import-7f3a09c2-1.aof                     the writes since
-//!   dump.rdb.import-7f3a09c2-2.aof                     the writes since a later snapshot began, which is not complete
+//!   dump.rdb.import-7f3a09c2-2.aof                     the writes since a later, unfinished snapshot began
 //! ```
 //!
-//! Each snapshot begins the next file of the series, and names it. So whichever snapshot is on disk, it and the files
-//! from the one that it names are the dataset. When no keys have come for a while, a snapshot without a mark ends the log,
-//! and its files are removed. They have the format of the append-only file, and are loaded by the same code.
+//! Each snapshot begins the next file of the series, and names it. So whichever snapshot is on disk, it and
+//! the files from the one that it names are the dataset. When no keys have come for a while, a snapshot
+//! without a mark ends the log, and its files are removed. They have the format of the append-only file, and
+//! are loaded by the same code.
 
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
@@ -25,19 +33,20 @@ use super::writer::{LogPosition, Writer};
 use crate::atomic_file::directory_of;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, OpenFor};
 
-/// How long the log goes on after it was last needed. Slots usually move in many steps, and each new log costs a snapshot.
+/// How long the log goes on after it was last needed. Slots usually move in many steps, and each new log
+/// costs a snapshot.
 const LINGER: Nanos = Nanos::from_secs(10);
 /// The delay after a failure of the disk.
 const RETRY_DELAY: Nanos = Nanos::from_secs(5);
-/// A snapshot shortens the log when that is longer than the last snapshot, and than this.
+/// A new snapshot shortens the log once the log exceeds both this size and that of the last snapshot.
 const LOG_BYTES_MAX: u64 = 64 << 20;
 /// No reply waits for this log, except those that have asked for a sync.
 const POLICY: SyncPolicy = SyncPolicy { fsync: AppendFsync::Everysec, suspended: false };
 
-/// One file of an import log.
+/// The name of one file of an import log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct LogName {
-    /// Random, so that files of an earlier log are never taken for those of a later one.
+    /// The random id that the files of one log share, so that they are never taken for those of a later log.
     series: u32,
     number: u64,
 }
@@ -45,10 +54,11 @@ pub(crate) struct LogName {
 #[derive(Default)]
 pub(crate) struct ImportLog {
     open: Option<OpenLog>,
-    /// Where the positions of the next log begin. They never go back, and a later log covers all earlier ones.
+    /// The position at which the next log begins. Positions never go back, so a goal that was set in an
+    /// earlier log is reached when the snapshot of a later log is on disk.
     last_end: LogPosition,
     wanted_until: Option<Mono>,
-    /// What has failed, and when the next attempt may begin.
+    /// The reason of the last failure, and the time at which the next attempt may begin.
     failure: Option<(String, Mono)>,
     /// The file that the running snapshot names.
     named_by_save: Option<LogName>,
@@ -65,9 +75,10 @@ struct OpenLog {
     writer: Writer,
     /// The file that is appended to.
     last: LogName,
-    /// The operations that create that file.
+    /// The unfinished disk operations that create `last`. Until its directory is synced, a power failure
+    /// could remove the file, so nothing is appended and nothing counts as durable.
     creating: Vec<DiskTicket>,
-    /// Where that file begins.
+    /// The position at which `last` begins.
     last_begins: LogPosition,
     /// The writes up to here are in the snapshot on disk. None until a snapshot on disk names this log.
     saved: Option<LogPosition>,
@@ -105,7 +116,7 @@ impl ImportLog {
         ImportLog { may_have_leftovers: engine.config.has_cluster_bus(), ..ImportLog::default() }
     }
 
-    // --- For those who need it ---
+    // --- Securing imported keys ---
 
     /// Begins the log with the next snapshot, or keeps it going.
     pub fn want(&mut self, now: Mono) {
@@ -123,13 +134,14 @@ impl ImportLog {
         }
     }
 
-    /// How far a loss of power would leave the dataset. None until a snapshot on disk names the log.
+    /// The position up to which writes would survive a power failure. `None` until a snapshot on disk names
+    /// the log, because a restart would not read the log before that.
     pub fn durable(&self) -> Option<LogPosition> {
         let log = self.open.as_ref().filter(|log| log.creating.is_empty())?;
         log.saved.map(|saved| saved.max(log.writer.durable()))
     }
 
-    /// Why the log cannot be had now.
+    /// The reason of the last failure, as long as it delays the next attempt.
     pub fn failure(&self, now: Mono) -> Option<&str> {
         self.failure.as_ref().filter(|(_, until)| now < *until).map(|(reason, _)| reason.as_str())
     }
@@ -147,7 +159,7 @@ impl ImportLog {
         }
     }
 
-    /// The replication offset has advanced by something that is not logged.
+    /// Notes that the replication offset has advanced without a logged write.
     pub fn note_position(&mut self, position: Option<Position>) {
         if let Some(log) = &mut self.open {
             log.writer.note_position(position);
@@ -168,7 +180,7 @@ impl ImportLog {
         self.open.as_ref().filter(|log| log.creating.is_empty())?.writer.next_timeout(POLICY)
     }
 
-    /// Later writes do not continue the log, because another dataset has replaced the logged one. What is on disk stays
+    /// Stops logging, for example because the disk has failed or the dataset was replaced. The files stay
     /// valid until the next snapshot.
     pub fn end(&mut self, effects: &mut Effects) {
         if let Some(log) = self.open.take() {
@@ -186,7 +198,8 @@ impl ImportLog {
 
     // --- Snapshots ---
 
-    /// The dataset was loaded from a snapshot and the log that it names. A new snapshot replaces both.
+    /// Notes that the dataset is loaded from a snapshot and its import log. That log is not continued, so a
+    /// new snapshot has to replace both.
     pub fn note_loaded(&mut self) {
         self.owes_snapshot = true;
         self.may_have_leftovers = true;
@@ -207,8 +220,8 @@ impl ImportLog {
         self.wanted_until.is_some_and(|until| now < until)
     }
 
-    /// A snapshot to `dbfilename` begins now. Returns the file that it has to name, if the log goes on. With `is_last`,
-    /// the process is about to end.
+    /// Prepares for a snapshot to `dbfilename` that begins now. Returns the file that the snapshot has to
+    /// name, if the log continues. `is_last` says that the process is about to exit.
     pub fn snapshot_begins(
         &mut self,
         engine: &mut Engine,
@@ -216,9 +229,11 @@ impl ImportLog {
         is_last: bool,
     ) -> Option<LogName> {
         let now = engine.data.now.mono;
-        // The answer could not tell the files of this snapshot from leftovers.
+        // A pending directory listing is dropped. It could include the file that is created below, which no
+        // snapshot on disk names yet, and that file would be removed as a leftover.
         self.listing = None;
-        // Writes that are in the dataset and not yet in the log would be in both the snapshot and the next file.
+        // A write that is in the dataset but not yet in the log would end up in both the snapshot and the
+        // next file, and a restart would apply it twice.
         let is_between_writes =
             engine.data.propagation.is_empty() && !engine.data.propagation.has_unfinished_request();
         let goes_on = self.is_wanted(now) && self.failure(now).is_none() && is_between_writes && !is_last;
@@ -263,20 +278,20 @@ impl ImportLog {
             }
         }
         self.may_have_leftovers = true;
-        // Each file selects its own database.
+        // The loader begins each file in database 0, whatever the previous file had selected.
         engine.data.propagation.force_select();
         engine.data.propagation.feeds_aof = true;
         name
     }
 
-    /// That snapshot is on disk, with so many bytes, or has failed.
+    /// Handles the end of the snapshot that `snapshot_begins` announced. `result` is its size or its error.
     pub fn snapshot_ended(&mut self, result: Result<u64, &str>, engine: &Engine, effects: &mut Effects) {
         let named = self.named_by_save.take();
         let now = engine.data.now.mono;
         let bytes = match result {
             Ok(bytes) => bytes,
             Err(reason) => {
-                // A log that an earlier snapshot names goes on. Any other is of no use.
+                // A log that an earlier snapshot names stays valid. No restart would read any other log.
                 if self.open.as_ref().is_some_and(|log| log.saved.is_none()) {
                     self.end(effects);
                 }
@@ -285,6 +300,7 @@ impl ImportLog {
             }
         };
         self.named_on_disk = named;
+        // If the log has ended during the save, only another snapshot, without a mark, frees its files.
         self.owes_snapshot = named.is_some() && self.open.is_none();
         if let Some(log) = &mut self.open {
             log.saved = Some(log.last_begins);
@@ -319,8 +335,8 @@ impl ImportLog {
         self.listing == Some(ticket) || self.open.as_ref().is_some_and(is_of_log)
     }
 
-    /// An operation is done. Any error ends the log: a new snapshot is simpler than a repair, and is needed anyway after a
-    /// failed sync.
+    /// Handles a finished disk operation. Any error of the log ends it: a new snapshot is simpler than a
+    /// repair, and is needed anyway after a failed sync.
     pub fn disk_done(&mut self, engine: &Engine, effects: &mut Effects, done: DiskDone) {
         let now = engine.data.now.mono;
         if self.listing.take_if(|listing| *listing == done.ticket).is_some() {

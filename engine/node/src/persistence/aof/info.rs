@@ -12,7 +12,7 @@ impl AppendLog {
         self.writer.as_ref().map_or(0, |writer| writer.pending_bytes() as u64)
     }
 
-    /// Appends the lines that are always there.
+    /// Appends the fields that INFO shows whether `appendonly` is on or off.
     pub fn info(&self, text: &mut String, now: Mono) {
         let seconds = |value: Option<u64>| value.map_or(-1, |seconds| seconds as i64);
         let running = self.rewrite.as_ref().map(|rewrite| now.since(rewrite.started).as_secs());
@@ -30,7 +30,7 @@ impl AppendLog {
         fields.add("aof_last_cow_size", 0);
     }
 
-    /// Appends the lines that are there while the append-only file is on.
+    /// Appends the fields that INFO shows only while `appendonly` is on.
     pub fn info_of_writing(&self, text: &mut String) {
         if !self.wanted {
             return;

@@ -5,18 +5,20 @@
 //! line     := "file" name "seq" number "type" kind (word word)* \n     or  # anything \n
 //! kind     := "b" base, at most one | "i" increment | "h" history: replaced, to be removed
 //! ```
-//! This server adds `kept bytes` to replaced increments that stay for a while, so that a backup can copy them. Other
-//! servers ignore these fields and remove the files.
 //!
-//! The dataset is the base, then the increments in order of their numbers. The manifest is only ever
-//! replaced as a whole, so the names in it are those of one moment; what it does not name is nobody's data.
+//! This server adds `kept bytes` to replaced increments that stay for a while, so that a backup can copy
+//! them. Other servers ignore these fields and remove the files.
+//!
+//! The dataset is the base, followed by the increments in the order of their numbers. The manifest is only
+//! ever replaced atomically, so it always describes a consistent set of files. A file that it does not name
+//! is never loaded.
 
 use std::fmt;
 
 use bytes::Bytes;
 use squall_resp::{ArgRange, split_line};
 
-/// What the manifest names.
+/// The files that a manifest names.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Manifest {
     pub base: Option<LogFile>,
@@ -24,7 +26,7 @@ pub struct Manifest {
     pub history: Vec<LogFile>,
 }
 
-/// One file. Its name is relative to the directory of the append-only file.
+/// A base or an increment. Its name is relative to the directory of the append-only file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogFile {
     pub name: String,
@@ -36,12 +38,12 @@ pub struct LogFile {
 /// An error in a manifest, and its line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ManifestError {
-    /// Counted from 1.
+    /// The line number, counted from 1.
     pub line: usize,
     pub what: &'static str,
 }
 
-/// Longest line.
+/// The length limit of a line of the manifest.
 const LINE_BYTES_MAX: usize = 1024;
 
 impl LogFile {

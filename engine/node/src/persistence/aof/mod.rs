@@ -1,15 +1,33 @@
-//! The append-only file: the commands that have changed the dataset, in Redis 7's multi-part format. A directory holds
-//! a base, increments, and a manifest that names them.
+//! The append-only file, or **log**: the commands that have changed the dataset, in Redis 7's multi-part
+//! format.
 //!
-//! - `manifest`: which files there are; `annotation`, `scanner`: their content; `first_log`: those of a new shard;
-//! - `load`, `replay`: loading at start; `load::damaged_tail`: a torn or damaged end;
-//! - `writer`: appends, syncs, and which output has to wait; `unsynced_note`: after a failed sync; `time_notes`: when
-//!   commands were written; `reader`: the log as a backup reads it;
-//! - `rewrite`, `command_encoder`: a new base, written while clients are served; `cleanup`: what it has replaced;
-//! - `import_log`: the short-lived log of a node that has only snapshots, while keys move to it.
+//! # Terms
 //!
-//! `appendfsync` is in force once the manifest on disk names the current file. From then on a reply waits for the
-//! [`AppendLog::position`] after its request.
+//! - The **base** is a snapshot of the dataset, and the **increments** hold the commands after it. The
+//!   **manifest** names these files (`manifest`). Its **history** lists the files that have been replaced.
+//! - A command is **recorded** when it is in the writer's buffer, **written** when the kernel has it, and
+//!   **durable** when it has been synced.
+//! - A [`LogPosition`] counts the bytes of recorded commands in this process. A [`Position`] is something
+//!   else: a replication id and an offset in the replication stream.
+//! - A **group** is a run of commands with one checksum (`annotation`, `scanner`). It has nothing to do with
+//!   a consensus group.
+//! - The log is **published** when the manifest on disk names its files, so that a restart would load it.
+//!   Only then is `appendfsync` in force.
+//! - The log is **distrusted** from a failed sync until it has a new base (`unsynced_note`).
+//!
+//! # The normal course
+//!
+//! 1. When the server starts, it loads the base and executes the increments (`load`, `replay`).
+//! 2. The writes of each turn are recorded, appended to the last increment, and synced as `appendfsync` says
+//!    (`writer`). A reply waits until the log is written, or with `always` durable, up to the
+//!    [`AppendLog::position`] after its request.
+//! 3. When the log has grown enough, a **rewrite** switches to a new increment and saves a new base, while
+//!    clients are served (`rewrite`, `command_encoder`).
+//! 4. A new manifest names these two files, and the old ones are removed (`cleanup`).
+//!
+//! For backups, `time_notes` records when commands were written, and `reader` finds where to cut a log.
+//! `import_log` is the short-lived log of a node that has only snapshots, while keys move to it. `first_log`
+//! creates the files of a new shard.
 
 mod annotation;
 mod cleanup;
@@ -57,20 +75,22 @@ use unsynced_note::UnsyncedNote;
 pub(crate) use writer::LogPosition;
 use writer::Writer;
 
+/// The append-only file of a node. This state also exists while `appendonly` is off.
 pub(crate) struct AppendLog {
     names: FileNames,
-    /// What the manifest on disk says.
+    /// The manifest as it is on disk.
     manifest: Manifest,
-    /// The manifest of the previous process is read before a new file is named.
+    /// The running read of an earlier process's manifest. A server that did not load the log has to read it
+    /// before a rewrite, or it could reuse the name of a file that the manifest still needs.
     reading: Option<FileRead>,
     manifest_known: bool,
     writer: Option<Writer>,
-    /// Start of the next writer's positions.
+    /// The position at which the next writer starts, so that positions never go back.
     last_end: LogPosition,
     unsynced_note: UnsyncedNote,
     /// The manifest on disk names the current file.
     published: bool,
-    /// `appendonly`, as it was set last.
+    /// The current value of `appendonly`.
     wanted: bool,
     /// The last attempt to start the append-only file has failed.
     failed_to_begin: bool,
@@ -146,7 +166,7 @@ impl AppendLog {
 
     // --- On and off ---
 
-    /// The append-only file has been loaded and continues at the end of `file`.
+    /// Continues a loaded log at the end of `file`.
     pub fn resume(&mut self, manifest: Manifest, file: FileId, path: String, sizes: Sizes, now: Mono) {
         self.take_manifest(manifest);
         let writer = self.writer.insert(Writer::open(file, path, sizes.last_bytes, self.last_end, now));
@@ -160,19 +180,19 @@ impl AppendLog {
         self.stats.base_bytes = sizes.earlier_bytes + sizes.last_bytes;
     }
 
-    /// The log that was loaded had been given up.
+    /// Marks a loaded log as being in use again, although its last line says that it had ended.
     pub fn revoke_end(&mut self) {
         if let Some(writer) = &mut self.writer {
             writer.revoke_end();
         }
     }
 
-    /// There is no append-only file yet. It starts as soon as the snapshot cursor is free.
+    /// Notes that the loader has found no log, so that the first rewrite need not look for a manifest.
     pub fn begin_first_log(&mut self) {
         self.manifest_known = true;
     }
 
-    /// `appendonly` has been set.
+    /// Applies a new value of `appendonly`.
     pub fn set_wanted(&mut self, wanted: bool, effects: &mut Effects) {
         self.wanted = wanted;
         if wanted {
@@ -187,20 +207,26 @@ impl AppendLog {
         }
     }
 
-    /// Another dataset has replaced the logged one. The old files stay until the new dataset has its base.
+    /// Ends the log because another dataset has replaced the logged one, as in a full sync. Later writes
+    /// would not fit the old base. The old files stay until the new dataset has a base of its own.
     pub fn dataset_replaced(&mut self, effects: &mut Effects) {
         self.give_up_rewrite(effects);
         self.end_log(effects);
     }
 
-    /// This server goes back in its history. Its offsets until now say nothing about what is on the disk.
+    /// Forgets the replication offsets that the log has reached, because the server has rewound. Otherwise a
+    /// consensus group could commit a write that too few members have stored:
+    ///
+    /// 1. A member has logged the stream up to offset 900.
+    /// 2. It rewinds to offset 500, and receives other writes from the new primary.
+    /// 3. It still reports 900 as stored, and so counts towards the majority for writes that its log lacks.
     pub fn went_back(&mut self) {
         if let Some(writer) = &mut self.writer {
             writer.forget_positions();
         }
     }
 
-    /// Later writes are not logged any more.
+    /// Stops logging, and notes in the file that it lacks all later writes.
     fn end_log(&mut self, effects: &mut Effects) {
         if let Some(writer) = &mut self.writer {
             writer.note_end(self.unix_seconds);
@@ -208,7 +234,7 @@ impl AppendLog {
         self.stop_writing(effects);
     }
 
-    /// The files are about to be read again. Nothing is appended until then.
+    /// Closes the files so that they can be loaded again. The log does not count as ended.
     pub fn stop_for_reload(&mut self, effects: &mut Effects) {
         assert!(!self.is_busy() && self.is_durable(), "all that there is, is on the disk");
         self.stop_writing(effects);
@@ -233,7 +259,8 @@ impl AppendLog {
         self.wanted && !self.published
     }
 
-    /// Whether an append-only file is wanted and does not exist yet.
+    /// Whether the log is wanted, but its first file has not been created yet. The reply to
+    /// `CONFIG SET appendonly yes` waits for that file, so that it can report a failure.
     pub fn is_being_prepared(&self) -> bool {
         self.is_beginning() && self.rewrite.as_ref().is_none_or(Rewrite::is_preparing)
     }
@@ -249,10 +276,11 @@ impl AppendLog {
             self.last_end = writer.end();
             writer.close(effects);
         }
+        // Without a writer, nothing else would release the replies that wait for the log.
         self.release(LogPosition(u64::MAX), effects);
     }
 
-    // --- What is recorded, and who waits for it ---
+    // --- Recording writes and releasing replies ---
 
     /// Records writes, and starts to append them if nothing else is being appended.
     pub fn record(&mut self, recorded: &Recorded<'_>, engine: &Engine, saving: bool, effects: &mut Effects) {
@@ -269,14 +297,14 @@ impl AppendLog {
         }
     }
 
-    /// The replication offset has advanced by something that is not logged.
+    /// Notes that the replication offset has advanced without a logged write.
     pub fn note_position(&mut self, position: Option<Position>) {
         if let Some(writer) = &mut self.writer {
             writer.note_position(position);
         }
     }
 
-    /// End of the recorded commands.
+    /// The position after the last recorded command.
     pub fn position(&self) -> LogPosition {
         self.writer.as_ref().map_or(self.last_end, Writer::end)
     }
@@ -291,7 +319,8 @@ impl AppendLog {
         self.writer.as_ref().filter(|_| self.published).and_then(Writer::durable_position)
     }
 
-    /// The replication offset up to which the file keeps what `appendfsync` promises: written, or synced with `always`.
+    /// The replication offset up to which the file keeps what `appendfsync` promises: written, or synced with
+    /// `always`.
     pub fn secured_position(&self, fsync: AppendFsync) -> Option<Position> {
         match fsync {
             AppendFsync::Always => self.durable_position(),
@@ -308,6 +337,7 @@ impl AppendLog {
             return;
         };
         writer.pump(policy, effects, now);
+        // A restart would not load an unpublished log, so replies would gain nothing by waiting for it.
         let released = if self.published { writer.released(policy) } else { LogPosition(u64::MAX) };
         self.release(released, effects);
     }
@@ -322,16 +352,19 @@ impl AppendLog {
         self.writer.as_ref().filter(|_| self.published).and_then(Writer::error)
     }
 
-    /// While appends fail: the position behind which all that is recorded stays in memory.
+    /// The position up to which the log is written, if appends are failing. Later writes pile up in memory.
     pub fn stuck_at(&self) -> Option<LogPosition> {
         self.writer.as_ref().and_then(Writer::stuck_at)
     }
 
+    /// Whether the disk hangs while much data waits for it. The node then stops taking writes from its
+    /// primary and from other sites, which would otherwise fill its memory.
     pub fn is_stalled(&self, now: Mono) -> bool {
         self.writer.as_ref().is_some_and(|writer| writer.is_stalled(now))
     }
 
-    /// Whether an append has failed again, so that no client should wait for it.
+    /// Whether the retry of an append has failed too. The clients that wait for the log are then
+    /// disconnected.
     pub fn has_given_up(&self) -> bool {
         self.writer.as_ref().is_some_and(Writer::has_given_up)
     }
@@ -350,12 +383,14 @@ impl AppendLog {
         }
     }
 
-    /// Whether a loss of power would lose nothing, or syncing is impossible.
+    /// Whether the whole log is durable. This is also true after a disk error, so that a caller such as
+    /// SHUTDOWN does not wait for a sync that may never succeed.
     pub fn is_durable(&self) -> bool {
         self.writer.as_ref().is_none_or(|writer| writer.is_durable() || writer.error().is_some())
     }
 
     fn release(&mut self, released: LogPosition, effects: &mut Effects) {
+        // A process that is about to exit because of a failed sync must not acknowledge any more writes.
         if !self.unsynced_note.is_exit_pending() {
             effects.release_logged(released.0);
         }
@@ -407,7 +442,7 @@ impl AppendLog {
         self.scheduled || self.is_beginning() || self.is_distrusted() || self.has_outgrown(config)
     }
 
-    /// `auto-aof-rewrite-percentage` and `auto-aof-rewrite-min-size`.
+    /// Whether the log has grown beyond both `auto-aof-rewrite-percentage` and `auto-aof-rewrite-min-size`.
     fn has_outgrown(&self, config: &Config) -> bool {
         let current_bytes = self.current_bytes();
         let base_bytes = self.stats.base_bytes.max(1);
@@ -428,7 +463,8 @@ impl AppendLog {
         rewrite.is_ready()
     }
 
-    /// The snapshot starts now: returns its file. Later commands go to the new increment.
+    /// Directs later commands to the new increment, and returns the file for the base. The caller must begin
+    /// the snapshot before the next write, which would otherwise be in both files.
     pub fn switch(&mut self, config: &Config, stamp: Option<Stamp>, now: Mono) -> SaveTarget {
         let rewrite = self.rewrite.as_mut().expect("a rewrite wants the cursor");
         let (target, increment) = rewrite.start_saving(&self.names, config.aof_rewrite_incremental_fsync);
@@ -449,7 +485,7 @@ impl AppendLog {
         target
     }
 
-    /// The base is complete, or has failed.
+    /// Publishes the new base, or ends the rewrite if the save has failed. `result` is the size or the error.
     pub fn base_saved(&mut self, result: Result<u64, String>, effects: &mut Effects, now: Mono) {
         let Some(rewrite) = &mut self.rewrite else { return };
         match result {
@@ -470,6 +506,7 @@ impl AppendLog {
         self.give_up_rewrite(effects);
     }
 
+    /// Completes a rewrite whose manifest is now on disk.
     fn published(&mut self, effects: &mut Effects, now: Mono) {
         self.end_rewrite(true, now);
         self.rewrite = None;
@@ -507,13 +544,13 @@ impl AppendLog {
             || self.unsynced_note.owns(ticket)
     }
 
-    /// What the finished operation has delayed, and since when.
+    /// The LATENCY events of the finished operation `ticket`, each with its start time.
     pub fn delays(&self, config: &Config, saving: bool, ticket: DiskTicket) -> Vec<(&'static str, Mono)> {
         let delays = |writer: &Writer| writer.delays(ticket, policy(config, saving), saving);
         self.writer.as_ref().map(delays).unwrap_or_default()
     }
 
-    /// An operation is done. An error means that the server has to exit.
+    /// Handles a finished disk operation. An error means that the server has to exit.
     pub fn disk_done(
         &mut self,
         config: &Config,
@@ -546,7 +583,8 @@ impl AppendLog {
         Ok(())
     }
 
-    /// The manifest names the increment. The old files are synced before the switch.
+    /// Syncs the old increment once the manifest names the new one. After the switch, appends wait until the
+    /// old increment is durable, so a sync in advance keeps that wait short.
     fn settle_rewrite(&mut self, effects: &mut Effects) {
         self.abort_unsafe_rewrite(effects);
         if self.rewrite.as_ref().is_some_and(Rewrite::is_settling) {
@@ -591,7 +629,7 @@ impl AppendLog {
     }
 }
 
-/// Sizes of the files.
+/// The sizes of a loaded log: that of all earlier files together, and that of the last increment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes {
     pub earlier_bytes: u64,
@@ -621,7 +659,8 @@ impl FileNames {
         format!("{}/{}", self.directory, file.name)
     }
 
-    /// Numbers that are in use are not used again.
+    /// Skips the numbers that `manifest` uses, so that no new file overwrites one of its files. The history
+    /// does not tell bases from increments, so it counts for both.
     fn note(&mut self, manifest: &Manifest) {
         let highest = |files: &mut dyn Iterator<Item = &LogFile>| files.map(|file| file.sequence).max();
         let bases = highest(&mut manifest.base.iter().chain(&manifest.history));

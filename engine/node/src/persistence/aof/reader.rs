@@ -1,15 +1,15 @@
-//! The log as a backup reads it: where it could end, which seconds it can be restored to, and how far it has come in the
-//! replication history.
+//! Reads a log for a backup. The reader finds the places at which the log can be cut, the seconds to which it
+//! can be restored, and its position in the replication history.
 //!
-//! A log can be cut before the `#TS` with which a run of notes passes a second: what is left is the dataset as it was at
-//! the end of that second. If the clock was set back, this is the first time that it passed the second.
+//! To restore a second, the log is cut before the first `#TS` of a later second in the same run of notes (see
+//! `time_notes`). If the clock was set back, so that the second ended twice, the first end counts.
 
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::annotation::Annotation;
 use super::scanner::{Item, Place, Scanned, Scanner};
 
-/// So many replication ids before the current one are remembered.
+/// The number of replication ids that are remembered besides the current one.
 const EARLIER_IDS_MAX: usize = 4;
 
 /// The seconds that a log can be restored to, up to some place in it. All spans include both ends.
@@ -35,12 +35,12 @@ pub struct LogHistory {
     pub earlier_ids: Vec<String>,
 }
 
-/// What a log holds up to some place in it.
+/// A summary of a log from its start up to some place in it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LogProgress {
-    /// Writes, without SELECT, MULTI and EXEC.
+    /// The number of commands other than SELECT, MULTI and EXEC.
     pub commands: u64,
-    /// Those of them that are FLUSHALL or FLUSHDB.
+    /// The number of FLUSHALL and FLUSHDB commands.
     pub flushes: u64,
     pub times: LogTimes,
     /// None until the log says anything about replication.
@@ -50,22 +50,25 @@ pub struct LogProgress {
 /// Where a restored log ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LogStop {
-    /// At the end of a second in which the server was a replica, or in which it was not.
+    /// At the end of `second`. `as_replica` chooses between the runs of a replica and all other runs.
     AfterSecond { second: u64, as_replica: bool },
     /// Before the flush with this number, counted from 1.
     BeforeFlush(u64),
 }
 
-/// Reads one file of a log, as its bytes arrive. It keeps no more of them than the command that is incomplete.
+/// Reads one file of a log, as its bytes arrive. It keeps no more of them than the command that is
+/// incomplete.
 pub struct LogReader {
     scanner: Scanner,
     input: BytesMut,
     in_transaction: bool,
+    /// The progress up to the last item that was read.
     now: LogProgress,
-    /// The last place outside of transactions, and the writes before it.
+    /// The last place outside of a transaction. A cut is made there, so that it splits no transaction.
     place: Place,
+    /// The number of writes before `place`.
     place_commands: u64,
-    /// The last place outside of groups, too.
+    /// The last file offset outside of both transactions and groups, and the progress up to it.
     whole: (u64, LogProgress),
 }
 
@@ -74,17 +77,18 @@ pub struct LogReader {
 pub struct LogCut {
     /// This many bytes of the file stay.
     pub offset: u64,
-    /// What follows them.
+    /// The bytes to append after the cut. They close an open group, which the loader would otherwise take for
+    /// a torn end.
     pub ending: Bytes,
-    /// Writes that stay, with those of earlier files.
+    /// The number of writes before the cut, including those of earlier files.
     pub commands: u64,
     /// The latest second that is noted before the cut, or zero.
     pub newest: u64,
 }
 
 impl LogTimes {
-    /// The spans in which the server was a replica, or those in which it was not. Everything that was written up to the
-    /// end of `complete_until` is in the log.
+    /// The spans of restorable seconds in which the server was a replica, or those in which it was not. The
+    /// caller guarantees that the log has every write up to the end of the second `complete_until`.
     pub fn spans(&self, complete_until: u64, as_replica: bool) -> Vec<(u64, u64)> {
         let mut spans = if as_replica { self.closed_as_replica.clone() } else { self.closed.clone() };
         if self.is_replica() == as_replica {
@@ -219,7 +223,7 @@ impl LogReader {
         false
     }
 
-    /// True for a flush.
+    /// Counts the command that begins at `passed`, and returns whether it is FLUSHALL or FLUSHDB.
     fn note_command(&mut self, passed: usize) -> bool {
         let name = self.scanner.args(&self.input[passed..]).at(0);
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);

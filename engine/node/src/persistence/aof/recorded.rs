@@ -1,4 +1,4 @@
-//! What the writer is given: commands to record, and when to sync them.
+//! The inputs of the writer: the commands to record, and the policy for syncing them.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use squall_replication::Position;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SyncPolicy {
     pub fsync: AppendFsync,
-    /// `no-appendfsync-on-rewrite`, while a snapshot is written.
+    /// Whether `no-appendfsync-on-rewrite` suspends syncs, because a snapshot is being written.
     pub suspended: bool,
 }
 

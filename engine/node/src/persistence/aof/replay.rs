@@ -1,5 +1,5 @@
-//! Executes the commands of the append-only file in whole units: a command, or MULTI to EXEC. Keeps the position in the
-//! file and the replication offset of the dataset.
+//! Executes the commands of the append-only file in whole units: a command, or MULTI to EXEC. Keeps the
+//! position in the file and the replication offset of the dataset.
 
 use bytes::BytesMut;
 use squall_commands::stats::Stats;
@@ -14,18 +14,22 @@ use crate::persistence::Mark;
 
 pub(super) struct Replay {
     session: Session,
+    /// The replies to the replayed commands, which nobody reads.
     unwanted: Output,
     scanner: Scanner,
-    /// Statistics count the commands of clients, not those of the file.
+    /// The statistics that replace the engine's during the replay, so that INFO counts only the commands of
+    /// clients.
     stats: Stats,
-    /// Start of the open transaction.
+    /// The file offset of the open transaction's MULTI.
     unit: Option<u64>,
-    /// The replication id that the file names, and the last offset that it states. None after further commands.
+    /// The replication id of the last `#ID` line.
     history: Option<ReplId>,
+    /// The replication position that the files stated last. `None` once a further command has been executed,
+    /// because the offset cannot be computed from the log's bytes (see `annotation`).
     position: Option<Position>,
     /// The last replication id that the files name, even if later commands have none.
     last_history: Option<ReplId>,
-    /// The database that is selected at that offset.
+    /// The database that is selected at `position`.
     db: usize,
     /// The metadata of the base.
     base: Aux,
@@ -34,7 +38,7 @@ pub(super) struct Replay {
     pub has_ended: bool,
 }
 
-/// What may be cut off the end of the file.
+/// The settings that limit what may be cut off the end of a file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TailLimits {
     /// `aof-load-truncated`.
@@ -43,7 +47,7 @@ pub(super) struct TailLimits {
     pub corrupt_bytes_max: u64,
 }
 
-/// Why the rest cannot be executed.
+/// The reason why a replay has stopped early.
 pub(crate) enum Replayed {
     /// The following bytes are damaged.
     Damaged(Damage),
@@ -53,7 +57,8 @@ pub(crate) enum Replayed {
 
 impl Replay {
     pub fn beginning(engine: &mut Engine) -> Replay {
-        // A server that is started again after a crash may have writes that the new primary never got.
+        // A server that restarts after a crash may have writes that the new primary never got. The journal
+        // records the keys that the log changes, so that the server can rewind these writes.
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.keep_history(true);
         let id = engine.clients.next_id();
@@ -76,7 +81,7 @@ impl Replay {
         }
     }
 
-    /// The base has been read.
+    /// Takes the metadata and the replication position of the base that has been read.
     pub fn take_base(&mut self, aux: Aux) {
         self.base = aux;
         let Some(aux) = &self.base.replication else { return };
@@ -85,17 +90,18 @@ impl Replay {
         self.db = aux.stream_db.unwrap_or(0) as usize;
     }
 
-    /// The commands of a file begin at `offset`. Each file selects its database again.
+    /// Prepares for a file whose commands begin at `offset`. Each file starts in database 0.
     pub fn begin_file(&mut self, offset: u64) {
         self.scanner = Scanner::starting_at(offset);
-        // The server that wrote the base also wrote what follows it.
+        // Only Squall writes a dataset id, so the commands after such a base are expected in groups. That
+        // lets the loader recognise a torn end even in the first group of a file.
         if self.base.dataset_id.is_some() {
             self.scanner.expect_groups();
         }
         self.session.db = 0;
     }
 
-    /// Start of the group that has no end yet.
+    /// The file offset at which the open group begins.
     pub fn group_start(&self) -> Option<u64> {
         self.scanner.group_start()
     }
@@ -115,7 +121,7 @@ impl Replay {
         self.scanner.bytes_wanted(input_len)
     }
 
-    /// Start of the transaction that has no end yet.
+    /// The file offset at which the open transaction begins.
     pub fn unfinished(&self) -> Option<u64> {
         self.unit
     }
@@ -125,7 +131,7 @@ impl Replay {
         self.session.transaction = None;
     }
 
-    /// A torn end is cut off, whatever `aof-load-truncated` says.
+    /// Allows a torn end to be cut off, whatever `aof-load-truncated` says.
     pub fn accept_torn_end(&mut self) {
         self.limits.truncated = true;
     }
@@ -142,6 +148,7 @@ impl Replay {
             offset: position.offset.0,
         });
         let mut aux = Aux { replication, ..self.base.clone() };
+        // The replication id also counts promotions, so it is kept even if the offset is unknown.
         let of_base = self.base.replication.as_ref().map(|position| position.id.clone());
         if let Some(id) = self.last_history.map(|id| id.to_string()).or(of_base) {
             Mark::History.put(&mut aux, &id);
@@ -159,7 +166,7 @@ impl Replay {
         crate::input::consume(engine, input, |engine, input| self.execute_all(engine, control, input))
     }
 
-    /// Also returns how much of `input` has been executed.
+    /// Executes the complete commands of `input`. Returns the number of bytes consumed, even after an error.
     fn execute_all(
         &mut self,
         engine: &mut Engine,
@@ -203,10 +210,11 @@ impl Replay {
             Item::History(id) => {
                 self.history = id;
                 self.last_history = id.or(self.last_history);
-                // The dataset is the same under another replication id.
+                // A position under another replication id is obsolete. The next `#AT` states the new one.
                 self.position = self.position.filter(|position| Some(position.id) == id);
             }
             Item::Offset(offset) => {
+                // Within a transaction, the offset would cover commands that are only queued so far.
                 let known = self.history.zip(offset).filter(|_| self.unit.is_none());
                 self.position = known.map(|(id, offset)| Position { id, offset: ReplOffset(offset) });
             }
@@ -229,8 +237,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Executes a command. An unknown command, or a database that does not exist, ends the load, because later commands
-    /// depend on it. Other errors were errors when the command was logged.
+    /// Executes a command. An unknown command, or a database that does not exist, ends the load, because
+    /// later commands depend on it. Other errors were errors when the command was logged.
     fn execute_one(
         &mut self,
         engine: &mut Engine,
@@ -246,6 +254,7 @@ impl Replay {
     }
 }
 
+/// Returns an error if the failure of this command has to end the load.
 fn check_failed_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
     let name = args.at(0).escape_ascii();
     match engine.table.find(args) {

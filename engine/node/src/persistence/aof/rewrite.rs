@@ -1,15 +1,18 @@
-//! Writing the log anew: a base that holds the dataset as it is at one moment, and an increment that holds
-//! all that comes after that moment. The moment is when the writer switches to the increment and the snapshot
-//! cursor begins, in one turn; so no byte is in both or in neither.
+//! Rewrites the log as a new base, which holds the dataset of one moment, and a new increment, which holds
+//! all later writes. The writer switches to the increment in the same turn in which the snapshot begins, so
+//! each write is in exactly one of the two files.
+//!
+//! The steps depend on the [`Kind`] of the rewrite:
 //!
 //! ```text
-//! Continuing  open increment n+1 - manifest: base b, 1..n, n+1 - switch, save base b+1 - manifest: base b+1, n+1
-//! Beginning   open increment n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
-//! Renewing    open increment n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
-//! RewriteOnly                                                            save base b+1 - manifest: base b+1
+//! Continuing  open incr n+1 - manifest: base b, 1..n, n+1 - switch, save base b+1 - manifest: base b+1, n+1
+//! Beginning   open incr n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
+//! Renewing    open incr n+1 -                               switch, save base b+1 - manifest: base b+1, n+1
+//! RewriteOnly                                                       save base b+1 - manifest: base b+1
 //! ```
-//! A crash before the last step leaves the log that was: with `Continuing` the manifest names the increment
-//! before a byte of it is promised to anybody, with the others no manifest names it before its base is there.
+//!
+//! A crash before the last step leaves the old log in force. With `Continuing`, that log includes the new
+//! increment, and so every write that was acknowledged during the rewrite.
 
 use std::collections::VecDeque;
 
@@ -26,14 +29,14 @@ use crate::persistence::save::SaveTarget;
 /// The state of the append-only file before the rewrite.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
-    /// It is in use, and continues.
+    /// The log is in use, and the new increment continues it.
     Continuing,
-    /// There is none, or one of another dataset.
+    /// There is no log, or only one of another dataset.
     Beginning,
-    /// It is in use, and a sync of it has failed. Writes are refused, and nothing may be appended to data that may not
-    /// be on the disk.
+    /// The log is in use, but a sync has failed. Writes are refused, and the new increment must not continue
+    /// the old files, which may have lost data.
     Renewing,
-    /// It is off, and stays off.
+    /// BGREWRITEAOF runs while `appendonly` is off, so only a base is written.
     RewriteOnly,
 }
 
@@ -41,7 +44,7 @@ pub(super) struct Rewrite {
     kind: Kind,
     base: LogFile,
     as_commands: bool,
-    /// `aof-history-max-size`
+    /// The value of `aof-history-max-size`.
     history_bytes_max: u64,
     increment: Option<(FileId, LogFile)>,
     stage: Stage,
@@ -63,7 +66,7 @@ enum Stage {
     Publishing(AtomicWrite, Manifest),
 }
 
-/// What a finished operation means.
+/// The state of a rewrite after a disk operation.
 pub(super) enum Step {
     More,
     Published,
@@ -125,7 +128,7 @@ impl Rewrite {
         matches!(self.stage, Stage::Ready)
     }
 
-    /// Whether the manifest names the increment, and it is still empty.
+    /// Whether the manifest names the new increment, but the writer has not switched to it yet.
     pub fn is_about_to_continue(&self) -> bool {
         self.kind == Kind::Continuing && matches!(self.stage, Stage::Settling | Stage::Ready)
     }
@@ -139,13 +142,13 @@ impl Rewrite {
         matches!(self.stage, Stage::Settling)
     }
 
-    /// Everything before the switch is durable.
+    /// Notes that the sync in advance of the switch has finished.
     pub fn settled(&mut self) {
         assert!(self.is_settling(), "only then it is waited for");
         self.stage = Stage::Ready;
     }
 
-    /// The snapshot starts: returns its file, and the increment to switch to.
+    /// Enters `Stage::Saving`. Returns the file for the base, and the increment to switch to.
     pub fn start_saving(
         &mut self,
         names: &FileNames,
@@ -158,12 +161,13 @@ impl Rewrite {
         (SaveTarget { path, as_commands: self.as_commands, sync_often }, increment)
     }
 
-    /// The writer will drop what an earlier increment still lacks. A backup would take the rest for a log without a gap.
+    /// Keeps no replaced increment for backups. This is needed if one of them is unfinished: the writer drops
+    /// its pending commands once the base is published, and a backup would not notice the gap.
     pub fn keep_no_history(&mut self) {
         self.history_bytes_max = 0;
     }
 
-    /// The base is durable.
+    /// Begins to write the manifest that names the new base. The base must be durable already.
     pub fn publish(
         &mut self,
         names: &FileNames,
@@ -174,13 +178,14 @@ impl Rewrite {
         assert!(matches!(self.stage, Stage::Saving), "a base has been saved");
         let increment = self.increment.as_ref().map(|(_, entry)| entry.clone());
         let mut next = manifest.rebased(self.base.clone(), increment);
-        // Another kind does not continue the earlier log.
+        // With any other kind, writes may be missing between the old increments and the new one, so the old
+        // ones are of no use to a backup.
         let continues = self.kind == Kind::Continuing;
         next.keep_history(increment_sizes, if continues { self.history_bytes_max } else { 0 });
         self.stage = Stage::Publishing(names.replace_manifest(DiskOwner::AppendLog, &next, effects), next);
     }
 
-    /// An operation is done. `manifest` is the one on disk, and is updated.
+    /// Handles a finished disk operation. `manifest` is updated when a new one has reached the disk.
     pub fn advance(
         &mut self,
         names: &FileNames,
@@ -221,6 +226,13 @@ impl Rewrite {
         }
     }
 
+    /// Continues after the files have been created. A log that continues has to name its new increment before
+    /// the switch, or a crash during the rewrite would lose the acknowledged writes in it. A log that begins
+    /// must not do so:
+    ///
+    /// 1. The manifest names the increment while the base is still being saved.
+    /// 2. The server crashes.
+    /// 3. The next process applies the increment to an empty or an unrelated dataset.
     fn prepared(&mut self, names: &FileNames, manifest: &Manifest, effects: &mut Effects) {
         self.stage = match (self.kind, &self.increment) {
             (Kind::Continuing, Some((_, entry))) => {
@@ -233,11 +245,12 @@ impl Rewrite {
 }
 
 impl AppendLog {
-    /// Ends a rewrite that has failed. Its files are not needed, unless the writer has switched to the increment.
+    /// Ends a rewrite that has failed or is no longer wanted.
     pub fn give_up_rewrite(&mut self, effects: &mut Effects) {
         let Some(rewrite) = self.rewrite.take() else { return };
         let saving = matches!(rewrite.stage, Stage::Saving | Stage::Publishing(..));
         if let Some((file, entry)) = rewrite.increment {
+            // After the switch, the writer owns the file and closes it.
             if !saving {
                 effects.disk(DiskOwner::AppendLog, DiskQueue::Meta, DiskOp::Close { file });
             }

@@ -1,5 +1,5 @@
-//! Splits the bytes of one file into commands, annotations and damage. It executes nothing, so `--check-aof` and the
-//! loading server read a file in the same way.
+//! Splits the bytes of one file into commands, annotations and damage. It executes nothing, so `--check-aof`
+//! and the loading server read a file in the same way.
 
 use std::fmt;
 
@@ -16,16 +16,18 @@ pub(crate) struct Scanner {
     offset: u64,
     /// The open group. Commands outside of groups were written by another server.
     group: Option<Group>,
-    /// End of the last intact group, and how much of the file was durable when it was written.
+    /// The file offset at which the last intact group ends.
     whole_up_to: u64,
+    /// The durable length that the last intact group states.
     synced_bytes: Option<u64>,
-    /// Commands outside of a group have followed it.
+    /// Whether commands outside of any group follow the last intact group. Another server has then continued
+    /// the file, and may have synced more than `synced_bytes`.
     others_follow: bool,
     /// How much of an incomplete command has been checksummed, and the checksum of its group up to there.
     begun: Option<(usize, u64)>,
 }
 
-/// The bytes that a checksum will cover.
+/// An open group, with the checksum of its bytes so far.
 #[derive(Clone, Copy)]
 struct Group {
     start: u64,
@@ -34,22 +36,23 @@ struct Group {
 }
 
 impl Group {
-    /// The checksum with the next item, of which a part may have been checksummed.
+    /// The group's checksum including `item`. `begun` describes a prefix of `item` that is already covered.
     fn checksum_with(self, begun: Option<(usize, u64)>, item: &[u8]) -> u64 {
         let (len, checksum) = begun.unwrap_or((0, self.checksum));
         crc64(checksum, &item[len..])
     }
 }
 
+/// A command or an annotation in the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Item {
-    /// `Scanner::args` returns it, until `pass` is called.
+    /// A command, whose arguments `Scanner::args` returns until `pass` is called.
     Command,
     DatasetId(Option<ReplId>),
     /// A group starts. This many bytes of the file were durable when it was written.
     Synced(u64),
     History(Option<ReplId>),
-    /// The group before it is intact.
+    /// A group ends at this replication offset, and its checksum matches.
     Offset(Option<u64>),
     /// What follows was written in this second, if that is known.
     Time(Option<u64>),
@@ -70,7 +73,8 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// What has to follow if the log ends here: the end of the open group.
+    /// The line that closes the open group if the log is cut here. It states no replication offset, because
+    /// that is known only for the group's original end.
     pub fn ending(self) -> BytesMut {
         let mut ending = BytesMut::new();
         if let Some(group) = self.group {
@@ -126,7 +130,7 @@ impl Scanner {
         }
     }
 
-    /// This server wrote the file from its first byte on.
+    /// Assumes that Squall wrote the file, so that damage in its first group counts as unsynced.
     pub fn expect_groups(&mut self) {
         self.synced_bytes = Some(self.offset);
     }
@@ -136,7 +140,7 @@ impl Scanner {
         self.synced_bytes.filter(|_| !self.others_follow)
     }
 
-    /// Start of the group that has no end yet.
+    /// The file offset at which the open group begins.
     pub fn group_start(&self) -> Option<u64> {
         self.group.map(|group| group.start)
     }
@@ -157,7 +161,7 @@ impl Scanner {
             Some(b'#') => self.look_at_line(input),
             Some(b'*') => match self.parser.parse(input, &Limits::OF_SERVERS) {
                 Ok(Parsed::Incomplete) => {
-                    // A long command is not checksummed in one turn.
+                    // A long command is checksummed as it arrives, so that no single turn does all the work.
                     self.begun =
                         self.group.map(|group| (input.len(), group.checksum_with(self.begun, input)));
                     Ok(Scanned::Incomplete)
@@ -176,7 +180,7 @@ impl Scanner {
         self.parser.args(input)
     }
 
-    /// Passes the item that was found, which consists of these bytes.
+    /// Advances past the item that `look` has returned, which consists of `bytes`.
     pub fn pass(&mut self, item: Item, bytes: &[u8]) {
         let start = self.offset;
         self.offset += bytes.len() as u64;
@@ -194,7 +198,7 @@ impl Scanner {
         }
     }
 
-    /// How long the input must be before another attempt can succeed.
+    /// The number of bytes that the current argument still lacks, or zero if that is unknown.
     pub fn bytes_wanted(&self, input_len: usize) -> usize {
         self.parser.bytes_wanted(input_len)
     }
@@ -216,11 +220,14 @@ impl Scanner {
             Annotation::Ended(_) => Item::Ended,
             Annotation::DatasetId(dataset_id) => Item::DatasetId(dataset_id),
             Annotation::Synced(synced_bytes) => match self.group {
+                // Groups do not nest, so the last line of the open group has been damaged.
                 Some(group) => return Err(Damage { offset: group.start, what: DamageKind::Checksum }),
                 None => Item::Synced(synced_bytes),
             },
             Annotation::History(id) => Item::History(id),
             Annotation::Offset { offset, checksum } => {
+                // If no group is open, its first line has been damaged. The damage can then begin anywhere
+                // after the last intact group.
                 let unknown = Damage { offset: self.whole_up_to, what: DamageKind::Checksum };
                 let group = self.group.ok_or(unknown)?;
                 if crc64(group.checksum, &line[..checked_len(line)]) != checksum {
@@ -255,8 +262,8 @@ impl fmt::Display for DamageKind {
     }
 }
 
-/// Whether each argument of a command ends as it should. A client may get this wrong, but in a file it is damage before
-/// the end.
+/// Whether each argument of a command is followed by CRLF. The request parser tolerates other bytes from a
+/// client, but in a file they are damage.
 fn is_well_formed(args: Args<'_>, input: &[u8]) -> bool {
     let after_line =
         |at: usize| input.get(at..)?.iter().position(|&byte| byte == b'\n').map(|end| at + end + 1);
@@ -270,8 +277,9 @@ fn is_well_formed(args: Args<'_>, input: &[u8]) -> bool {
     at.is_some()
 }
 
-/// Whether a complete command begins anywhere after the first byte. Then the damage is not a torn end, because
-/// something was written after it. Text within a value can look like a command, and is kept in that case.
+/// Whether a complete command begins on any line after the first. Then the damage is not a torn end, because
+/// something was written after it. Text within a value can look like a command, which errs on the safe side:
+/// the file is refused instead of cut.
 pub(crate) fn holds_whole_command(bytes: &[u8]) -> bool {
     let starts = bytes.windows(2).enumerate().filter(|(_, pair)| pair == b"\n*").map(|(at, _)| at + 1);
     for (number, start) in starts.enumerate() {
@@ -284,8 +292,8 @@ pub(crate) fn holds_whole_command(bytes: &[u8]) -> bool {
     false
 }
 
-/// How much of the file was durable, according to the last intact group in these bytes. Data before that group may be
-/// damaged.
+/// How much of the file was durable, according to the last intact group in these bytes. Data before that
+/// group may be damaged.
 pub(crate) fn last_synced_bytes(bytes: &[u8]) -> Option<u64> {
     let mut synced_bytes = None;
     let mut rest = bytes;
@@ -319,6 +327,8 @@ fn pass_groups(bytes: &[u8], groups_max: usize) -> (usize, Option<u64>) {
     (scanner.whole_up_to as usize, scanner.synced_bytes)
 }
 
+/// The most places at which a search in damaged bytes tries to parse. Each attempt may read all the rest, so
+/// an unlimited search could take quadratic time.
 const CANDIDATES_MAX: usize = 1_000;
 
 #[cfg(test)]
@@ -344,7 +354,7 @@ mod tests {
         log
     }
 
-    /// All items, or the damage; false if the end is torn.
+    /// Returns all items and whether they use up the bytes, or else the damage.
     fn scan(bytes: &[u8]) -> Result<(Vec<Item>, bool), Damage> {
         let mut scanner = Scanner::starting_at(0);
         let mut items = Vec::new();

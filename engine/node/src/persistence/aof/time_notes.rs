@@ -1,9 +1,10 @@
 //! Notes in the log about when its commands were written, so that a dataset can be restored as of a second
 //! (`aof-timestamp-enabled`).
 //!
-//! The notes form unbroken runs. Within a run, the log holds every write between two notes, and the server had one role.
-//! A backup offers only the seconds of a run. It concludes nothing from a log that is silent, because that log may belong
-//! to a server that has crashed or was replaced. So an idle server writes notes, too.
+//! The notes form unbroken runs. Within a run, the log holds every write between two notes, and the server
+//! had one role. A backup offers only the seconds of a run. It concludes nothing from a log that is silent,
+//! because that log may belong to a server that has crashed or was replaced. So an idle server writes notes,
+//! too.
 
 use bytes::BytesMut;
 use squall_commands::{Engine, Role};
@@ -14,24 +15,26 @@ use super::annotation::{put_role, put_time};
 const IDLE_NOTE_SECONDS: u64 = 5;
 /// A longer silence ends a run: the process stood still, or its clock has jumped.
 pub const SILENCE_SECONDS_MAX: u64 = 2 * IDLE_NOTE_SECONDS;
-/// A clock that is corrected by a fraction of a second may return to the previous second. A longer step ends a run.
+/// A clock that is corrected by a fraction of a second may return to the previous second. A longer step ends
+/// a run.
 const STEP_BACK_SECONDS_MAX: u64 = 1;
 
-/// What a note says.
+/// The content of a time note.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Stamp {
     pub second: u64,
     pub is_primary: bool,
 }
 
-/// The last note.
+/// The last time note in the log.
 #[derive(Clone, Copy, Default)]
 pub(super) enum TimeNotes {
-    /// There is none, or it says that the times are unknown.
+    /// There is no note, or the last one says that the times are unknown.
     #[default]
     Untimed,
     Noted {
         stamp: Stamp,
+        /// Whether a command has followed the note.
         has_writes: bool,
     },
     /// Another process has written the end of the log. It may have had writes that never reached the disk.
@@ -48,7 +51,11 @@ impl Stamp {
         })
     }
 
-    /// Whether this note belongs to the run that `last` is in.
+    /// Whether this note belongs to the same run as `last`. A jump of the clock has to end the run:
+    ///
+    /// 1. The clock jumps an hour ahead, and a backup offers all the skipped seconds.
+    /// 2. The clock is corrected, and clients write during these seconds.
+    /// 3. A restore to one of them stops at the jump, and lacks those writes.
     fn continues(self, last: Stamp) -> bool {
         self.is_primary == last.is_primary
             && self.second <= last.second + SILENCE_SECONDS_MAX
@@ -75,6 +82,8 @@ impl TimeNotes {
         match *self {
             TimeNotes::Untimed => false,
             TimeNotes::Noted { stamp, .. } => now.is_none_or(|now| !now.continues(stamp)),
+            // Otherwise the seconds in which the server was down, or whose writes it has lost, would count as
+            // seconds without writes.
             TimeNotes::OfOtherProcess => true,
         }
     }
@@ -98,7 +107,7 @@ impl TimeNotes {
         *self = TimeNotes::Noted { stamp: now, has_writes: false };
     }
 
-    /// The same before a command.
+    /// Notes this moment like `put`, and remembers that a command follows the note.
     #[inline]
     pub fn put_before_write(&mut self, log: &mut BytesMut, now: Option<Stamp>) {
         self.put(log, now);

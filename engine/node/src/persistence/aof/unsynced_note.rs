@@ -1,9 +1,14 @@
-//! After a failed sync. The kernel may drop pages that it could not write and report success for the next sync. So
-//! writes are refused until the dataset has been written to a new base.
+//! Recovery from a failed sync. The kernel may drop pages that it could not write, and report success for the
+//! next sync. So writes are refused until the dataset has been written to a new base.
 //!
-//! If only the process ends before that, the next process reads the file from the kernel's memory, where it looks
-//! whole. A note tells it what has happened: an empty file beside the manifest, which is removed when a new base is
-//! published. The note need not be durable, because a loss of power also clears the kernel's memory.
+//! A restart of the process must not forget the failure:
+//!
+//! 1. A sync fails, and the process exits before it has a new base.
+//! 2. The next process reads the file from the page cache, where it looks intact, and appends to it.
+//! 3. The power fails. The file now has a hole in front of writes that counted as durable.
+//!
+//! The server therefore leaves a **note**: an empty file beside the manifest, which is removed when a new
+//! base is published. The note need not be durable, because a power failure also clears the page cache.
 
 use squall_replication::Position;
 
@@ -15,8 +20,9 @@ use crate::effect::{DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects, FileId, O
 pub(super) struct FailedSync {
     pub file: FileId,
     pub reason: String,
-    /// How far the file was durable before, as a position and as a replication offset.
+    /// The position up to which the log was durable before the failure.
     pub durable: LogPosition,
+    /// The replication position that corresponds to `durable`.
     pub position: Option<Position>,
 }
 
@@ -24,7 +30,7 @@ pub(super) struct FailedSync {
 pub(super) struct UnsyncedNote {
     path: String,
     pub may_be_there: bool,
-    /// The process exits with this reason when the operation is done.
+    /// The operation that creates the note, and the reason with which the process exits after it.
     ending: Option<(DiskTicket, String)>,
 }
 
@@ -33,7 +39,8 @@ impl UnsyncedNote {
         UnsyncedNote { path: names.unsynced_note(), may_be_there: false, ending: None }
     }
 
-    /// Creates the note if there is none, and returns its ticket. If that fails, nothing else changes.
+    /// Creates the note, and returns the ticket of that operation. Returns `None` if the note may exist
+    /// already. A failure to create it is ignored.
     pub fn leave(&mut self, effects: &mut Effects) -> Option<DiskTicket> {
         if std::mem::replace(&mut self.may_be_there, true) {
             return None;
@@ -71,7 +78,8 @@ impl UnsyncedNote {
 }
 
 impl AppendLog {
-    /// A sync has failed. The process continues, or creates the note and exits.
+    /// Leaves the note after a failed sync. If the writer's `verdict` is to exit, the exit is put off until
+    /// the note exists, so that the next process finds it.
     pub(super) fn sync_failed(
         &mut self,
         verdict: Result<(), String>,
@@ -88,8 +96,12 @@ impl AppendLog {
         }
     }
 
-    /// A rewrite that has not switched yet would append an increment to data that may be missing, and no process could
-    /// read it after a loss of power. Another kind of rewrite replaces it.
+    /// Gives up a continuing rewrite that has not switched yet, if the log is distrusted. A renewing rewrite
+    /// takes its place. Otherwise the log could become unloadable:
+    ///
+    /// 1. A failed sync leaves a hole in the old increment.
+    /// 2. The writer switches, and appends to the new increment, which the manifest names.
+    /// 3. The power fails. The loader cannot cut at the hole, because a file with content follows.
     pub(super) fn abort_unsafe_rewrite(&mut self, effects: &mut Effects) {
         let continues = self.rewrite.as_ref().is_some_and(|rewrite| rewrite.is_about_to_continue());
         if continues && self.is_distrusted() {
@@ -102,7 +114,7 @@ impl AppendLog {
         self.writer.as_ref().is_some_and(Writer::sync_failed)
     }
 
-    /// A base has been published. The note is removed, unless a sync of the increment after the base has failed.
+    /// Removes the note after a base has been published, unless a sync of the new increment has failed too.
     pub(super) fn remove_note(&mut self, effects: &mut Effects) {
         if !self.is_distrusted() {
             self.unsynced_note.remove(effects);

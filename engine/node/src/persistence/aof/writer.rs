@@ -1,6 +1,6 @@
-//! The end of the log, where it grows. What is recorded in a turn is appended as one group; what comes
-//! while an append is under way waits for the next: so a hundred clients that write at once cost two
-//! writes and, under `always`, two syncs.
+//! Appends commands to the log and syncs them, with group commit. Whatever is recorded while an append is
+//! under way goes into the next append. So a hundred clients that write at once cost two appends and, with
+//! `appendfsync always`, two syncs.
 //!
 //! ```text
 //!            synced            written             end
@@ -8,8 +8,10 @@
 //!        durable   handed to the    recorded, not yet
 //!                  system           handed over
 //! ```
-//! Positions count recorded bytes since the process began, over all files. Nothing is appended to a file
-//! before all of the file before it is durable: the log is a prefix of history wherever it ends.
+//!
+//! Positions count the bytes of recorded commands since the process began, across all files. Nothing is
+//! appended to a file until the previous file is completely durable. Otherwise a power failure could keep
+//! later writes and lose earlier ones.
 
 mod notes;
 mod target;
@@ -30,12 +32,13 @@ use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects,
 use crate::key_copy::put_select;
 use crate::probes::Probe;
 
-/// Recorded bytes since the process began.
+/// A position in the log: the bytes of commands recorded since the process began, without annotations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct LogPosition(pub u64);
 
 pub(crate) struct Writer {
-    /// In order. Only the first is appended to.
+    /// The open files, oldest first. Commands are recorded for the last one, but only the first one is
+    /// appended to and synced.
     files: VecDeque<Target>,
     end: LogPosition,
     written: LogPosition,
@@ -47,17 +50,21 @@ pub(crate) struct Writer {
     pub written_position: Option<Position>,
     /// The replication offset up to which the log is durable.
     synced_position: Option<Position>,
-    /// Everything up to here is synced, whatever the policy is.
+    /// The position up to which the log has to be synced, whatever the policy is.
     sync_up_to: LogPosition,
-    /// A sync was asked for, and none has begun since. Annotations need it too, though they have no position.
+    /// Whether a sync was requested, and none has begun since. `sync_up_to` cannot express this for
+    /// annotations, which have no position. With `appendfsync no` they would never be synced, and a caller
+    /// would wait for `is_durable` forever.
     owes_sync: bool,
     /// The database that is selected at the end of the log.
     db: Option<usize>,
+    /// The replication position at the end of the recorded commands.
     position: Option<Position>,
     pub time_notes: TimeNotes,
-    /// None while appends succeed.
+    /// The failure of the last append, if it has failed.
     append_failure: Option<AppendFailure>,
-    /// Syncs continue after it, so that the log goes on, but nothing counts as durable.
+    /// The sync failure that makes the log distrusted. Syncs continue, so that the writer can move on to the
+    /// next file, but nothing more counts as durable.
     failed_sync: Option<FailedSync>,
     /// How often appends waited because a sync took too long.
     delayed_syncs: u64,
@@ -70,6 +77,7 @@ struct AppendFailure {
     has_retried: bool,
 }
 
+/// The state of the current append. Its `data` is kept for a retry, and brings the log to the position `end`.
 enum Appending {
     Idle,
     Underway {
@@ -84,7 +92,7 @@ enum Appending {
         data: Bytes,
         end: LogPosition,
     },
-    /// When the next attempt starts; `clean` if nothing is left of the last one.
+    /// A failed append is retried at `until`. `clean` says whether its partial data has been cut off.
     Waiting {
         until: Mono,
         data: Bytes,
@@ -93,6 +101,7 @@ enum Appending {
     },
 }
 
+/// A running sync. It covers only what was written when it began, because appends continue beside it.
 struct Syncing {
     ticket: DiskTicket,
     file: FileId,
@@ -100,15 +109,18 @@ struct Syncing {
     position: Option<Position>,
     size_bytes: u64,
     began: Mono,
+    /// Whether this sync has been counted in `delayed_syncs`.
     delayed: bool,
 }
 
-/// Interval between attempts.
+/// The pause before a failed append is retried.
 const RETRY_PERIOD: Nanos = Nanos::from_secs(1);
 const SYNC_PERIOD: Nanos = Nanos::from_secs(1);
-/// Appends wait for a sync that takes longer than this, so that a loss of power cannot lose more than the last seconds.
+/// Appends wait for a sync that takes longer than this, so that a loss of power cannot lose more than the
+/// last seconds.
 const SYNC_TIMEOUT: Nanos = Nanos::from_secs(2);
-/// What other servers may send while the disk hangs. Clients wait for their replies anyway.
+/// The most data that may pile up while the disk hangs. The limit is for writes from other servers, since
+/// clients wait for their replies anyway.
 const STALLED_BYTES_MAX: u64 = 64 << 20;
 
 impl Writer {
@@ -135,8 +147,8 @@ impl Writer {
         }
     }
 
-    /// A sync of the file has failed in an earlier process, or the file cannot be synced: its durable length is
-    /// unknown.
+    /// Treats the durable length of the file as unknown, because a sync has failed in an earlier process or
+    /// during the load.
     pub fn distrust(&mut self, reason: &str) {
         let durable = self.synced;
         let last = self.last();
@@ -151,7 +163,7 @@ impl Writer {
         (&last.path, last.size_bytes + last.pending_bytes() as u64)
     }
 
-    /// Later commands go to another file, which is open and empty.
+    /// Directs later commands to `file`, which must be open and empty.
     pub fn switch(&mut self, file: FileId, path: String) {
         let position = self.position;
         let end = self.end;
@@ -168,7 +180,8 @@ impl Writer {
         self.files.len() > 1
     }
 
-    /// A new base holds everything that was recorded before the last file.
+    /// Drops all files but the last, with their pending commands and their errors. A newly published base
+    /// holds everything that was recorded for them.
     pub fn forget_earlier(&mut self, effects: &mut Effects) {
         while self.files.len() > 1 {
             let target = self.files.pop_front().expect("there are two");
@@ -182,6 +195,7 @@ impl Writer {
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Close { file: target.file });
         }
         let file = self.files[0].file;
+        // The base does not make up for a failed sync of the increment that follows it.
         self.failed_sync.take_if(|failed| failed.file != file);
     }
 
@@ -199,15 +213,17 @@ impl Writer {
         }
     }
 
-    /// Closes the files without the rest. They end with a whole group, or with a torn one that a load cuts off.
+    /// Closes the files and drops their pending commands. Each file ends with an intact group, or with a torn
+    /// one that the loader cuts off.
     pub fn abandon(self, effects: &mut Effects) {
         for Target { file, .. } in self.files {
             effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Close { file });
         }
     }
 
-    /// The stream is copied, not shared with the backlog: the writes of many turns are appended at once, with lines
-    /// between them that only this file has. Long commands are shared, and appended in slices.
+    /// Buffers commands for the next append. They are copied, not shared with the replication backlog,
+    /// because one append holds the writes of many turns with annotations between them. Only long commands
+    /// are shared, and appended in slices.
     pub fn record(&mut self, recorded: &Recorded<'_>, stamp: Option<Stamp>) {
         if recorded.is_for_replicas_alone() {
             return;
@@ -236,7 +252,8 @@ impl Writer {
         self.position = recorded.position;
     }
 
-    /// The replication offset has advanced by something that is not logged.
+    /// Notes that the replication offset has advanced without a logged write. A group is opened even without
+    /// commands, so that its `#AT` line brings the new offset to the disk.
     pub fn note_position(&mut self, position: Option<Position>) {
         if self.position != position {
             let before = self.position;
@@ -245,7 +262,8 @@ impl Writer {
         }
     }
 
-    /// The replication offsets of everything until now count no more, also those of operations that are under way.
+    /// Forgets the replication offsets that have been reached, after a rewind (see `AppendLog::went_back`).
+    /// Running operations forget theirs too, or they would restore them when they finish.
     pub fn forget_positions(&mut self) {
         self.written_position = None;
         self.synced_position = None;
@@ -270,12 +288,13 @@ impl Writer {
         self.failed_sync.as_ref().map_or(self.synced, |failed| failed.durable)
     }
 
-    /// The replication offset of that position.
+    /// The replication position up to which the log is known to be durable.
     pub fn durable_position(&self) -> Option<Position> {
         self.failed_sync.as_ref().map_or(self.synced_position, |failed| failed.position)
     }
 
-    /// Output that depends on no later position may leave.
+    /// The position up to which replies may be sent. A written command survives a crash of the process, but
+    /// `appendfsync always` promises that it also survives a power failure.
     pub fn released(&self, policy: SyncPolicy) -> LogPosition {
         if policy.holds_replies() { self.synced } else { self.written }
     }
@@ -291,7 +310,7 @@ impl Writer {
         self.append_failure.as_ref().map(|_| self.written)
     }
 
-    /// Whether the disk hangs, and much waits for it already.
+    /// Whether an append or a sync hangs while more than `STALLED_BYTES_MAX` wait to be written.
     pub fn is_stalled(&self, now: Mono) -> bool {
         let append = if let Appending::Underway { began, .. } = self.appending { Some(began) } else { None };
         let mut began = append.into_iter().chain(self.syncing.as_ref().map(|syncing| syncing.began));
@@ -319,7 +338,7 @@ impl Writer {
         self.delayed_syncs
     }
 
-    /// Size of the file that is appended to.
+    /// The total size of the files that are still open.
     pub fn size_bytes(&self) -> u64 {
         self.files.iter().map(|target| target.size_bytes).sum()
     }
@@ -359,7 +378,7 @@ impl Writer {
         appending == Some(ticket) || self.is_syncing(ticket)
     }
 
-    /// When `flush` has to be called. None if only the disk can change something.
+    /// The time at which `pump` has to be called. `None` if the writer waits for no timer.
     pub fn next_timeout(&self, policy: SyncPolicy) -> Option<Mono> {
         let retry = match self.appending {
             Appending::Waiting { until, .. } => Some(until),
@@ -384,8 +403,8 @@ impl Writer {
         }
     }
 
-    /// What a finished operation has delayed, and since when, under the names that LATENCY uses. A sync in the
-    /// background delays nothing.
+    /// The LATENCY events of the finished operation `ticket`, each with its start time. A sync counts only if
+    /// replies wait for it.
     pub fn delays(&self, ticket: DiskTicket, policy: SyncPolicy, saving: bool) -> Vec<(&'static str, Mono)> {
         match (&self.appending, &self.syncing) {
             (Appending::Underway { ticket: appending, began, .. }, syncing) if *appending == ticket => {
@@ -403,7 +422,7 @@ impl Writer {
         }
     }
 
-    /// An operation is done. An error means that the server has to exit.
+    /// Handles a finished disk operation. An error means that the server has to exit.
     pub fn disk_done(
         &mut self,
         policy: SyncPolicy,
@@ -450,8 +469,11 @@ impl Writer {
             return;
         }
         if let Some(slice) = first.next_long_slice() {
+            // A slice does not advance `written`, because the loader would cut off the incomplete group.
             return self.start_append(effects, slice, self.written, now);
         }
+        // `switch` has already ended the last group of a sealed file. The current position belongs to a later
+        // file.
         if !first.sealed {
             first.end_group(position);
             first.handed_over = position;
@@ -473,6 +495,7 @@ impl Writer {
         self.written = end;
         let first = &mut self.files[0];
         first.size_bytes += bytes as u64;
+        // After a switch, `handed_over` may lie beyond long groups that are still being appended.
         if first.long_groups.is_empty() {
             first.written_to = first.handed_over;
         }
@@ -516,7 +539,7 @@ impl Writer {
 
     // --- Syncing ---
 
-    /// A durable file that another one follows is closed.
+    /// Closes the sealed files that are completely synced, so that appends to the next file can begin.
     fn drop_finished(&mut self, effects: &mut Effects) {
         while let Some(first) = self.files.front().filter(|first| first.sealed)
             && matches!(self.appending, Appending::Idle)
@@ -529,7 +552,8 @@ impl Writer {
         }
     }
 
-    /// With `everysec`, a sync that takes too long delays later appends.
+    /// Whether appends have to wait for a slow sync. With `everysec`, the acknowledged writes that a power
+    /// failure can lose would otherwise grow without limit.
     fn is_held_up(&mut self, policy: SyncPolicy, effects: &mut Effects, now: Mono) -> bool {
         let Some(syncing) = &mut self.syncing else { return false };
         let held = policy.fsync == AppendFsync::Everysec && now.since(syncing.began) > SYNC_TIMEOUT;
@@ -552,6 +576,7 @@ impl Writer {
             AppendFsync::Everysec => now >= self.last_sync_began + SYNC_PERIOD,
             AppendFsync::No => self.owes_sync,
         };
+        // A sealed file is synced under any policy, because appends to the next file wait for it.
         by_policy || first.sealed || self.synced < self.sync_up_to
     }
 
@@ -586,6 +611,8 @@ impl Writer {
                 let first = &mut self.files[0];
                 assert_eq!(first.file, syncing.file, "a file is durable before the next one is synced");
                 first.synced_bytes = syncing.size_bytes;
+                // After a failed sync, a successful one proves nothing about the earlier pages. If groups
+                // called them durable, the loader would refuse a hole there instead of cutting it off.
                 if self.failed_sync.as_ref().is_none_or(|failed| failed.file != first.file) {
                     first.durable_bytes = syncing.size_bytes;
                 }

@@ -1,26 +1,29 @@
-//! A damaged end of the append-only file, and what is done about it.
+//! Decides whether damage in the append-only file is a torn end, and cuts the file if so.
 //!
-//! After a loss of power, unsynced data may be missing, zero or garbage, with whole groups behind it. Synced data is
-//! intact. Each group tells how much of the file was durable when it was written (see `annotation`). Damage behind that
-//! point is cut off with everything after it, if `aof-load-truncated` allows it. Damage before that point was not
-//! caused by a loss of power, and the file is refused. No command of a damaged group is kept.
+//! After a loss of power, unsynced data may be missing, zero or garbage, with whole groups behind it. Synced
+//! data is intact. Each group tells how much of the file was durable when it was written (see `annotation`).
+//! Damage behind that point is cut off with everything after it, if `aof-load-truncated` allows it. Damage
+//! before that point was not caused by a loss of power, and the file is refused. No command of a damaged
+//! group is kept.
 //!
-//! If another server wrote the end of the file, the durable length is unknown. An incomplete command or transaction and
-//! zeros are cut off. Other bytes are cut off if they are at most `aof-load-corrupt-tail-max-size` and no complete
-//! command follows them. Nothing is cut off if another file with content follows.
+//! If another server wrote the end of the file, the durable length is unknown. An incomplete command or
+//! transaction and zeros are cut off. Other bytes are cut off if they are at most
+//! `aof-load-corrupt-tail-max-size` and no complete command follows them. Nothing is cut off if another file
+//! with content follows.
 
 use super::super::scanner::{begins_with_whole_group, holds_whole_command, last_synced_bytes};
 use super::*;
 use crate::effect::{DiskOwner, DiskTicket};
 
-/// The rest of a damaged file, as it is read.
+/// The state of the loader while it reads the rest of a damaged file.
 pub(super) struct TailCheck {
     ticket: DiskTicket,
     damage: Damage,
-    /// Where the file would be cut, and where the rest begins: a group or a transaction is cut as a whole.
+    /// The file offset at which the cut would be made, and from which the rest is read. It can precede the
+    /// damage, because a group or a transaction is cut off as a whole.
     from: u64,
-    /// The error of a command that could not be executed. It is the reason of the failure if the group turns out to be
-    /// undamaged.
+    /// The error of a command that could not be executed. It is the reason of the failure if the group turns
+    /// out to be undamaged.
     refusal: Option<String>,
 }
 
@@ -30,14 +33,17 @@ impl TailCheck {
     }
 }
 
-/// A longer rest is not a torn end.
+/// The longest tail that is cut off. If more follows the damage, the file is refused.
 const TAIL_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 impl LogLoad {
-    /// The file ends within a command or a transaction that another server wrote. It begins at `unit`.
+    /// Handles a file that ends within a command or a transaction outside of any group. `unit` is the file
+    /// offset at which that command or transaction begins.
     pub(super) fn judge_truncated(&mut self, effects: &mut Effects, unit: u64) -> Option<LogLoaded> {
         let path = self.sources[self.current].path.clone();
         let what = format!("it ends within the command or transaction at byte {unit}");
+        // A corrupted length in the middle of a file also looks like an incomplete command, because it
+        // swallows all that follows. A cut would then destroy intact writes.
         if !self.is_last_with_content() || holds_whole_command(&self.input) {
             return self.fail(effects, &path, &format!("{what}, and more follows"));
         }
@@ -52,7 +58,8 @@ impl LogLoad {
         self.cut(effects, unit, Then::OpenLast)
     }
 
-    /// A command cannot be executed. Within a group the reason may be damage.
+    /// Handles a command that cannot be executed. Within a group, the command may be a product of damage,
+    /// since it is executed before the group's checksum is read. So the rest of the file decides.
     pub(super) fn refuse(&mut self, effects: &mut Effects, reason: String) -> Option<LogLoaded> {
         let Some(offset) = self.replay.group_start() else {
             let path = self.sources[self.current].path.clone();
@@ -63,7 +70,7 @@ impl LogLoad {
         None
     }
 
-    /// Reads the rest of the file, to judge it.
+    /// Begins to read the rest of the file, in order to decide whether it may be cut off.
     pub(super) fn judge(&mut self, effects: &mut Effects, damage: Damage, refusal: Option<String>) {
         let starts = [Some(damage.offset), self.replay.group_start(), self.replay.unfinished()];
         let from = starts.into_iter().flatten().min().expect("the damage is somewhere");
@@ -97,11 +104,13 @@ impl LogLoad {
         None
     }
 
-    /// The rest has been read, up to the limit.
+    /// Cuts or refuses the file, once its rest has been read to the end or beyond `TAIL_BYTES_MAX`.
     fn judge_rest(&mut self, effects: &mut Effects, judging: &TailCheck) -> Option<LogLoaded> {
         let TailCheck { damage, from, refusal, .. } = judging;
         let path = self.sources[self.current].path.clone();
         let truncated = self.replay.tail_limits().truncated;
+        // The writer syncs a file completely before it appends to the next one. So a power failure can tear
+        // only the last file that has content.
         let is_end = self.input.len() as u64 <= TAIL_BYTES_MAX && self.is_last_with_content();
         let is_unsynced = self.synced_bytes().map(|synced_bytes| synced_bytes <= damage.offset);
         let may_cut = is_end
@@ -110,6 +119,8 @@ impl LogLoad {
                 Some(is_unsynced) => is_unsynced && (truncated || self.is_short_garbage(judging)),
                 None => self.is_short_garbage(judging) || (truncated && self.is_zeros(judging)),
             };
+        // If the group is intact, the refused command really was logged, and a cut would discard valid
+        // writes.
         if let Some(reason) = refusal.as_ref().filter(|_| !may_cut || begins_with_whole_group(&self.input)) {
             return self.fail(effects, &path, reason);
         }
@@ -122,7 +133,7 @@ impl LogLoad {
         }
         let cut = self.offset - from;
         effects.warning(format!("{path}: {damage}. The end of the file is cut off ({cut} bytes)."));
-        // The commands of a damaged group have been executed, and must not stay.
+        // Commands of the damaged group have already been executed. Only a new load can undo them.
         let then = if self.replay.group_start().is_some() || damage.what == DamageKind::Checksum {
             Then::Restart
         } else {
@@ -132,12 +143,13 @@ impl LogLoad {
         self.cut(effects, *from, then)
     }
 
-    /// How much of the file was durable when its last intact group was written.
+    /// The durable length of the file when its last intact group was written. Groups behind the damage count
+    /// too, because only they can show that the damaged bytes had been synced.
     fn synced_bytes(&self) -> Option<u64> {
         self.replay.synced_bytes().max(last_synced_bytes(&self.input))
     }
 
-    /// Whether `aof-load-corrupt-tail-max-size` allows this.
+    /// Whether `aof-load-corrupt-tail-max-size` allows the damaged bytes to be cut off.
     fn is_short_garbage(&self, judging: &TailCheck) -> bool {
         let damaged = self.damaged(judging);
         damaged.len() as u64 <= self.replay.tail_limits().corrupt_bytes_max && !holds_whole_command(damaged)
@@ -156,6 +168,11 @@ impl LogLoad {
         self.sources[self.current + 1..].iter().all(|source| source.size_bytes == 0)
     }
 
+    /// Truncates the current file to `len` bytes. Merely skipping the torn end would not be enough:
+    ///
+    /// 1. The loader skips half a command at the end of the file.
+    /// 2. The server appends new writes behind it.
+    /// 3. The next load finds damage in the middle of the file.
     fn cut(&mut self, effects: &mut Effects, len: u64, then: Then) -> Option<LogLoaded> {
         effects.probe(Probe::LogTailCut);
         let source = &mut self.sources[self.current];

@@ -1,7 +1,23 @@
-//! Loads the append-only file at start: the manifest, the base, then the increments in order. Its commands are executed
-//! like those of a primary: without checks of permissions, and without replies.
+//! Loads the append-only file when the server starts.
 //!
-//! If the files cannot be read, the process exits and leaves them unchanged. `damaged_tail` describes the exceptions.
+//! # Terms
+//!
+//! - A **source** is one of the files to load: the base or an increment.
+//! - The **predecessor** is a single append-only file without a manifest, as Redis wrote it up to version 6.
+//! - A **unit** is a command, or a transaction from MULTI to EXEC. It is applied completely or not at all.
+//! - A **torn end** is damage that a crash has left in the unsynced part of the last file.
+//!
+//! # The normal course
+//!
+//! 1. The loader reads the manifest. If there is none, it looks for a predecessor (`other_files`).
+//! 2. It opens and measures all sources.
+//! 3. It reads the sources in order and in chunks. Their commands are executed like those that a replica gets
+//!    from its primary: without permission checks, and without replies.
+//! 4. It looks for the note that a sync has failed in an earlier process.
+//! 5. It opens the last increment, in which the log continues (`resume`).
+//!
+//! If the files cannot be read, the process exits and leaves them unchanged. The exception is a torn end,
+//! which is cut off (`damaged_tail`).
 
 mod damaged_tail;
 mod other_files;
@@ -30,6 +46,7 @@ use crate::persistence::load::NOTE_PERIOD;
 use crate::probes::Probe;
 use damaged_tail::TailCheck;
 
+/// A running load of the append-only file, or of other files in its format.
 pub(crate) struct LogLoad {
     names: FileNames,
     origin: Origin,
@@ -38,13 +55,15 @@ pub(crate) struct LogLoad {
     stage: Stage,
     manifest: Manifest,
     sources: Vec<Source>,
-    /// The source that is being read, and the position in it.
+    /// The index of the source that is being measured or read.
     current: usize,
+    /// The offset of the next read in the current source.
     offset: u64,
     input: BytesMut,
     content: Content,
     replay: Replay,
     started: Mono,
+    /// When the progress is next reported in the server's log.
     next_note: Mono,
 }
 
@@ -52,7 +71,7 @@ pub(crate) struct LogLoad {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
     AppendOnlyFile,
-    /// Those of `preload-file`, which must not be changed.
+    /// The files of `preload-file`, which must not be changed.
     Preload,
     /// A snapshot, and the import log that begins with this file.
     ImportLog(LogName),
@@ -72,6 +91,7 @@ enum Content {
     Commands,
 }
 
+/// The disk operation for which the loader waits.
 enum Stage {
     Manifest(FileRead),
     /// Looks for the files of an import log.
@@ -83,6 +103,7 @@ enum Stage {
         ticket: DiskTicket,
         file: FileId,
     },
+    /// A sequence of disk operations runs, one at a time.
     Steps {
         ticket: DiskTicket,
         /// The current step is a sync.
@@ -90,7 +111,9 @@ enum Stage {
         rest: VecDeque<DiskOp>,
         then: Then,
     },
+    /// A new manifest is being written.
     Naming(AtomicWrite, Then),
+    /// The current source is opened, and then its length is read.
     Measuring {
         ticket: DiskTicket,
         opened: bool,
@@ -109,20 +132,26 @@ enum Stage {
     Over,
 }
 
-/// What follows the steps.
+/// The action that follows `Stage::Steps` or `Stage::Naming`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Then {
+    /// Write a manifest that names the predecessor as its base.
     NamePredecessor,
+    /// Move the predecessor into the log's directory.
     MovePredecessor,
+    /// Open and measure the sources.
     Measure,
     /// Load everything again: some executed commands are not in the file any more.
     Restart,
+    /// Look for the note of a failed sync, then open the last increment for appending.
     OpenLast,
+    /// Write a manifest that names the newly created increment.
     NameIncrement(FileId),
+    /// Hand the open increment to the writer, which ends the load.
     Resume(FileId),
 }
 
-/// What the node has to do for a load to go on, or its end.
+/// The loader's request to the node, or the result of the load.
 #[allow(clippy::large_enum_variant, reason = "there is one, at the start of a server")]
 pub(crate) enum LoadStep {
     /// Call `execute_commands`, then `commands_executed`.
@@ -194,7 +223,7 @@ impl LogLoad {
         (read, sizes(&self.sources))
     }
 
-    /// A disk operation is done: starts the next one, or tells what the node has to do.
+    /// Handles a finished disk operation. Returns `None` if the load now waits for another one.
     pub fn advance(
         &mut self,
         engine: &mut Engine,
@@ -239,7 +268,8 @@ impl LogLoad {
             },
             Stage::Steps { syncs, rest, then, .. } => {
                 match done.result {
-                    // A second sync would succeed, whatever is on the disk.
+                    // Retrying would prove nothing, because a second sync can succeed although the data is
+                    // lost. The load continues, and the note forces a new base.
                     Err(error) if syncs => {
                         let reason = error.message;
                         effects.warning(format!("Syncing the append-only file failed: {reason}"));
@@ -259,7 +289,7 @@ impl LogLoad {
             Stage::Reading { .. } => unreachable!("`advance` has taken what was read"),
             Stage::Judging(judging) => return self.judge_more(effects, judging, done.result),
             Stage::Asking { file, .. } => {
-                // The note exists but cannot be opened. In the worst case a rewrite follows.
+                // Any other error counts as a note that exists. At worst, that causes a needless rewrite.
                 let is_missing = done.result.is_err_and(|error| error.kind == ErrorKind::NotFound);
                 if !is_missing {
                     effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Close { file });
@@ -335,7 +365,8 @@ impl LogLoad {
                     opened: true,
                 };
             }
-            // The manifest names the file, but it has not been moved yet.
+            // An earlier process has crashed after it named the predecessor in the manifest, and before it
+            // moved the file.
             Err(error) if error.kind == ErrorKind::NotFound && self.is_predecessor() => {
                 return self.go_on(engine, log, effects, Then::MovePredecessor);
             }
@@ -416,7 +447,7 @@ impl LogLoad {
         self.replay.execute(engine, control, &mut self.input)
     }
 
-    /// Goes on after `execute_commands`.
+    /// Continues the load with the result of `execute_commands`.
     pub fn commands_executed(
         &mut self,
         effects: &mut Effects,
@@ -434,8 +465,8 @@ impl LogLoad {
         None
     }
 
-    /// Makes room for the current command. A damaged length may be huge, so no more than the rest of the file is
-    /// reserved.
+    /// Makes room for the current command. A damaged length may be huge, so no more than the rest of the file
+    /// is reserved.
     fn make_room(&mut self) {
         let unread = self.sources[self.current].size_bytes.saturating_sub(self.offset);
         let wanted = self.replay.bytes_wanted(self.input.len());
@@ -447,7 +478,8 @@ impl LogLoad {
     fn read_dataset(&mut self, engine: &mut Engine) -> Result<(), String> {
         if matches!(self.content, Content::Unknown) {
             let is_rdb = self.input.starts_with(b"REDIS") || self.input.starts_with(b"VALKEY");
-            // Expired keys stay: their deletion is in the log.
+            // Expired keys are loaded too, because later commands may have used or prolonged them in time. If
+            // a key did expire, the log has its deletion.
             let options = LoadOptions {
                 drop_expired_at: None,
                 verify_checksum: engine.config.rdbchecksum,
@@ -486,6 +518,7 @@ impl LogLoad {
             let reason = loader.truncated().to_string();
             return self.fail(effects, &path, &reason);
         }
+        // A group without its last line has no checksum, so even its complete commands may be damaged.
         if let Some(offset) = self.replay.group_start() {
             self.judge(effects, Damage { offset, what: DamageKind::Group }, None);
             return None;

@@ -5,7 +5,8 @@ use super::*;
 use crate::atomic_file::directory_of;
 
 impl LogLoad {
-    /// `preload-file`: an RDB file, an append-only file, or a manifest. They are only read.
+    /// Begins to load `preload-file`, which is an RDB file, an append-only file or a manifest. The files are
+    /// never changed.
     pub fn begin_preload(engine: &mut Engine, effects: &mut Effects) -> LogLoad {
         let setting = engine.config.preload_file.clone();
         let path = setting.split_once(':').map_or(setting.as_str(), |(_, path)| path);
@@ -34,7 +35,8 @@ impl LogLoad {
         load
     }
 
-    /// The log ends before the first file that is missing. A snapshot that was copied elsewhere has no log at all.
+    /// Picks the files of the import log from a directory listing. The log ends before the first missing
+    /// file. That is not an error, because a snapshot that was copied elsewhere has no log at all.
     pub(super) fn take_listing(
         &mut self,
         effects: &mut Effects,
@@ -56,7 +58,8 @@ impl LogLoad {
         None
     }
 
-    /// These files are not continued. If there is to be an append-only file, a new base follows.
+    /// Ends the load of `preload-file` or of an import log. Nothing is appended to such files, so with
+    /// `appendonly yes` a new base follows.
     pub(super) fn end_other(&mut self, engine: &Engine, effects: &mut Effects) -> LogLoaded {
         let keys = engine.data.keyspace.len() as u64;
         let mut loaded = Loaded { aux: self.replay.aux(), keys, ..Loaded::default() };
@@ -81,8 +84,9 @@ impl LogLoad {
         self.stage = Stage::Predecessor { ticket, file };
     }
 
-    /// A single file, as written up to Redis 6, becomes the base. The manifest names it before it is moved, so that no
-    /// crash can hide it.
+    /// Makes the predecessor the base of the log. The manifest names the file before it is moved. In the
+    /// other order, a crash between the two steps would leave neither a manifest nor a predecessor to be
+    /// found, and the server would start without the log.
     pub(super) fn adopt_predecessor(&mut self, effects: &mut Effects, file: FileId) {
         effects.notice(format!("'{}' becomes the base of '{}'", self.names.file, self.names.directory));
         effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Close { file });

@@ -10,8 +10,8 @@ impl LogLoad {
             let path = self.names.path_of(entry);
             self.take_steps(
                 effects,
-                // Data that another process left in the kernel's memory counts as durable from here on, unless a sync
-                // failed.
+                // The previous process may have left data in the page cache. The writer counts the whole file
+                // as durable, so the file is synced first.
                 [DiskOp::Open { file, path, mode: OpenFor::Appending }, DiskOp::Sync { file }],
                 Then::Resume(file),
             );
@@ -28,6 +28,7 @@ impl LogLoad {
         self.take_steps(effects, steps, Then::NameIncrement(file));
     }
 
+    /// Hands the loaded files to `log`, which continues in the open increment `file`.
     pub(super) fn resume(
         &mut self,
         engine: &mut Engine,

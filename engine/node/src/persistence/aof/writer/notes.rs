@@ -1,4 +1,4 @@
-//! What the writer appends besides commands: notes of the time and the role, and the line that ends a log.
+//! The annotations that the writer appends: notes of the time and the role, and the line that ends a log.
 
 use super::super::annotation::{put_ended, put_time};
 use super::super::time_notes::{Stamp, TimeNotes};
@@ -13,8 +13,8 @@ impl Writer {
         }
     }
 
-    /// Ends the current run of notes if it does not reach up to now. A backup takes a run that is open at the end of a
-    /// file to last until the first note of the next file.
+    /// Ends the current run of notes if it does not reach up to now. A backup takes a run that is open at the
+    /// end of a file to last until the first note of the next file.
     pub fn note_before_switch(&mut self, now: Option<Stamp>) {
         let is_timed = now.is_some() || matches!(self.time_notes, TimeNotes::Noted { .. });
         if is_timed && self.time_notes.is_broken_by(now) {
@@ -27,11 +27,12 @@ impl Writer {
         self.time_notes = TimeNotes::default();
         let target = self.files.back_mut().expect("there is always a file");
         self.time_notes.put(&mut target.recorded, Some(now));
-        // It is in no group. The base holds the position that a group would state.
+        // The note stays outside of any group. The base already states the replication position.
         target.group_start = target.recorded.len();
     }
 
-    /// Later writes are not logged. So no later second can be restored from this log, and it is not the current data.
+    /// Notes that later writes are not logged, so that a backup neither offers later seconds from this log
+    /// nor takes it for the current data.
     pub fn note_end(&mut self, unix_seconds: u64) {
         let position = self.position;
         let target = self.files.back_mut().expect("there is always a file");
@@ -41,7 +42,7 @@ impl Writer {
         target.group_start = target.recorded.len();
     }
 
-    /// A log that had ended is in use again, so it must not end with the line that says otherwise.
+    /// Appends a line after `#ENDED` when a log is used again. `#ENDED` counts only as the last line.
     pub fn revoke_end(&mut self) {
         let target = self.files.back_mut().expect("there is always a file");
         put_time(&mut target.recorded, None);

@@ -17,32 +17,39 @@ const SLICE_BYTES: usize = 1 << 20;
 pub(super) struct Target {
     pub file: FileId,
     pub path: String,
+    /// The length of the file after the last successful append.
     pub size_bytes: u64,
+    /// The length of the file when the last successful sync began.
     pub synced_bytes: u64,
     /// The durable length that each group states. It does not grow after a failed sync.
     pub durable_bytes: u64,
+    /// The commands and annotations that have not been handed to the disk yet.
     pub recorded: BytesMut,
-    /// What precedes `recorded`, which is not empty then.
+    /// The long groups that have to be appended before `recorded`. While there are any, `recorded` is not
+    /// empty.
     pub long_groups: VecDeque<LongGroup>,
-    /// Start of the open group in `recorded`.
+    /// The start of the open group in `recorded`, or the length of `recorded` if no group is open.
     pub group_start: usize,
-    /// End position of this file.
+    /// The log position after the last command that was recorded for this file.
     pub end: LogPosition,
-    /// The replication offset of the last group that was handed over.
+    /// The replication position of the last group that was handed to the disk. In a sealed file, it is that
+    /// of the file's last group.
     pub handed_over: Option<Position>,
+    /// The replication position up to which appends to this file have finished.
     pub written_to: Option<Position>,
     /// The replication id of the file's last `#ID` line. None before the first.
     pub named: Option<Option<ReplId>>,
-    /// Another file follows.
+    /// Whether the writer has switched to a later file, so that nothing more is recorded for this one.
     pub sealed: bool,
 }
 
 /// A group that is too long to be copied or checksummed in one turn.
 pub(super) struct LongGroup {
-    /// Complete groups before it.
+    /// The complete groups that have to be appended before this one.
     earlier: Bytes,
-    /// Its bytes that have not been handed over, and the checksum of the others.
+    /// The bytes of this group that have not been handed to the disk yet.
     parts: VecDeque<Bytes>,
+    /// The checksum of the bytes that have been handed to the disk.
     checksum: u64,
     offset: Option<u64>,
     has_ended: bool,
@@ -67,7 +74,8 @@ impl Target {
         }
     }
 
-    /// Opens a group in the history `id`. A group of another history ends at `before`.
+    /// Makes sure that a group with the replication id `id` is open. An open group with another id is first
+    /// ended at the position `before`.
     pub fn begin_group(&mut self, id: Option<ReplId>, before: Option<Position>) {
         if self.named != Some(id) {
             self.end_group(before);
@@ -90,7 +98,8 @@ impl Target {
         }
     }
 
-    /// Ends the open group with these commands. An empty one follows, whose append moves the positions of the log.
+    /// Ends the open group with long `commands`, without copying them. An empty group follows, because only
+    /// an ordinary append advances the positions of the log.
     pub fn end_long_group(&mut self, commands: impl Iterator<Item = Bytes>, position: Option<Position>) {
         set_synced_bytes(&mut self.recorded, self.group_start, self.durable_bytes);
         let earlier = self.recorded.split_to(self.group_start).freeze();

@@ -16,7 +16,7 @@ fn record(writer: &mut Writer, position: Position) {
     writer.record(&Recorded { stream, unlogged: &[], begins_in, ends_in, position }, None);
 }
 
-/// Starts what can be started, and finishes it.
+/// Starts the disk operations that are possible, and lets them succeed.
 fn step(writer: &mut Writer, effects: &mut Effects) {
     let policy = SyncPolicy { fsync: AppendFsync::Always, suspended: false };
     writer.pump(policy, effects, Mono(0));
@@ -28,7 +28,7 @@ fn step(writer: &mut Writer, effects: &mut Effects) {
     }
 }
 
-/// In a group, such an offset would count for the majority that a write needs.
+/// In a consensus group, an offset from before a rewind would count towards the majority that a write needs.
 #[test]
 fn offsets_that_were_given_up_do_not_count_as_written() {
     let at = |id: u8, offset| Position { id: ReplId::from_random([id; 20]), offset: ReplOffset(offset) };
