@@ -50,10 +50,9 @@ impl MemberLinks {
     }
 
     pub fn close_all(&mut self, effects: &mut Effects) {
-        self.links
-            .values_mut()
-            .filter_map(|member| member.peer.take())
-            .for_each(|peer| effects.close_link(peer.id));
+        for peer in self.links.values_mut().filter_map(|member| member.peer.take()) {
+            effects.close_link(peer.id);
+        }
     }
 
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
@@ -62,7 +61,9 @@ impl MemberLinks {
 
     pub fn opened(&mut self, effects: &mut Effects, id: LinkId, now: Mono) {
         let Some((_, member)) = self.find(id) else { return };
-        member.peer.iter_mut().for_each(|peer| peer.opened(effects));
+        if let Some(peer) = &mut member.peer {
+            peer.opened(effects);
+        }
         member.send_waiting(effects, now);
     }
 

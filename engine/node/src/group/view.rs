@@ -14,7 +14,8 @@ impl GroupPart {
     pub fn publish(&mut self, engine: &mut Engine) {
         let Some(state) = self.running_mut() else { return };
         let group = &state.group;
-        let (me, primary) = (group.me(), group.primary().map(|member| member.id));
+        let me = group.me();
+        let primary = group.primary().map(|member| member.id);
         let members = group.members();
         // Without a primary, the member that has most.
         let leader = members.iter().find(|member| Some(member.member.id) == primary);
@@ -70,7 +71,8 @@ pub(crate) fn info(engine: &Engine, text: &mut String) {
     fields.add("group_members_online", view.online());
     for (number, member) in view.members.iter().enumerate() {
         let GroupMember { id, host, port, is_primary, state, lag_bytes, .. } = member;
-        let (role, state) = (if *is_primary { "primary" } else { "replica" }, state.name());
+        let role = if *is_primary { "primary" } else { "replica" };
+        let state = state.name();
         let lag = lag_bytes.map_or(-1, |lag| lag as i64);
         let line = format!("number={id},address={host}:{port},role={role},state={state},lag={lag}");
         fields.add(&format!("group_member{number}"), line);

@@ -24,16 +24,18 @@ impl DocumentWalk {
     pub fn put_next(&mut self, key: &[u8], document: &Document, out: &mut BytesMut) -> Result<bool, Unfit> {
         let Some((container, parents)) = self.0.split_last_mut() else {
             put(out, &[b"JSON.SET", key, b"$", &text_of(document.value(), 0)?]);
-            self.0.extend(
-                is_filled_later(document.value()).then(|| Container { path: b"$".to_vec(), begun: 0 }),
-            );
+            if is_filled_later(document.value()) {
+                self.0.push(Container { path: b"$".to_vec(), begun: 0 });
+            }
             return Ok(!self.0.is_empty());
         };
         let location: Vec<u32> = parents.iter().map(|parent| parent.begun as u32 - 1).collect();
         let value = document.value().at(&location).expect("the document does not change");
         let is_object = matches!(value.view(), View::Object(_));
         let mut appended = Part::of(&[b"JSON.ARRAPPEND", key, &container.path]);
-        let (mut children, mut inner) = (value.children().behind(container.begun).peekable(), None);
+        let mut children = value.children().behind(container.begun).peekable();
+        // A large child ends this part, and is filled before its later siblings.
+        let mut inner = None;
         let end = out.len() + PART_BYTES;
         while let Some((name, child)) =
             children.next_if(|_| inner.is_none() && appended.has_room(3) && out.len() < end)

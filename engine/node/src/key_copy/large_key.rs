@@ -109,7 +109,8 @@ impl LargeKey {
 
     /// Returns where the next part begins, if there is one.
     fn put_part(&mut self, out: &mut BytesMut) -> Result<Option<Place>, Unfit> {
-        let (key, at) = (&self.key[..], self.next.map_or(0, |(at, _)| at));
+        let key = &self.key[..];
+        let at = self.next.map_or(0, |(at, _)| at);
         let next = match &self.value {
             Value::String(string) => put_string(key, string.as_ref().to_bytes(), at as usize, out),
             Value::List(list) => put_list(key, list, at, out),
@@ -134,7 +135,8 @@ impl LargeKey {
     fn put_array(&self, array: &Array, from: u64, out: &mut BytesMut) -> Option<u64> {
         let mut elements = array.range(from, array.end().saturating_sub(1)).peekable();
         if self.next.is_none() {
-            let ((index, element), mut first) = (elements.next()?, Array::default());
+            let (index, element) = elements.next()?;
+            let mut first = Array::default();
             first.set(index, element.as_bytes(&mut itoa::Buffer::new()));
             first.last_inserted = array.last_inserted;
             self.put_restore(first.into_value(), out);
@@ -156,20 +158,26 @@ impl LargeKey {
             }
             self.put_restore(stream.without_entries().into_value(), out);
         }
-        let ((ms, seq), end) = (self.next.unwrap_or_default(), out.len() + PART_BYTES);
+        let (ms, seq) = self.next.unwrap_or_default();
+        let end = out.len() + PART_BYTES;
         for entry in stream.range(StreamId { ms, seq }, StreamId::MAX) {
             if out.len() >= end {
                 return Ok(Some((entry.id.ms, entry.id.seq)));
             }
             let mut part = Part::of(&[b"XADD", &self.key, entry.id.to_string().as_bytes()]);
-            entry.fields().flat_map(<[Item<'_>; 2]>::from).for_each(|item| part.push_item(item));
+            for item in entry.fields().flat_map(<[Item<'_>; 2]>::from) {
+                part.push_item(item);
+            }
             part.put(3, out);
         }
-        let (last, deleted) = (stream.last_id.to_string(), stream.max_deleted_id.to_string());
+        let last = stream.last_id.to_string();
+        let deleted = stream.max_deleted_id.to_string();
         let added = stream.entries_added.to_string();
         let facts = [last.as_str(), "ENTRIESADDED", &added, "MAXDELETEDID", &deleted];
         let mut part = Part::of(&[b"XSETID", &self.key]);
-        facts.iter().for_each(|word| part.push(word.as_bytes()));
+        for word in facts {
+            part.push(word.as_bytes());
+        }
         part.put(2, out);
         Ok(None)
     }
@@ -181,10 +189,12 @@ impl LargeKey {
                 return Err(Unfit);
             }
             let mut empty = TimeSeries::new(series.options, series.labels().clone());
-            (empty.source, empty.key) = (series.source.clone(), series.key.clone());
+            empty.source = series.source.clone();
+            empty.key = series.key.clone();
             self.put_restore(empty.into_value(), out);
         }
-        let (mut samples, mut part) = (series.samples(from, u64::MAX).peekable(), Part::of(&[b"TS.MADD"]));
+        let mut samples = series.samples(from, u64::MAX).peekable();
+        let mut part = Part::of(&[b"TS.MADD"]);
         while let Some(sample) = samples.next_if(|_| part.has_room(1)) {
             if sample.value.is_infinite() || sample.value.is_subnormal() {
                 return Err(Unfit);
@@ -212,8 +222,9 @@ fn put_string(key: &[u8], string: Bytes, from: usize, out: &mut BytesMut) -> Opt
 }
 
 fn put_list(key: &[u8], list: &List, from: u64, out: &mut BytesMut) -> Option<u64> {
-    let (mut part, mut elements, mut next) =
-        (Part::of(&[b"RPUSH", key]), list.iter_from(from as usize), from);
+    let mut part = Part::of(&[b"RPUSH", key]);
+    let mut elements = list.iter_from(from as usize);
+    let mut next = from;
     while part.has_room(2)
         && let Some(element) = elements.next()
     {
@@ -225,7 +236,8 @@ fn put_list(key: &[u8], list: &List, from: u64, out: &mut BytesMut) -> Option<u6
 }
 
 fn put_sorted_set(key: &[u8], zset: &ZSet, from: u64, out: &mut BytesMut) -> Option<u64> {
-    let (mut part, mut next) = (Part::of(&[b"ZADD", key]), from);
+    let mut part = Part::of(&[b"ZADD", key]);
+    let mut next = from;
     let mut members = zset.range(from as usize..zset.len(), false);
     while part.has_room(2)
         && let Some((member, score)) = members.next()
@@ -264,7 +276,8 @@ fn put_scanned(
     out: &mut BytesMut,
     mut step: impl FnMut(u64, &mut Part, &mut BytesMut) -> u64,
 ) -> Option<u64> {
-    let (mut part, mut following) = (Part::of(&head), BytesMut::new());
+    let mut part = Part::of(&head);
+    let mut following = BytesMut::new();
     loop {
         cursor = step(cursor, &mut part, &mut following);
         if cursor == 0 || !part.has_room(2) {

@@ -35,7 +35,9 @@ pub(crate) fn put_key(engine: &Engine, db: usize, key: &[u8], form: Form, out: &
 }
 
 pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
-    let (mut time, mut digits, key) = (itoa::Buffer::new(), itoa::Buffer::new(), entry.key());
+    let mut time = itoa::Buffer::new();
+    let mut digits = itoa::Buffer::new();
+    let key = entry.key();
     let at = entry.expire_at().map(|at| time.format(at.0.max(1)).as_bytes());
     let mut put = |args: &[&[u8]]| encode_command(out, args.iter().copied());
     let (string, series) = match form {

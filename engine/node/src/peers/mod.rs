@@ -250,7 +250,10 @@ impl PeerLink {
             return Ok(None);
         }
         let reply = self.read(input).inspect_err(|_| input.clear())?;
-        Ok(reply.inspect(|_| _ = self.unanswered.pop_front()))
+        if reply.is_some() {
+            self.unanswered.pop_front();
+        }
+        Ok(reply)
     }
 
     /// Takes the replies to the login from `input`. Returns an error that no request has waited for.

@@ -14,8 +14,8 @@ impl Retries {
     /// timed out, the factor goes 1, 1, 1, 2, 1, 1, 1, 4 and so on. A slow link gets through with a long attempt. Most
     /// are short, so that the end of a partition is noticed soon.
     pub fn next<'a, A>(&mut self, addresses: &'a [A]) -> (&'a A, u32) {
-        let (address, rounds) =
-            (&addresses[self.attempts % addresses.len()], self.timeouts / addresses.len());
+        let address = &addresses[self.attempts % addresses.len()];
+        let rounds = self.timeouts / addresses.len();
         self.attempts += 1;
         (address, 1 << (rounds + 1).trailing_zeros().saturating_sub(1).min(DOUBLINGS_MAX))
     }

@@ -91,9 +91,11 @@ impl Guard {
         held: Option<Position>,
         consent: Consent,
     ) -> Guard {
-        let (keys, is_guarded) = (engine.data.keyspace.len(), is_guarded(engine, consent));
+        let keys = engine.data.keyspace.len();
+        let is_guarded = is_guarded(engine, consent);
         let is_in_group = !engine.config.group_members.is_empty();
-        let (history, is_in_cluster) = (held.map(|held| held.id), engine.config.cluster_enabled);
+        let history = held.map(|held| held.id);
+        let is_in_cluster = engine.config.cluster_enabled;
         Guard(is_guarded.then_some(Held { dataset_id, history, keys, consent, is_in_group, is_in_cluster }))
     }
 
@@ -167,13 +169,10 @@ impl Held {
                 self.keys
             );
         }
-        let choices = match self.is_in_cluster {
-            true => {
-                "To take its dataset, send CLUSTER REPLICATE with its id again; to lead with mine, CLUSTER FAILOVER FORCE"
-            }
-            false => {
-                "To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE"
-            }
+        let choices = if self.is_in_cluster {
+            "To take its dataset, send CLUSTER REPLICATE with its id again; to lead with mine, CLUSTER FAILOVER FORCE"
+        } else {
+            "To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE"
         };
         format!(
             "its dataset is another one than mine ({why}), as after a restart without data. I keep my {} keys. \
@@ -194,7 +193,8 @@ pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>, origin: Ori
 }
 
 fn derived(loaded: &Loaded) -> Option<DatasetId> {
-    let (created, memory) = (loaded.aux.created_s, loaded.aux.used_memory_bytes);
+    let created = loaded.aux.created_s;
+    let memory = loaded.aux.used_memory_bytes;
     let mut bytes = [0; 20];
     bytes[..8].copy_from_slice(&created.to_be_bytes());
     bytes[8..16].copy_from_slice(&memory.to_be_bytes());
@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn who_gave_up_the_same_dataset_is_followed() {
-        let (one, other) = (DatasetId::new(id(1)), DatasetId::new(id(2)));
+        let one = DatasetId::new(id(1));
+        let other = DatasetId::new(id(2));
         let replaced = other.replacing(Some(one));
         assert_eq!(DatasetId::parse(&replaced.to_string()), Some(replaced));
         assert_eq!(DatasetId::parse(&one.to_string()), Some(one));

@@ -78,7 +78,9 @@ impl Replication {
                     _ => &mut engine.data.keyspace,
                 };
                 let (pieces, state) = keyspace.take_snapshot_slice(slice::BYTES);
-                pieces.into_iter().for_each(|piece| self.primary.send_dataset_bytes(piece));
+                for piece in pieces {
+                    self.primary.send_dataset_bytes(piece);
+                }
                 if state == SnapshotState::Done {
                     self.primary.finish_transfer(engine.data.now.mono);
                     self.full_sync = None;

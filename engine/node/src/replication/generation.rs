@@ -62,7 +62,8 @@ impl Generation {
     }
 
     fn stamp(self, random: ReplId) -> ReplId {
-        let (digits, flag) = (&random.as_str()[..RANDOM_DIGITS], u8::from(self.follows_interim_snapshot));
+        let digits = &random.as_str()[..RANDOM_DIGITS];
+        let flag = u8::from(self.follows_interim_snapshot);
         let text = format!("{digits}{MARKER}{:06x}{flag}", self.promotions);
         ReplId::parse(text.as_bytes()).expect("these are forty digits")
     }
@@ -102,7 +103,8 @@ impl Replication {
         effects: &mut Effects,
         theirs: Position,
     ) -> bool {
-        let (now, own_id) = (engine.data.now.mono, self.primary.history().id);
+        let now = engine.data.now.mono;
+        let own_id = self.primary.history().id;
         let Some(link) = self.upstream.link_mut() else { return false };
         let (Some(own), Some(other)) = (Generation::of(own_id), Generation::of(theirs.id)) else {
             return false;

@@ -289,8 +289,8 @@ impl Replication {
 
     /// Whether replicas that are ahead may keep their data. True while this primary has just started and may be
     /// replaced.
-    pub fn keep_replicas_ahead(&mut self, spares: bool) {
-        self.keeps_replicas_ahead = spares;
+    pub fn keep_replicas_ahead(&mut self, keeps: bool) {
+        self.keeps_replicas_ahead = keeps;
     }
 
     pub fn is_following(&self) -> bool {
@@ -431,7 +431,8 @@ impl Replication {
             Some(RoleChange::StartEmpty) => {
                 if self.is_following() {
                     self.drop_dataset(engine, persistence, effects);
-                    (self.offset_at_start, self.origin) = (Some(0), Origin::FirstStart);
+                    self.offset_at_start = Some(0);
+                    self.origin = Origin::FirstStart;
                     persistence.dataset_dropped(engine, effects);
                     let own = fresh_id(engine);
                     self.promote_as(engine, effects, own);
@@ -469,7 +470,8 @@ impl Replication {
         self.primary.follow();
         self.unblock_all(engine, effects);
         engine.disconnect_blocked_clients();
-        (self.next_primary, self.has_streamed) = (None, false);
+        self.next_primary = None;
+        self.has_streamed = false;
     }
 
     pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects) {
@@ -496,9 +498,10 @@ impl Replication {
         if self.is_following() {
             self.promote(engine, effects);
             effects.probe(Probe::Promoted);
-            effects.notice(match engine.config.cluster_enabled {
-                true => "MASTER MODE enabled (cluster)",
-                false => "MASTER MODE enabled (user request)",
+            effects.notice(if engine.config.cluster_enabled {
+                "MASTER MODE enabled (cluster)"
+            } else {
+                "MASTER MODE enabled (user request)"
             });
         }
     }
@@ -517,7 +520,8 @@ impl Replication {
         self.primary.dataset_lost(own, engine.data.now.mono);
         self.abort_full_sync(engine, effects);
         self.serve(engine, effects);
-        (self.dataset_id, self.has_streamed) = (None, false);
+        self.dataset_id = None;
+        self.has_streamed = false;
         engine.data.observer.journal.forget_history();
     }
 

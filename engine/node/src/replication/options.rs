@@ -14,16 +14,16 @@ const GROUP_RETRY_DELAY: Nanos = Nanos::from_millis(100);
 
 pub(super) fn primary_options(config: &Config) -> PrimaryOptions {
     let options = ordinary_primary_options(config);
-    match config.group_members.is_empty() {
-        true => options,
-        false => PrimaryOptions {
-            backlog_bytes: options.backlog_bytes.max(GROUP_BACKLOG_BYTES_MIN),
-            backlog_ttl: Nanos::ZERO,
-            ping_period: GROUP_PING_PERIOD,
-            diskless_delay: Nanos::ZERO,
-            members_only: config.cluster_enabled,
-            ..options
-        },
+    if config.group_members.is_empty() {
+        return options;
+    }
+    PrimaryOptions {
+        backlog_bytes: options.backlog_bytes.max(GROUP_BACKLOG_BYTES_MIN),
+        backlog_ttl: Nanos::ZERO,
+        ping_period: GROUP_PING_PERIOD,
+        diskless_delay: Nanos::ZERO,
+        members_only: config.cluster_enabled,
+        ..options
     }
 }
 

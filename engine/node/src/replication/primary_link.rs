@@ -224,7 +224,8 @@ impl PrimaryLink {
 
     /// Leaves a primary whose history must not replace this server's.
     pub fn refuse_history(&mut self, id: ReplId, reason: &str, now: Mono) {
-        (self.refuses_other_dataset, self.refused_ancestor) = (true, Some(id));
+        self.refuses_other_dataset = true;
+        self.refused_ancestor = Some(id);
         self.replica.history_refused(reason, now);
     }
 
@@ -257,7 +258,8 @@ impl PrimaryLink {
         self.accepts_any_dataset = false;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
-        (self.refused_ancestor, self.refusing_since) = (None, None);
+        self.refused_ancestor = None;
+        self.refusing_since = None;
         self.rewind_attempts = 0;
     }
 
@@ -323,7 +325,8 @@ impl PrimaryLink {
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
         self.has_judged_history = false;
-        (self.incoming_changes, self.complete_changes) = (None, None);
+        self.incoming_changes = None;
+        self.complete_changes = None;
         if let Some(applier) = &mut self.applier {
             applier.forget_unapplied();
         }
@@ -350,7 +353,8 @@ impl PrimaryLink {
         while let Some(event) = self.replica.poll_event() {
             match event {
                 ReplicaEvent::Connect { host, port } => {
-                    let (link, config) = (effects.next_link(LinkId::Primary), &engine.config);
+                    let link = effects.next_link(LinkId::Primary);
+                    let config = &engine.config;
                     self.link = Some(link);
                     self.history.connecting();
                     effects.connect(link, host, port, &config.bind_source_addr, config.tls_replication);

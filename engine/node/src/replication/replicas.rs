@@ -40,7 +40,8 @@ impl Replication {
             return Err(CommandError::line("NOMASTERLINK Can't SYNC while not connected with my master"));
         }
         let request = SyncRequest::parse(args).map_err(|error| CommandError::line(error.to_string()))?;
-        let (key, host) = (ReplicaKey(session.id.0), host_of(&session.peer_address));
+        let key = ReplicaKey(session.id.0);
+        let host = host_of(&session.peer_address);
         if let (Some(start), SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) =
             (&mut self.empty_start, request)
             && wanted.id != self.primary.history().id
@@ -116,10 +117,8 @@ impl Replication {
             effects.warning(format!(
                 "REPLICAOF {host} {port} names this server itself: it goes on as a primary"
             ));
-            self.role_change = Some(match primary_link.was_primary {
-                true => RoleChange::ResumePrimary,
-                false => RoleChange::Promote,
-            });
+            self.role_change =
+                Some(if primary_link.was_primary { RoleChange::ResumePrimary } else { RoleChange::Promote });
         }
         CommandError::line("ERR a server cannot be the replica of itself")
     }
@@ -155,12 +154,15 @@ impl Replication {
             self.note_primary_question(args);
             return Ok(());
         }
-        let (key, host) = (ReplicaKey(session.id.0), host_of(&session.peer_address));
+        let key = ReplicaKey(session.id.0);
+        let host = host_of(&session.peer_address);
         let answer = self.primary.replconf(key, host, args, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             ReplconfReply::Ok => reply.ok(),
             ReplconfReply::Silent => {
-                self.empty_start.iter_mut().for_each(|start| start.note_acknowledgement(key));
+                if let Some(start) = &mut self.empty_start {
+                    start.note_acknowledgement(key);
+                }
                 self.answer_satisfied(engine, effects)
             }
             ReplconfReply::SendAck => {}

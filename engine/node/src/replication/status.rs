@@ -138,7 +138,8 @@ impl Replication {
     }
 
     pub fn status(&self, engine: &Engine) -> ReplicationStatus {
-        let (history, stats) = (self.primary.history(), &engine.stats);
+        let history = self.primary.history();
+        let stats = &engine.stats;
         let link = self.upstream.link().map(|link| &link.replica);
         ReplicationStatus {
             is_primary: engine.data.role == Role::Primary,
@@ -177,11 +178,16 @@ impl Replication {
             fields.add("min_slaves_good_slaves", engine.node_status.good_replicas);
         }
         for (number, facts) in replicas.iter().enumerate() {
-            let (address, offset, lag) = (&facts.address, facts.acknowledged, facts.lag_seconds);
-            let (host, port, state) = (&address.host, address.port, facts.state);
+            let host = &facts.address.host;
+            let port = facts.address.port;
+            let state = facts.state;
+            let offset = facts.acknowledged;
+            let lag = facts.lag_seconds;
             let mut value = format!("ip={host},port={port},state={state},offset={offset},lag={lag}");
             if let Some(lag) = facts.lag {
-                let (bytes, commands, ms) = (lag.bytes, lag.commands, lag.age.as_millis());
+                let bytes = lag.bytes;
+                let commands = lag.commands;
+                let ms = lag.age.as_millis();
                 write!(value, ",lag_bytes={bytes},lag_commands={commands},lag_ms={ms}")
                     .expect("it is a string");
             }

@@ -126,7 +126,8 @@ impl PrimaryLink {
             Progress::Applied(applied) | Progress::Record { applied, .. } => (applied, None),
             Progress::Broken { applied, reason } => (applied, Some(reason)),
         };
-        let (begins_in, ends_in) = (applier.db_before, applier.db());
+        let begins_in = applier.db_before;
+        let ends_in = applier.db();
         let commands = std::mem::take(&mut applier.applied_commands);
         let unlogged = if applier.unlogged.is_empty() { Vec::new() } else { applier.take_unlogged(applied) };
         self.applier = Some(applier);
@@ -204,7 +205,8 @@ impl StreamApplier {
     /// The link is closed: drops the incomplete transaction.
     pub fn forget_unapplied(&mut self) {
         self.parser.reset();
-        (self.read, self.read_commands) = (0, 0);
+        self.read = 0;
+        self.read_commands = 0;
         self.unlogged.clear();
         self.session.transaction = None;
     }

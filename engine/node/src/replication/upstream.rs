@@ -333,7 +333,8 @@ impl Replication {
         if let Some(AppliedUnit { stream, unlogged, commands, begins_in, ends_in, position }) = unit {
             self.primary.feed(stream.clone(), commands, now);
             assert_eq!(position, self.primary.position(), "what was applied is the history");
-            let (begins_in, ends_in) = (Some(begins_in), Some(ends_in));
+            let begins_in = Some(begins_in);
+            let ends_in = Some(ends_in);
             let recorded = Recorded { stream: &[stream], unlogged: &unlogged, begins_in, ends_in, position };
             persistence.record(engine, effects, &recorded);
         }

@@ -152,9 +152,12 @@ impl Replication {
     ) -> bool {
         let Some(waiter) = self.wait_clients.clients.remove(&id) else { return false };
         let reached = self.reached(&waiter);
-        effects.answer(engine, id, |reply| match with_error {
-            true => reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
-            false => waiter.answer(reached, reply),
+        effects.answer(engine, id, |reply| {
+            if with_error {
+                reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+            } else {
+                waiter.answer(reached, reply)
+            }
         });
         true
     }

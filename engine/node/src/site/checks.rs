@@ -98,13 +98,14 @@ impl Checks {
             return messages;
         }
         for Check { scan, answers, .. } in self.own.values_mut() {
-            answers
-                .values_mut()
-                .map(|(_, scan)| scan)
-                .chain([scan])
-                .for_each(|it| it.note_writes(engine.site.as_deref()));
+            for (_, listing) in answers.values_mut() {
+                listing.note_writes(engine.site.as_deref());
+            }
+            scan.note_writes(engine.site.as_deref());
         }
-        self.asked.values_mut().for_each(|question| question.scan.note_writes(engine.site.as_deref()));
+        for question in self.asked.values_mut() {
+            question.scan.note_writes(engine.site.as_deref());
+        }
         if self.is_paused {
             return messages;
         }

@@ -76,7 +76,8 @@ impl SiteLinks {
     /// Dials the sites that have no link. Returns the connections that it has closed.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_syncing: bool) -> Vec<Connection> {
         let silent_ticks_max = if is_syncing { FULL_SYNC_SILENT_TICKS_MAX } else { SILENT_TICKS_MAX };
-        let (config, mut closed) = (engine.config.clone(), Vec::new());
+        let config = engine.config.clone();
+        let mut closed = Vec::new();
         for (number, link) in &mut self.dialed {
             link.silent_ticks += 1;
             let address = (link.peer.to.host.clone(), link.peer.to.port);
@@ -95,9 +96,13 @@ impl SiteLinks {
         }
         for (id, client) in &mut self.accepted {
             client.silent_ticks += 1;
-            closed.extend((client.silent_ticks > silent_ticks_max).then_some(Connection::Accepted(id.0)));
+            if client.silent_ticks > silent_ticks_max {
+                closed.push(Connection::Accepted(id.0));
+            }
         }
-        closed.iter().for_each(|connection| self.close(engine, effects, *connection));
+        for connection in &closed {
+            self.close(engine, effects, *connection);
+        }
         for listed @ SitePeer { site, addresses } in config.other_sites() {
             if self.dialed.values().all(|link| link.site != *site) {
                 let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);

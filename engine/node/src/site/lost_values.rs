@@ -83,19 +83,23 @@ impl LostValues {
             ));
         }
         self.work = None;
-        losses.into_iter().for_each(|losses| losses.is_being_written = false);
+        if let Some(losses) = losses {
+            losses.is_being_written = false;
+        }
         self.keep(engine, effects);
     }
 }
 
 /// The oldest values leave their names, as far as those have room. What is no command is dropped up to the start of the next one.
 fn drop_oldest(commands: &mut BytesMut) {
-    let (mut names, mut names_bytes) = (VecDeque::new(), 0);
+    let mut names = VecDeque::new();
+    let mut names_bytes = 0;
     while names_bytes + commands.len() > LOST_VALUES_BYTES_MAX {
         let mut parser = RequestParser::new();
         let len = match parser.parse(commands, &Limits::OF_SERVERS) {
             Ok(Parsed::Command { consumed }) => {
-                let (mut echo, name) = (BytesMut::new(), parser.args(commands).get(1).unwrap_or_default());
+                let mut echo = BytesMut::new();
+                let name = parser.args(commands).get(1).unwrap_or_default();
                 encode_command(&mut echo, [b"ECHO", name].into_iter());
                 names_bytes += echo.len();
                 names.push_back(echo);
@@ -109,5 +113,8 @@ fn drop_oldest(commands: &mut BytesMut) {
         }
     }
     let rest = std::mem::take(commands);
-    names.into_iter().chain([rest]).for_each(|part| commands.unsplit(part));
+    for name in names {
+        commands.unsplit(name);
+    }
+    commands.unsplit(rest);
 }

@@ -87,18 +87,24 @@ impl SitePrimary {
         while let Some(at) = self.writers.iter().position(|writer| ends(engine, writer)) {
             self.writers.remove(at).end(engine, effects);
             std::mem::take(&mut self.requests).abort(engine, effects);
-            self.writers.iter_mut().for_each(|writer| writer.checks.forget_all());
+            for writer in &mut self.writers {
+                writer.checks.forget_all();
+            }
             self.fitted = None;
         }
     }
 
     /// Frees the snapshot cursor. The other site asks again.
     pub fn abort_full_sync(&mut self, engine: &mut Engine) {
-        self.writers.iter_mut().for_each(|writer| writer.abort_full_sync(engine));
+        for writer in &mut self.writers {
+            writer.abort_full_sync(engine);
+        }
     }
 
     pub fn config_changed(&mut self, engine: &Engine) {
-        self.writers.iter_mut().for_each(|writer| writer.config_changed(engine));
+        for writer in &mut self.writers {
+            writer.config_changed(engine);
+        }
     }
 
     pub fn next_timeout(&self) -> Mono {
@@ -112,7 +118,8 @@ impl SitePrimary {
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
         // A range may have all of the limit that the others leave, and an equal share in any case.
-        let (limit, count) = (engine.config.site_log_bytes_max, self.writers.len() as u64);
+        let limit = engine.config.site_log_bytes_max;
+        let count = self.writers.len() as u64;
         let size = |range: &SiteRange| {
             range.version_bytes(limit) + range.ledger().map_or(0, |it| it.log_bytes() + it.backlog_bytes())
         };
@@ -152,12 +159,13 @@ impl SitePrimary {
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let published = engine.site.as_mut().map(|site| std::mem::take(&mut site.published));
         if let Some(writer) = self.writers.first_mut() {
-            published
-                .iter()
-                .flatten()
-                .for_each(|it| writer.exchange.publish(it, ledger(engine, writer.slots)));
+            for message in published.iter().flatten() {
+                writer.exchange.publish(message, ledger(engine, writer.slots));
+            }
         }
-        self.writers.iter_mut().for_each(|writer| writer.send(engine, effects));
+        for writer in &mut self.writers {
+            writer.send(engine, effects);
+        }
         self.requests.answer(engine, effects, &mut self.writers);
     }
 
@@ -166,11 +174,15 @@ impl SitePrimary {
     }
 
     pub fn link_opened(&mut self, engine: &mut Engine, effects: &mut Effects, number: u64) {
-        self.dialer(number).into_iter().for_each(|writer| writer.link_opened(engine, effects, number));
+        if let Some(writer) = self.dialer(number) {
+            writer.link_opened(engine, effects, number);
+        }
     }
 
     pub fn link_closed(&mut self, number: u64, reason: &io::Error) {
-        self.dialer(number).into_iter().for_each(|writer| writer.link_closed(number, reason));
+        if let Some(writer) = self.dialer(number) {
+            writer.link_closed(number, reason);
+        }
     }
 
     /// Answers of the site that a link leads to.
@@ -188,7 +200,9 @@ impl SitePrimary {
     }
 
     pub fn client_closed(&mut self, id: ClientId) {
-        self.writers.iter_mut().for_each(|writer| writer.client_closed(id));
+        for writer in &mut self.writers {
+            writer.client_closed(id);
+        }
         self.requests.forget(id);
     }
 }

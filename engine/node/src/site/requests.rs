@@ -60,9 +60,12 @@ impl Requests {
         with_error: bool,
     ) -> bool {
         let Some(wait) = self.waits.remove(&client) else { return false };
-        effects.answer(engine, client, |reply| match with_error {
-            true => reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
-            false => reply.integer(wait.count(writers) as i64),
+        effects.answer(engine, client, |reply| {
+            if with_error {
+                reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+            } else {
+                reply.integer(wait.count(writers) as i64)
+            }
         });
         true
     }
@@ -106,5 +109,7 @@ impl Requests {
 
 pub(crate) fn reply_lines(reply: &mut Reply<'_>, lines: &[String]) {
     reply.array(lines.len());
-    lines.iter().for_each(|line| reply.simple(line));
+    for line in lines {
+        reply.simple(line);
+    }
 }

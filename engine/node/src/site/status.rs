@@ -44,8 +44,8 @@ impl SitePrimary {
         let views =
             self.writers.iter().map(|it| it.exchange.peers(ledger(engine, it.slots), engine.data.now));
         let worse = |(one, other): (PeerView, PeerView)| {
-            let (lacks_batches, lag_ms) =
-                (one.lacks_batches + other.lacks_batches, one.lag_ms.max(other.lag_ms));
+            let lacks_batches = one.lacks_batches + other.lacks_batches;
+            let lag_ms = one.lag_ms.max(other.lag_ms);
             PeerView { lacks_batches, lag_ms, ..if one.state == PeerState::Connected { other } else { one } }
         };
         views.reduce(|all, next| all.into_iter().zip(next).map(worse).collect()).unwrap_or_default()
@@ -91,8 +91,9 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
         lines.push(line);
     }
     let Figures { log_bytes, version_bytes, versions, conflicts, .. } = figures(engine);
-    let [used, limit] = [log_bytes + version_bytes, engine.config.site_log_bytes_max]
-        .map(|bytes| bytes as f64 / f64::from(1 << 20));
+    let megabytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
+    let used = megabytes(log_bytes + version_bytes);
+    let limit = megabytes(engine.config.site_log_bytes_max);
     lines.push(format!(
         "log and versions {used:.1} of {limit:.1} MB; keys with versions {versions}; conflicts {conflicts}"
     ));

@@ -106,7 +106,8 @@ impl RangeWriter {
         self.abort_full_sync(engine);
         self.links.close_all(engine, effects);
         if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            (range.refusal, range.holds_writes) = (None, false);
+            range.refusal = None;
+            range.holds_writes = false;
             engine.own_site().set_writer(self.slots, None);
         }
     }
@@ -130,11 +131,10 @@ impl RangeWriter {
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine, self.slots);
         let risk = || self.exchange.risk_of_loss(own.filter(|_| engine.config.site_refuse_writes)?);
-        let refusal = match self.exchange.may_write(own) {
-            true => {
-                risk().map(|risk| format!("MASTERDOWN This site {risk}, and has site-refuse-writes-at-risk."))
-            }
-            false => Some(format!("MASTERDOWN This site {}.", self.exchange.standing(own))),
+        let refusal = if self.exchange.may_write(own) {
+            risk().map(|risk| format!("MASTERDOWN This site {risk}, and has site-refuse-writes-at-risk."))
+        } else {
+            Some(format!("MASTERDOWN This site {}.", self.exchange.standing(own)))
         };
         if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
             range.refusal = refusal;
@@ -202,7 +202,9 @@ impl RangeWriter {
         let is_due = std::mem::take(&mut self.may_merge)
             || !is_spent && (!self.has_records || written >= WRITTEN_BYTES_PER_SLICE);
         if is_due {
-            (self.has_records, self.received_bytes, self.slice_offset) = (false, 0, None);
+            self.has_records = false;
+            self.received_bytes = 0;
+            self.slice_offset = None;
         }
         is_due
     }
@@ -220,7 +222,8 @@ impl RangeWriter {
         effects: &mut Effects,
         heard: &mut Vec<Published>,
     ) -> bool {
-        let (before, mut has_settled) = (engine.data.propagation.len(), false);
+        let before = engine.data.propagation.len();
+        let mut has_settled = false;
         let ordering_steps = |engine: &Engine, slots| {
             range(engine, slots).and_then(SiteRange::state).map_or(0, |state| state.versions.ordering_steps)
         };
@@ -287,14 +290,10 @@ impl RangeWriter {
                 if has_evicted(engine) && !had_evicted {
                     effects.warning("The other site has evicted keys, which this site now lacks too");
                 }
-                effects.notice(match self.slots.is_all() {
-                    true => format!(
-                        "The dataset of another site is in place: {} keys",
-                        engine.data.keyspace.len()
-                    ),
-                    false => {
-                        format!("The dataset of another site takes the place of the slots {}", self.slots)
-                    }
+                effects.notice(if self.slots.is_all() {
+                    format!("The dataset of another site is in place: {} keys", engine.data.keyspace.len())
+                } else {
+                    format!("The dataset of another site takes the place of the slots {}", self.slots)
                 });
                 return true;
             }

@@ -103,7 +103,8 @@ impl Replication {
     /// One slice of work for one of the replicas that wait.
     pub fn advance_rewinds(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(mut rewind) = self.rewinds.pop_front() else { return };
-        let (replica, now) = (rewind.replica, engine.data.now.mono);
+        let replica = rewind.replica;
+        let now = engine.data.now.mono;
         if !self.primary.is_rewinding(replica) {
             return;
         }

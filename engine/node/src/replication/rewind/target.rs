@@ -55,7 +55,8 @@ impl IncomingChanges {
     /// All of them are there. They are checked as a whole, so that no key is replaced if one cannot be.
     pub fn finish(self, engine: &Engine) -> Result<Changes, String> {
         let IncomingChanges { position, input } = self;
-        let (mut parser, mut read) = (RequestParser::new(), 0);
+        let mut parser = RequestParser::new();
+        let mut read = 0;
         let mut header = None;
         while read < input.len() {
             let rest = &input[read..];
@@ -86,7 +87,8 @@ impl Changes {
     pub fn execute(&self, engine: &mut Engine, control: &mut dyn NodeControl) -> usize {
         let mut session =
             Session::primary_link(engine.clients.next_id(), "rewind".to_owned(), engine.data.now);
-        let (mut parser, mut discarded) = (RequestParser::new(), Output::new());
+        let mut parser = RequestParser::new();
+        let mut discarded = Output::new();
         let mut read = 0;
         while read < self.commands.len() {
             let rest = &self.commands[read..];
@@ -109,7 +111,7 @@ fn check_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
         b"SELECT" => {
             let db = args.get(1).and_then(|db| std::str::from_utf8(db).ok()?.parse::<usize>().ok());
             let is_known = db.is_some_and(|db| db < engine.data.keyspace.databases());
-            is_known.then_some(()).ok_or_else(|| "one is in a database that does not exist here".to_owned())
+            if is_known { Ok(()) } else { Err("one is in a database that does not exist here".to_owned()) }
         }
         b"DEL" | b"BLESS" | b"SUBSTR" => Ok(()),
         other => Err(format!("'{}' copies no key", other.escape_ascii())),
@@ -131,7 +133,10 @@ impl Replication {
     /// The keys that this server may have changed after `offset`; None if that cannot be told.
     fn keys_changed_since(engine: &Engine, offset: ReplOffset) -> Option<BTreeSet<KeyInDb>> {
         let mut changed = KeyCopier::since(engine, offset.0).ok()?;
-        changed.read(engine, OWN_CHANGES_MAX).ok().filter(|is_read| *is_read)?;
+        let is_read = changed.read(engine, OWN_CHANGES_MAX).ok()?;
+        if !is_read {
+            return None;
+        }
         (changed.keys.len() <= OWN_KEYS_MAX).then_some(changed.keys)
     }
 
@@ -157,7 +162,8 @@ impl Replication {
         let mut unit = BytesMut::from(&b"*1\r\n$5\r\nMULTI\r\n"[..]);
         unit.extend_from_slice(&commands);
         unit.extend_from_slice(b"*1\r\n$4\r\nEXEC\r\n");
-        let (begins_in, ends_in) = (Some(0), Some(selected_db));
+        let begins_in = Some(0);
+        let ends_in = Some(selected_db);
         persistence.log.went_back();
         let recorded = Recorded {
             stream: &[unit.freeze()],
