@@ -1,18 +1,24 @@
-//! The identity of a dataset. An empty server creates it, and it travels with the data: in snapshots and full
-//! synchronisations, through promotions and restarts. If a primary restarts without its file, its empty dataset has
-//! another id. Its replicas may hold the only copy of the data, and do not replace it unless an operator says so.
+//! The dataset id, which keeps a replica from giving up the only copy of the data. Without it:
 //!
-//! The id is an auxiliary field of RDB files. Redis does not write it. From such a primary a replica refuses only a
-//! dataset without keys whose replication id is not the one that it followed.
+//! 1. P restarts without its files, before anybody has promoted its replica R.
+//! 2. R reconnects. P does not know R's history, and sends its empty dataset.
+//! 3. R loads that dataset, and no server has the keys any more.
 //!
-//! A server that replaced its dataset on an operator's command names both ids to its own replicas, which then follow
-//! without another command.
+//! An empty server creates the id, which then travels with the data: in snapshots and full synchronisations,
+//! through promotions and restarts. P's empty dataset therefore has another id, and R refuses it unless an
+//! operator says otherwise.
+//!
+//! The id is an auxiliary field of RDB files. Redis does not write it. From such a primary a replica refuses
+//! only a dataset without keys whose replication id is not the one that it followed.
+//!
+//! A server that replaced its dataset on an operator's command names both ids to its own replicas, which then
+//! follow without another command.
 //!
 //! That command is REPLICAOF, also to the current primary. It is valid until the next synchronisation.
 //! `replica-keep-dataset no` gives it permanently. In a cluster it is CLUSTER REPLICATE, or a failover.
 //!
-//! A replica of a cluster that restarts with another dataset than its primary's may have files from a former shard, or
-//! its primary may have lost the data. The [`Origin`] of the primary's dataset tells which.
+//! A replica of a cluster that restarts with another dataset than its primary's may have files from a former
+//! shard, or its primary may have lost the data. The [`Origin`] of the primary's dataset tells which.
 //!
 //! ```text
 //! <id> [<id of the replaced dataset>] [first-start|restart]
@@ -26,7 +32,7 @@ use squall_store::rdb::Loaded;
 
 use super::fresh_id;
 
-/// Created like a replication id, but never changed.
+/// The identity of a dataset. Its name has the form of a replication id, but survives promotions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct DatasetId {
     pub name: ReplId,
@@ -35,14 +41,14 @@ pub(super) struct DatasetId {
     origin: Origin,
 }
 
-/// When a node of a cluster has created a dataset.
+/// The occasion on which a node of a cluster has created a dataset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Origin {
     /// Outside a cluster, or by an older release.
     Unknown,
-    /// Before it belonged to a shard.
+    /// The node belonged to no shard yet, so it had no data to lose.
     FirstStart,
-    /// When it started in a shard, without the shard's data.
+    /// The node started in a shard without the shard's data, which it may have lost.
     Restart,
 }
 
@@ -52,19 +58,21 @@ const ORIGIN_WORDS: [(Origin, &str); 2] = [(Origin::FirstStart, "first-start"), 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Consent {
     None,
+    /// Only a dataset with [`Origin::FirstStart`], which is not the result of a loss.
     OfFirstStart,
     Any,
 }
 
-/// What a replica holds that another dataset may not replace.
+/// Protects a replica's dataset during one full synchronisation. `None` accepts every dataset.
 pub(super) struct Guard(Option<Held>);
 
+/// The dataset that the replica holds, and what is needed to word a refusal.
 struct Held {
     dataset_id: Option<DatasetId>,
     history: Option<ReplId>,
     keys: usize,
     consent: Consent,
-    /// Members of a group do not choose their primary.
+    /// Members of a group do not choose their primary, so a refusal cannot advise REPLICAOF.
     is_in_group: bool,
     is_in_cluster: bool,
 }
@@ -72,7 +80,7 @@ struct Held {
 /// What to do with a dataset that is being received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
-    /// Too little of it has been received to decide.
+    /// Too little of the dataset has been received to decide.
     Undecided,
     Accepted,
     /// The reason of the refusal.
@@ -105,6 +113,7 @@ impl Guard {
         let theirs = dataset_id_of(read);
         match (held.dataset_id, theirs) {
             (Some(own), Some(theirs)) if theirs.includes(own) => Verdict::Accepted,
+            // The primary has lost nothing, so this replica's files must come from a former shard.
             (_, Some(DatasetId { origin: Origin::FirstStart, .. }))
                 if held.consent == Consent::OfFirstStart =>
             {
@@ -114,6 +123,8 @@ impl Guard {
                 let why = format!("it is {}, mine is {}", theirs.name, own.name);
                 Verdict::Refused(held.refusal(&why))
             }
+            // One side has no dataset id, as with Redis. A primary with keys gets the benefit of the doubt.
+            // An empty one with this replica's replication id has not restarted: its keys were deleted.
             _ if read.keys > 0 || held.history == Some(position.id) => Verdict::Accepted,
             _ if !is_complete => Verdict::Undecided,
             _ => Verdict::Refused(held.refusal("it has no key, and a history of its own")),
@@ -131,12 +142,14 @@ impl DatasetId {
         DatasetId { origin, ..self }
     }
 
-    /// This dataset replaces `old`.
+    /// Returns this id with the note that it has replaced `old`. Loading the same dataset again keeps the
+    /// earlier note, which this server's replicas may still need.
     pub fn replacing(self, old: Option<DatasetId>) -> DatasetId {
         let given_up = old.map(|old| old.name).filter(|old| *old != self.name);
         DatasetId { instead_of: given_up.or(self.instead_of), ..self }
     }
 
+    /// Whether this dataset is `other`, or has replaced it.
     fn includes(self, other: DatasetId) -> bool {
         self.name == other.name || self.instead_of == Some(other.name)
     }
@@ -182,8 +195,9 @@ impl Held {
     }
 }
 
-/// The id of the dataset that a server starts with. For a file that Redis wrote, a primary derives the id from the
-/// file's own fields, so that every start from it gives the same id. A replica gets its primary's id.
+/// The id of the dataset that a server starts with. For a file that Redis wrote, a primary derives the id
+/// from the file's own fields, so that every start from it gives the same id. A replica gets its primary's
+/// id.
 pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>, origin: Origin) -> Option<DatasetId> {
     let is_primary = engine.config.replicaof.is_none();
     match loaded {
@@ -192,6 +206,7 @@ pub(super) fn of_start(engine: &mut Engine, loaded: Option<&Loaded>, origin: Ori
     }
 }
 
+/// Derives an id from the header of a file that has none. Returns `None` if the file has no creation time.
 fn derived(loaded: &Loaded) -> Option<DatasetId> {
     let created = loaded.aux.created_s;
     let memory = loaded.aux.used_memory_bytes;

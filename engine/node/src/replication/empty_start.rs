@@ -1,13 +1,16 @@
-//! A plain primary that starts without files may be a new server, or may have lost its disk and with it the shared users.
-//! Its configuration names no other server, so it can only wait for a former replica to ask for a sync. One that finds files
-//! waits for its users too: it may have written them since the loss.
+//! The time after its start in which a plain primary cannot tell whether it has lost its disk.
+//!
+//! A primary that starts without files may be a new server, or may have lost its data and with it the shared
+//! users. If it reported itself ready at once, it would deny those users. Its configuration names no other
+//! server, so it can only wait and see whether a former replica asks for a sync. A primary that finds files
+//! waits for its users too, because it may have written those files since the loss.
 
 use squall_clock::{Mono, Nanos};
 use squall_replication::ReplicaKey;
 
-/// Replicas and sentinels try to connect every second.
+/// How long former replicas and sentinels get to show up. They try to connect every second.
 const WAIT_FOR_REPLICAS: Nanos = Nanos::from_secs(5);
-/// Without Sentinel nobody may ever replace this server.
+/// How long a failover is awaited. The wait has to end, because without Sentinel none may ever come.
 const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
 
 pub(super) struct EmptyStart {
@@ -26,6 +29,7 @@ impl EmptyStart {
         self.former_replica = Some(replica);
     }
 
+    /// Notes an acknowledgement, which shows that the replica has accepted this server's dataset.
     pub fn note_acknowledgement(&mut self, replica: ReplicaKey) {
         self.former_replica.take_if(|former| *former == replica);
     }

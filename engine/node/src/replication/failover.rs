@@ -6,10 +6,12 @@
 //!    +------------------------+-----------------------------------+
 //! ```
 //!
-//! From the order to its end clients' writes are held back rather than refused, so that nobody is sent to and
-//! fro between two servers that both say that they are no primary; PING does not lengthen the stream either.
-//! What the target is asked for is thus exactly what it has. An order that fails gives the role back, under a
-//! new replication id, since nobody knows what the other side made of the old one.
+//! From the command to the end of the failover, clients' writes are held back. If they were refused, a client
+//! could be sent back and forth between two servers that both say that they are replicas. No PING enters the
+//! stream either, so the stream stands still, and the target can reach exactly its end.
+//!
+//! If the failover fails after the target has been asked, this server becomes a primary again under a new
+//! replication id, since it cannot know what the target has made of the old one.
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -23,7 +25,8 @@ use crate::effect::Effects;
 use crate::probes::Probe;
 
 pub(super) enum Failover {
-    /// Until the target has applied everything; without a target, until any replica has.
+    /// This server waits until the target has applied the whole stream. Without a target, any replica will
+    /// do.
     WaitingForSync { target: Option<Address>, deadline: Option<Mono>, force: bool },
     /// This server follows the replica that it has asked to take over, and has no answer yet.
     InProgress,
@@ -86,7 +89,8 @@ impl Replication {
         }
     }
 
-    /// Fails over when a replica is in sync, or when the time is over. Not while a request runs.
+    /// Fails over when a replica is in sync. At the deadline, forces or aborts the failover. This must not be
+    /// called while a request runs, because it may change the role.
     pub(super) fn advance_failover(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(Failover::WaitingForSync { target, deadline, force }) = &self.failover else { return };
         let is_over = deadline.is_some_and(|deadline| deadline <= engine.data.now.mono);
@@ -131,8 +135,10 @@ impl Replication {
         self.follow(engine, effects, successor, FollowReason::Failover);
     }
 
-    /// No replica is in sync while MIGRATE has yet to delete the keys that it has sent.
+    /// Returns a replica that has the whole stream and fits `target`, if one is named.
     fn in_sync_for_failover(&self, engine: &Engine, target: Option<&Address>) -> Option<Address> {
+        // MIGRATE has yet to delete the keys that it has sent. A successor would never get those deletes, and
+        // the keys would exist at two servers.
         if engine.is_held(Hold::KeysInTransit) {
             return None;
         }

@@ -1,9 +1,9 @@
-//! The dataset on its way to replicas. It is encoded in slices, at the pace of the slowest replica that receives it, so
-//! that only a window of it is in memory.
+//! The dataset on its way to replicas. It is encoded in slices, at the pace of the slowest replica that
+//! receives it, so that only a window of it is in memory.
 //!
-//! It is sent straight from the snapshot cursor. For replicas that need its length first, and with `repl-diskless-sync
-//! no`, it goes through a file (`snapshot_file`). There is one cursor: while a save uses it, replicas wait, and their
-//! connections are kept alive.
+//! It is sent straight from the snapshot cursor. For replicas that need its length first, and with
+//! `repl-diskless-sync no`, it goes through a file (`snapshot_file`). There is one cursor: while a save uses
+//! it, replicas wait, and their connections are kept alive.
 
 use rand_core::Rng;
 use squall_clock::Mono;
@@ -37,6 +37,7 @@ enum Source {
 }
 
 impl FullSync {
+    /// The earliest time of the next slice. Tests slow a transfer down with `rdb-key-save-delay`.
     fn not_before(&self, engine: &Engine) -> Mono {
         test_delays::not_before(self.started, self.keys, engine.config.rdb_key_save_delay_us)
     }
@@ -47,12 +48,14 @@ impl FullSync {
 }
 
 impl Replication {
-    /// When there is work to do. `is_queued`: the replicas wait for the snapshot cursor already.
+    /// When the next slice of a full synchronisation is due. `is_queued` tells whether the replicas are
+    /// already in the queue for the snapshot cursor.
     pub fn next_full_sync_slice(&self, engine: &Engine, is_queued: impl Fn() -> bool) -> Option<Mono> {
         let now = engine.data.now.mono;
         let Some(sync) = &self.full_sync else {
             return (self.wanted_dataset(engine)?.without_keys || !is_queued()).then_some(now);
         };
+        // All receivers are gone. The next slice aborts the transfer, which frees the cursor.
         if !self.primary.is_transferring() {
             return Some(now);
         }
@@ -64,7 +67,8 @@ impl Replication {
         wants_slice.then(|| sync.not_before(engine).max(now))
     }
 
-    /// Does that work. True if it needs the snapshot cursor.
+    /// Does one slice of a full synchronisation, or aborts one that has no receiver left. Returns true if a
+    /// new one has to queue for the snapshot cursor.
     pub fn advance_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
         let needs_keys = self.wanted_dataset(engine).is_some_and(|wanted| !wanted.without_keys);
         match self.full_sync.as_mut().map(|sync| &mut sync.source) {
@@ -128,6 +132,8 @@ impl Replication {
         }
     }
 
+    /// The dataset that replicas wait for, if its transfer may begin now. A dataset has to match an offset,
+    /// which it does not while it is loaded or while a script is half done.
     #[inline]
     fn wanted_dataset(&self, engine: &Engine) -> Option<WantedDataset> {
         let wanted = self.primary.snapshot_wanted(engine.data.now.mono)?;
@@ -138,9 +144,11 @@ impl Replication {
         may_begin.then_some(wanted)
     }
 
+    /// Begins the transfer that replicas wait for. If they want keys, the snapshot cursor has to be free.
     pub fn begin_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(wanted) = self.wanted_dataset(engine) else { return };
-        // The offset that is announced is that of the dataset.
+        // A write that is in the dataset but not yet in the stream would follow the announced offset, and the
+        // replica would apply it a second time.
         assert!(engine.data.propagation.is_empty(), "what was done is in the history");
         let aux = self.snapshot_aux(engine);
         let series = if wanted.valkey_format { VersionSeries::Valkey } else { VersionSeries::Redis };
@@ -186,7 +194,7 @@ impl Replication {
         }
     }
 
-    /// Whether all receiving replicas have room for more.
+    /// Whether the output of every receiving replica has room for another slice.
     fn window_is_open(&self, engine: &Engine) -> bool {
         let has_room = |key: ReplicaKey| {
             engine.clients.get(ClientId(key.0)).is_some_and(|client| client.output.len() < WINDOW_BYTES)

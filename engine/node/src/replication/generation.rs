@@ -1,10 +1,11 @@
-//! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its primary has
-//! restarted from a snapshot that may lack writes. With it, a replica recognises a primary that is an *ancestor* of its own
-//! history, and does not give up its later writes for that primary's older data.
+//! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its
+//! primary has restarted from a snapshot that may lack writes. With it, a replica recognises a primary that
+//! is an *ancestor* of its own history, and does not give up its later writes for that primary's older data.
 //!
-//! Clusters have epochs for this, and groups have terms. Plain replication has only the replication id, which travels
-//! with the data everywhere: in handshakes, snapshots and append-only files, also through Redis and earlier releases. So
-//! the generation is written into the end of each new id. The 26 digits before it stay random.
+//! Clusters have epochs for this, and groups have terms. Plain replication has only the replication id, which
+//! travels with the data everywhere: in handshakes, snapshots and append-only files, also through Redis and
+//! earlier releases. So the generation is written into the end of each new id. The 26 digits before it stay
+//! random.
 //!
 //! ```text
 //!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from an interim snapshot>
@@ -21,23 +22,25 @@ use crate::effect::Effects;
 use crate::persistence::Mark;
 
 const RANDOM_DIGITS: usize = 26;
-/// Tells these ids from wholly random ones, which have it once in 268 million.
+/// Tells ids with a generation from wholly random ones, of which one in 268 million has these digits.
 const MARKER: &str = "5c0a11d";
 const PROMOTIONS_MAX: u32 = 0xff_ffff;
 
-/// How long a replica gives the sentinels to replace a primary that has lost writes in a restart. If they do not, that
-/// primary has taken new writes for so long that it is better to follow it.
+/// How long a replica gives the sentinels to replace a primary that has lost writes in a restart. If they do
+/// not, that primary has taken new writes for so long that it is better to follow it.
 const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Generation {
     promotions: u32,
-    /// The primary began this history from a snapshot after which its previous process went on.
+    /// The primary began this history from a snapshot after which its previous process kept running. The
+    /// writes of that time are lost at the primary, but its replicas may have them.
     follows_interim_snapshot: bool,
 }
 
 impl Generation {
-    /// None for an id that Redis, an earlier release, a cluster or a group has made.
+    /// Reads the generation from an id. Returns `None` for an id that Redis, an earlier release, a cluster or
+    /// a group has made.
     fn of(id: ReplId) -> Option<Generation> {
         let (promotions, flag) = id.as_str()[RANDOM_DIGITS..].strip_prefix(MARKER)?.split_at(6);
         let promotions = u32::from_str_radix(promotions, 16).ok()?;
@@ -82,21 +85,24 @@ impl Replication {
         Generation { promotions, follows_interim_snapshot: false }
     }
 
-    /// The same for the id with which this server begins to count its offset, for a first replica. If it has lost writes
-    /// in its restart, that replica has yet to learn so.
+    /// The generation for the id with which this server begins to count its offset, when its first replica
+    /// attaches. It keeps the flag of an interim snapshot, by which that replica learns that this server may
+    /// have lost writes in its restart.
     pub(super) fn generation_to_serve(&self) -> Generation {
         Generation::of(self.primary.history().id).unwrap_or_default()
     }
 
-    /// A snapshot without a replication offset has no id either, and would forget the promotions.
+    /// Adds the replication id to a snapshot that has no replication offset. Such a snapshot normally has no
+    /// id either, so a restart from it would forget the promotions.
     pub(super) fn mark_generation(&self, aux: &mut Aux) {
         if aux.replication.is_none() && self.generation().promotions > 0 {
             Mark::History.put(aux, self.primary.history().id.as_str());
         }
     }
 
-    /// The primary does not continue this replica's history. It is at `theirs`, and this replica may have writes that it
-    /// lacks. Leaves the primary, and returns true, if that is an ancestor whose data must not replace this server's.
+    /// Disconnects from the primary, and returns true, if its history is an ancestor whose data must not
+    /// replace this server's. To be called when the primary, at `theirs`, does not continue this replica's
+    /// history and may lack some of its writes.
     pub(super) fn refuse_ancestor(
         &mut self,
         engine: &Engine,
@@ -112,8 +118,15 @@ impl Replication {
         if !is_plain(engine) || !is_guarded(engine, link.consent()) || theirs.id == own_id {
             return false;
         }
-        // `replicaof` on a command line outlives the failover that has outdated it.
+        // `replicaof` on a command line outlives the failover that has outdated it:
+        // 1. P fails. R is promoted and takes writes.
+        // 2. Both restart with their original command lines, so R follows P again.
+        // 3. R loads P's dataset, and all writes since the failover are lost.
         let has_missed_failover = link.is_as_configured() && other.promotions < own.promotions;
+        // A primary can return with old data before anybody has replaced it:
+        // 1. P saves a snapshot, and then takes more writes, which R applies.
+        // 2. P crashes and restarts from the snapshot.
+        // 3. R loads P's dataset, and loses writes that its promotion would have kept.
         let has_lost_writes = other.follows_interim_snapshot && other.promotions <= own.promotions;
         let keys = engine.data.keyspace.len();
         let reason = if has_missed_failover {
@@ -142,6 +155,7 @@ impl Replication {
     }
 }
 
+/// Whether the sentinels still have time to promote this replica. The first call starts the wait.
 fn awaits_failover(refusing_since: &mut Option<Mono>, now: Mono) -> bool {
     now.since(*refusing_since.get_or_insert(now)) < WAIT_FOR_FAILOVER
 }

@@ -1,6 +1,6 @@
-//! Replication within a group that elects its primary: the roles that it assigns, and the records that its protocol
-//! writes into the stream. The replication id changes with such a record, so that it tells how far a member's data
-//! goes.
+//! Replication within a group that elects its primary: the roles that the group assigns, and the records that
+//! its protocol writes into the stream. The record that opens a term changes the replication id, so a
+//! member's position tells in which term its data ends.
 
 use bytes::BytesMut;
 use squall_base::Address;
@@ -27,7 +27,9 @@ impl Replication {
     /// No primary is known: this member follows no stream and takes no writes.
     pub fn await_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !self.primary.has_backlog() {
-            // Only members without data begin with the same. What a file holds beyond that, the others lack.
+            // Empty members share one id, so they can continue each other's history without a full sync. A
+            // member with data needs an id of its own: at the same position, the others would count as having
+            // that data.
             let is_empty = engine.data.keyspace.is_empty()
                 && engine.data.indexes.is_empty()
                 && engine.attachments().functions.is_empty();
@@ -45,7 +47,7 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// `is_member`: this server has had the group's data before.
+    /// Follows the elected primary. `is_member` tells whether this server has had the group's data before.
     pub fn follow_member(
         &mut self,
         engine: &mut Engine,
@@ -58,8 +60,8 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// This member has been elected. Its history continues under the id of the new term; replicas with one of the
-    /// earlier ids can continue.
+    /// This member has been elected. Its history continues under the id of the new term; replicas with one of
+    /// the earlier ids can continue.
     pub fn lead(&mut self, engine: &mut Engine, effects: &mut Effects, id: ReplId, earlier: Vec<Position>) {
         self.promote_as(engine, effects, id);
         self.primary.set_earlier(earlier);
@@ -71,6 +73,8 @@ impl Replication {
     pub fn write_record(&mut self, engine: &mut Engine, effects: &mut Effects, record: &str) -> (u64, u64) {
         let begin = self.offset();
         let mut unit = BytesMut::new();
+        // In the form of GETACK the record is harmless to a replica outside the group, which merely
+        // acknowledges it.
         encode_command(&mut unit, [&b"REPLCONF"[..], b"GETACK", record.as_bytes()].into_iter());
         self.primary.feed(unit.freeze(), 1, engine.data.now.mono);
         self.last_write = self.offset();
@@ -78,7 +82,7 @@ impl Replication {
         (begin, self.offset())
     }
 
-    /// All members of a group have one dataset, wherever its first key was written.
+    /// Names the dataset after the group. All members have one dataset, wherever its first key was written.
     pub fn belong_to_group(&mut self, group: ReplId) {
         self.dataset_id = Some(DatasetId::new(group).replacing(self.dataset_id));
     }
@@ -94,8 +98,8 @@ impl Replication {
         }
     }
 
-    /// The offset that has to be committed before a reply may show the data: at a replica, the whole stream that it
-    /// has.
+    /// The offset that has to be committed before a reply may show the data. At the primary that is the end
+    /// of the last write, so that reads do not wait for pings. At a replica it is the whole stream.
     pub fn shown_offset(&self) -> u64 {
         if self.is_following() { self.offset() } else { self.last_write }
     }

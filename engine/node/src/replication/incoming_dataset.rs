@@ -1,9 +1,9 @@
-//! A dataset that is being received from the primary, decoded into a keyspace of its own. It replaces the old dataset
-//! only when it is complete, so a broken or damaged transfer loses nothing. `repl-diskless-load disabled` and `swapdb`
-//! promise this, and it needs no file.
+//! A dataset that is being received from the primary, decoded into a keyspace of its own. It replaces the old
+//! dataset only when it is complete, so a broken or damaged transfer loses nothing.
+//! `repl-diskless-load disabled` and `swapdb` promise this, and it needs no file.
 //!
-//! With `flush-before-load` the old dataset is deleted as soon as the new one is accepted (`dataset_id`), so that there
-//! need not be memory for both. Nothing is served until the transfer is complete.
+//! With `flush-before-load` the old dataset is deleted as soon as the new one is accepted (`dataset_id`), so
+//! that there need not be memory for both. Nothing is served until the transfer is complete.
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
@@ -24,8 +24,10 @@ pub(super) struct IncomingDataset {
     keyspace: Keyspace,
     loader: Loader,
     input: BytesMut,
+    /// The loader's result, once it has reached the end of the RDB file.
     loaded: Option<Loaded>,
     guard: Guard,
+    /// The guard has accepted this dataset.
     welcome: bool,
     /// The old dataset has been deleted to make room.
     replaces_nothing: bool,
@@ -42,13 +44,16 @@ pub(super) struct ReceivedDataset {
 
 /// Why a dataset is refused.
 enum Unfit {
+    /// The bytes are no valid RDB file.
     Damaged(String),
+    /// The guard does not let the dataset replace this server's.
     Foreign(String),
 }
 
 impl IncomingDataset {
     fn begin(engine: &mut Engine, position: Position, guard: Guard) -> IncomingDataset {
-        // Expired keys stay: only the primary deletes them.
+        // Expired keys stay until the primary sends their deletion. The stream that follows may still use
+        // them, or extend their TTL.
         let options = LoadOptions {
             drop_expired_at: None,
             verify_checksum: engine.config.rdbchecksum,
@@ -67,6 +72,7 @@ impl IncomingDataset {
         }
     }
 
+    /// Decodes the next bytes, and asks the guard about what has been read so far.
     fn take(&mut self, bytes: &Bytes) -> Result<(), Unfit> {
         self.input.extend_from_slice(bytes);
         if self.loaded.is_none() {
@@ -95,7 +101,7 @@ impl IncomingDataset {
         Ok(())
     }
 
-    /// No more data follows.
+    /// Ends the transfer. Fails if the RDB file is truncated.
     fn finish(self) -> Result<ReceivedDataset, Unfit> {
         let IncomingDataset { position, keyspace, loader, loaded, replaces_nothing: made_room, .. } = self;
         let loaded = loaded.ok_or_else(|| Unfit::Damaged(loader.truncated().to_string()))?;
@@ -104,16 +110,17 @@ impl IncomingDataset {
 }
 
 impl PrimaryLink {
-    /// A dataset for the offset `position` follows.
+    /// Prepares to receive the primary's dataset at `position`.
     pub fn receive_dataset(&mut self, engine: &mut Engine, position: Position, guard: Guard) {
         self.incoming_dataset = Some(IncomingDataset::begin(engine, position, guard));
     }
 
-    /// Takes a part of it. True if it is accepted now, and the old dataset has to make room.
+    /// Decodes a piece of the dataset. Returns true if the old dataset has to be deleted now.
     pub(super) fn take_dataset(&mut self, engine: &mut Engine, effects: &mut Effects, bytes: &Bytes) -> bool {
-        // None if an earlier piece was refused and these arrived with it.
+        // The dataset is gone if an earlier piece was refused and this one had arrived with it.
         let Some(dataset) = &mut self.incoming_dataset else { return false };
         let taken = dataset.take(bytes);
+        // Deleting before the guard's verdict would destroy the very data that the guard protects.
         let makes_room = dataset.welcome && !dataset.replaces_nothing;
         match taken {
             Err(reason) => {
@@ -124,7 +131,8 @@ impl PrimaryLink {
         }
     }
 
-    /// The old dataset has been deleted.
+    /// Notes that the old dataset has been deleted. Its position goes with it: if the transfer broke off, a
+    /// partial sync from there would leave this replica "in sync" without the earlier keys.
     pub fn made_room(&mut self) {
         self.replica.forget_position();
         if let Some(dataset) = &mut self.incoming_dataset {
@@ -132,7 +140,7 @@ impl PrimaryLink {
         }
     }
 
-    /// No more data follows. None if the dataset cannot be used.
+    /// Ends the transfer. Returns `None` if the dataset cannot be used.
     pub(super) fn finish_dataset(
         &mut self,
         engine: &mut Engine,
@@ -150,7 +158,7 @@ impl PrimaryLink {
         }
     }
 
-    /// Drops what was received.
+    /// Drops the incomplete dataset. If the old one has made room for it, the state of loading ends too.
     pub(super) fn drop_dataset(&mut self, engine: &mut Engine) {
         if self.incoming_dataset.take().is_some_and(|dataset| dataset.replaces_nothing) {
             engine.data.loading = false;

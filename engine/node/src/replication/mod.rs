@@ -1,20 +1,41 @@
-//! Replication within a node: `squall-replication` decides, the engine executes, and this folder carries bytes and
-//! offsets between them. It also answers the commands about replication.
+//! Replication within a node. `squall-replication` decides, the engine executes, and this folder carries
+//! bytes and offsets between them. It also answers the commands about replication.
 //!
-//! - `replicas`: PSYNC and REPLCONF from replicas, and the stream to them;
-//! - `full_sync`, `snapshot_file`: the dataset on its way to replicas;
-//! - `primary_link`, `stream`: the link to a primary, and the commands that arrive over it; `incoming_dataset`: a
-//!   dataset that is received; `dataset_id`, `generation`: whether it may replace the old one;
-//! - `empty_start`: whether a primary that starts may have lost its disk;
-//! - `upstream`: what this server does with all that arrives;
-//! - `rewind`: a replica whose history has parted from its primary's;
-//! - `group`: the roles that a group assigns, and the records of its protocol;
-//! - `failover`: FAILOVER; `wait`: WAIT and WAITAOF; `write_delay`: writes that wait for a replica;
-//! - `securing`: replicas that make keys durable before another shard deletes them;
-//! - `status`: ROLE and INFO; `options`: redis.conf.
+//! # Terms
 //!
-//! `feed` turns the writes of a primary's clients into the stream. A replica's stream is its primary's, byte for
-//! byte.
+//! - The **stream** is the sequence of a primary's write commands, and an **offset** counts its bytes. A
+//!   **history** is one stream from its beginning, named by a **replication id**. A **position** is an id and
+//!   an offset. Servers at the same position must have the same data.
+//! - A **unit** is one command of the stream, or MULTI to EXEC. The offset moves only by whole units.
+//! - The **upstream** is the server that this one follows, and the **link** is the connection to it.
+//! - A server is **plain** if it is in no cluster and no group, so that operators or sentinels choose its
+//!   role.
+//! - The **dataset id** names the data through all promotions, and the **generation** counts those
+//!   promotions. With them a replica recognises a primary that has lost data.
+//!
+//! # The normal course
+//!
+//! 1. The server loads its files, and takes over the position that they name (`restore`, `start`).
+//! 2. A replica connects to its primary and sends PSYNC with its position (`primary_link`).
+//! 3. The primary continues from its backlog if it can (`replicas`). If the histories have parted, it sends
+//!    the keys that differ (`rewind`). Otherwise it sends its dataset (`full_sync`, `snapshot_file`).
+//! 4. The replica loads that dataset beside its own (`incoming_dataset`), checks that it may replace the old
+//!    one (`dataset_id`, `generation`), and switches over (`upstream`).
+//! 5. From then on, `feed` appends the writes of the primary's clients to the stream. The replica executes
+//!    them (`stream`), logs them, and passes the stream on to its own replicas byte for byte.
+//! 6. The replica acknowledges its offset, which answers the clients in WAIT and WAITAOF (`wait`).
+//!
+//! # The other modules
+//!
+//! - `empty_start` tells whether a primary that starts may have lost its disk.
+//! - `group` takes the roles that a group assigns, and writes the records of its protocol.
+//! - `failover` is the FAILOVER command.
+//! - `write_delay` measures how long writes wait for a slow replica.
+//! - `securing` has replicas make keys durable before another shard deletes them.
+//! - `status` answers ROLE and INFO, and `options` translates the configuration.
+//!
+//! In the comments, P is a primary and R is its replica. Numbered events show what would happen *without* the
+//! rule beside which they stand.
 
 mod dataset_id;
 mod empty_start;
@@ -66,7 +87,9 @@ use crate::probes::Probe;
 pub use status::ReplicationStatus;
 pub(crate) use status::info_of_synchronisations;
 
+/// Both sides of this server's replication: serving replicas, and following a primary.
 pub(crate) struct Replication {
+    /// This server's history, backlog and replicas. A replica has them too, since others may follow it.
     primary: Primary,
     upstream: Upstream,
     full_sync: Option<FullSync>,
@@ -76,27 +99,29 @@ pub(crate) struct Replication {
     has_streamed: bool,
     wait_clients: WaitClients,
     write_delay: WriteDelay,
-    /// While this server is a replica: the database that is selected at the end of its history. It belongs to the
-    /// offset, so it outlives the link.
+    /// While this server is a replica: the database that is selected at the end of its history. It belongs to
+    /// the offset, so it outlives the link.
     stream_db: usize,
     /// A dataset of the primary has been loaded, and the cluster has not been told.
     has_new_dataset: bool,
     /// While this server's files are loaded: the primary that it will follow afterwards.
     next_primary: Option<Address>,
-    /// The change of role that the running request asked for. It takes effect when all writes of the request are in the
-    /// stream, so that a transaction belongs to the old role as a whole.
+    /// The change of role that the running request asked for. It takes effect when all writes of the request
+    /// are in the stream, so that a transaction belongs to the old role as a whole.
     role_change: Option<RoleChange>,
-    /// None if there is no dataset yet, or if it came without an id.
+    /// The id of the dataset. `None` if there is no dataset yet, or if it came without an id.
     dataset_id: Option<DatasetId>,
     /// The origin of a dataset that this process creates.
     origin: Origin,
-    /// Outside of clusters and groups, until this server has taken another one's dataset.
+    /// How a plain server has started. It is kept until the server loads another one's dataset.
     empty_start: Option<EmptyStart>,
     failover: Option<Failover>,
-    /// A cluster failover is under way: a replica knows the final offset.
+    /// A cluster failover is under way. A replica has been told the final offset, so a further write could be
+    /// lost.
     pub(crate) cluster_failover_started: bool,
     next_replica_check: Mono,
-    /// Offset of the dataset at start: zero without a dataset, none if unknown.
+    /// The offset of the dataset at the start: zero without a dataset, and `None` if its file names no
+    /// offset.
     offset_at_start: Option<u64>,
     /// The generation in which this server goes on if it starts as a primary.
     generation_at_start: Generation,
@@ -106,13 +131,16 @@ pub(crate) struct Replication {
     last_write: u64,
     /// The records of the group that came with the primary's dataset.
     new_group_records: Option<Vec<String>>,
-    /// Replicas that are ahead of that offset keep their data, because one of them may replace this server.
+    /// Replicas that are ahead of `offset_at_start` are refused a sync. They keep their data, because one of
+    /// them may replace this server.
     keeps_replicas_ahead: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum RoleChange {
+    /// REPLICAOF has named this primary.
     Follow(Address),
+    /// The cluster has assigned this primary.
     FollowNode(AssignedPrimary),
     Promote,
     /// Like `Promote`, but this server also gives up its dataset.
@@ -162,15 +190,14 @@ impl Replication {
 
     // --- The life of a node ---
 
-    /// The role that this server will have when its files are loaded. It names it from the start, so that nobody takes
-    /// a replica for a primary.
+    /// Announces the role that this server will have when its files are loaded. Otherwise ROLE and INFO would
+    /// show a loading replica as a primary.
     pub fn will_follow(&mut self, engine: &mut Engine, primary: Option<Address>) {
         engine.data.role = if primary.is_some() { Role::Replica } else { Role::Primary };
         self.next_primary = primary;
     }
 
-    /// Continues the history of the loaded file. If expired keys were left out, the dataset does not match the file's
-    /// offset any more.
+    /// Continues the history of the loaded file, if the dataset matches the file's position.
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
         self.empty_start = is_plain(engine).then(|| EmptyStart::new(engine.data.now.mono, loaded.is_some()));
@@ -183,16 +210,20 @@ impl Replication {
             // This id stays if the history cannot be continued.
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
+        // If expired keys were left out, this server would have other data than a replica at the same
+        // position, and a partial sync would never mend that.
         let Some(loaded) = loaded.filter(|loaded| loaded.expired_keys == 0) else { return };
         let Some(aux) = &loaded.aux.replication else { return };
         if let Some(id) = ReplId::parse(aux.id.as_bytes()) {
             effects.probe(Probe::HistoryRestored);
             self.primary.restore(Position { id, offset: ReplOffset(aux.offset) });
+            // After a partial sync the stream does not repeat its last SELECT.
             self.stream_db = aux.stream_db.unwrap_or(0) as usize;
         }
     }
 
-    /// nodes.conf gives this node no slots and no primary, so it has lost nothing if it starts without data.
+    /// Notes that nodes.conf gives this node no slots and no primary. It has then lost nothing if it starts
+    /// without data.
     pub fn starts_without_shard(&mut self) {
         self.origin = Origin::FirstStart;
         self.dataset_id = self.dataset_id.map(|id| id.created_at(Origin::FirstStart));
@@ -205,7 +236,9 @@ impl Replication {
             Some((host, port)) => {
                 self.follow(engine, effects, Address { host, port }, FollowReason::Configured)
             }
-            // A restart is no promotion: this server's history does not overtake that of a replica which has replaced it.
+            // A restart does not count as a promotion. Otherwise this server's generation would catch up with
+            // that of a replica which has replaced it, and that replica could not tell that this data is
+            // older.
             None if self.primary.is_following() => {
                 let own = self.generation_at_start.new_id(engine);
                 self.promote_as(engine, effects, own);
@@ -235,6 +268,7 @@ impl Replication {
             self.primary.request_acknowledgements(now);
         }
         if may_feed && self.primary.poll_timeout().is_some_and(|due| due <= now) {
+            // The protocol has no randomness of its own. It needs this id if it drops an idle backlog.
             let own = self.generation().new_id(engine);
             self.primary.timeout(own, now);
         }
@@ -287,8 +321,8 @@ impl Replication {
         self.offset_at_start
     }
 
-    /// Whether replicas that are ahead may keep their data. True while this primary has just started and may be
-    /// replaced.
+    /// Sets whether replicas that are ahead keep their data. The cluster asks for that while this primary may
+    /// have lost writes in its restart.
     pub fn keep_replicas_ahead(&mut self, keeps: bool) {
         self.keeps_replicas_ahead = keeps;
     }
@@ -297,13 +331,14 @@ impl Replication {
         !self.upstream.is_none()
     }
 
-    /// Whether the primary may send something.
+    /// Whether the connection to the primary is open, even if the handshake or a sync is still running.
     pub fn is_connected_to_primary(&self) -> bool {
         let link = self.upstream.link().map(PrimaryLink::link_state);
         link.is_some_and(|state| !matches!(state, LinkState::Connect | LinkState::Connecting))
     }
 
-    /// Writes of clients become the stream.
+    /// Appends the writes of clients to the stream, and wakes the replicas at once. If they heard only with
+    /// the next timer, a crash would lose all writes that were acknowledged until then.
     pub fn feed(&mut self, engine: &mut Engine, effects: &mut Effects, stream: &[Bytes]) {
         assert!(self.upstream.is_none(), "a replica's stream is its primary's");
         let commands = engine.data.propagation.take_count();
@@ -312,8 +347,8 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// The header of a snapshot. It has no replication offset if the dataset contains the first half of a running
-    /// transaction.
+    /// The header of a snapshot. It has no replication offset if the dataset contains the first half of a
+    /// running transaction.
     pub fn snapshot_aux(&self, engine: &Engine) -> Aux {
         let propagation = &engine.data.propagation;
         let position = self.primary.position().filter(|_| !propagation.has_unfinished_request());
@@ -350,6 +385,7 @@ impl Replication {
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        // The change would close the link whose command is being executed.
         if self.upstream.link().is_some_and(PrimaryLink::is_executing) {
             return Err(CommandError::line(
                 "ERR a primary cannot change the role of its replica by its stream",
@@ -376,16 +412,19 @@ impl Replication {
         self.upstream.link().is_some_and(|link| link.refuses_other_dataset)
     }
 
-    /// An operator has named the current primary again.
+    /// Lets the primary's next dataset replace this server's, because an operator has named that primary
+    /// again.
     pub fn accept_any_dataset(&mut self, now: Mono) {
         if let Some(primary_link) = self.upstream.link_mut() {
             primary_link.accept_any_dataset(now);
         }
     }
 
-    /// The role that the cluster has assigned. It takes effect at the end of the request.
+    /// Takes the role that the cluster has assigned. It comes into effect at the end of the request.
     pub fn set_cluster_role(&mut self, role: AssignedRole) {
         self.role_change = match role {
+            // The link already leads to this node. The address alone would not show that, since another node
+            // may have taken it.
             AssignedRole::Replica(primary)
                 if self.role_change.is_none()
                     && self.follows(&primary.address)
@@ -413,7 +452,10 @@ impl Replication {
             }
             Some(RoleChange::FollowNode(primary)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
-                // Neither a restart nor a new address of the same primary is an order to take another dataset.
+                // Neither a restart nor a new address of the same primary is an order to take another
+                // dataset:
+                // 1. P and R lose power, and P returns without its data.
+                // 2. R finds P in its nodes.conf, and loads P's empty dataset over the last copy.
                 let link = self.link_to(&primary);
                 let is_ordered = link.map_or(!primary.is_from_file, |link| link.accepts_any_dataset);
                 let reason = if is_ordered { FollowReason::Ordered } else { FollowReason::Resumed };
@@ -448,7 +490,11 @@ impl Replication {
         self.primary.reset_replication_id(own);
     }
 
+    /// Makes this server a replica of `primary`. It keeps its data, and offers its position for a partial
+    /// sync.
     fn follow(&mut self, engine: &mut Engine, effects: &mut Effects, primary: Address, intent: FollowReason) {
+        // A writable replica can change its data outside the stream, so it could not resume under the same
+        // id.
         let keeps_history = self.upstream.is_none() && engine.config.replica_read_only;
         self.prepare_to_follow(engine, effects);
         // In a cluster or a group, the configuration does not say which primary this node follows.
@@ -462,7 +508,7 @@ impl Replication {
         self.apply_role(engine, effects);
     }
 
-    /// This server becomes a replica, or the replica of another primary. Its history ends here.
+    /// Prepares this server to become a replica, or the replica of another primary.
     fn prepare_to_follow(&mut self, engine: &mut Engine, effects: &mut Effects) {
         assert!(engine.data.propagation.is_empty(), "what this server did as a primary is in its history");
         self.stream_db = self.selected_database(engine);
@@ -474,6 +520,7 @@ impl Replication {
         self.has_streamed = false;
     }
 
+    /// Makes this server a primary, under a new replication id of the next generation.
     pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !self.holds_dataset(engine) {
             effects.warning("This server becomes a primary without ever having had its primary's dataset");
@@ -482,7 +529,7 @@ impl Replication {
         self.promote_as(engine, effects, own);
     }
 
-    /// The history continues under the id `own`.
+    /// Makes this server a primary whose history continues under the id `own`.
     pub(super) fn promote_as(&mut self, engine: &mut Engine, effects: &mut Effects, own: ReplId) {
         if self.is_following() && self.dataset_id.is_none() {
             self.dataset_id = Some(DatasetId::new(fresh_id(engine)).created_at(self.origin));
@@ -506,15 +553,16 @@ impl Replication {
         }
     }
 
-    /// Deletes the dataset and ends its history: nobody can continue from it, neither a replica of this server nor
-    /// this server as a replica.
+    /// Deletes the dataset and ends its history: nobody can continue from it, neither a replica of this
+    /// server nor this server as a replica.
     fn drop_dataset(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         persistence.abort_saving(engine, effects);
         self.end_history(engine, effects);
         engine.drop_dataset();
     }
 
-    /// The dataset is none of its history any more. Members of a group count on theirs, so they keep it.
+    /// Gives up this server's position, because the dataset no longer matches it. A later partial sync from
+    /// that position would leave two servers with different data at the same offset.
     fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let own = self.generation().new_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
@@ -533,7 +581,8 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// A server is a replica while it follows somebody, or is to. Everything else that depends on the role learns it here.
+    /// Passes the role on to the engine and the log. A server is a replica while it follows a primary or
+    /// waits for its group to elect one.
     fn apply_role(&self, engine: &mut Engine, effects: &mut Effects) {
         let is_replica = self.is_following();
         engine.data.role = if is_replica { Role::Replica } else { Role::Primary };
@@ -542,7 +591,8 @@ impl Replication {
         effects.role = if is_replica { 'S' } else { 'M' };
     }
 
-    /// False for a replica that has never received its primary's dataset. It should not be promoted.
+    /// Whether this server has data to lead with. A replica that has never received its primary's dataset has
+    /// none, and its promotion would lose all keys.
     pub fn holds_dataset(&self, engine: &Engine) -> bool {
         self.upstream.is_none() || self.primary.position().is_some() || !engine.data.keyspace.is_empty()
     }
@@ -566,8 +616,12 @@ impl Replication {
     }
 }
 
-/// Whether this primary may be failing over to a member of its group. Even a ping would then put it ahead of its
-/// successor, which would not be elected.
+/// Whether this primary may be handing its role to another member of its group. Nothing may enter the stream
+/// meanwhile:
+///
+/// 1. R has the whole stream, and P tells it to stand for election.
+/// 2. P appends a ping, which R does not have when it asks for votes.
+/// 3. The members with the ping refuse their votes, because R is behind them.
 fn awaits_successor(engine: &Engine) -> bool {
     engine.node_status.group == Some(GroupService::Waits)
 }

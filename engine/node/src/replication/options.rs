@@ -5,9 +5,10 @@ use squall_commands::config::Config;
 use squall_replication::{OutputLimit, PrimaryOptions, ReplicaOptions};
 use squall_store::rdb::VALKEY_RELEASE;
 
-/// The backlog of a member of a group. With a smaller one, a short absence would cost a whole dataset.
+/// The smallest backlog of a member of a group. With less, a short absence would cost a full sync.
 const GROUP_BACKLOG_BYTES_MIN: u64 = 64 << 20;
-/// In a group, a link that is silent for twice `group-timeout` is opened again, but not before this.
+/// In a group, a link is opened again when it has been silent for twice `group-timeout`, and at least this
+/// long.
 const GROUP_SILENCE_MIN: Nanos = Nanos::from_secs(3);
 const GROUP_PING_PERIOD: Nanos = Nanos::from_millis(500);
 const GROUP_RETRY_DELAY: Nanos = Nanos::from_millis(100);
@@ -19,6 +20,7 @@ pub(super) fn primary_options(config: &Config) -> PrimaryOptions {
     }
     PrimaryOptions {
         backlog_bytes: options.backlog_bytes.max(GROUP_BACKLOG_BYTES_MIN),
+        // The backlog never expires. Dropping it would change the replication id, which names the term.
         backlog_ttl: Nanos::ZERO,
         ping_period: GROUP_PING_PERIOD,
         diskless_delay: Nanos::ZERO,
@@ -28,7 +30,8 @@ pub(super) fn primary_options(config: &Config) -> PrimaryOptions {
 }
 
 fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
-    // The manager of a cluster adds a shard's replicas together, or one after the other has synchronised.
+    // The delay lets several replicas share one transfer. It gains nothing in a managed cluster, whose
+    // manager adds a shard's replicas either together or each after the previous one has synchronised.
     let diskless_delay =
         if config.cluster_seeds.is_empty() { config.repl_diskless_sync_delay_seconds } else { 0 };
     let limit = config.client_output_buffer_limit.replica;

@@ -1,6 +1,6 @@
-//! The link to a server whose writes this one applies. It carries out what the replica protocol decides, and knows no
-//! other part of this server: what concerns them comes out as a [`LinkEvent`]. `incoming_dataset` handles a dataset that
-//! arrives over it, and `stream` the commands.
+//! The link to a server whose writes this one applies. It carries out what the replica protocol decides, and
+//! knows no other part of this server: what concerns them comes out as a [`LinkEvent`]. `incoming_dataset`
+//! handles a dataset that arrives over it, and `stream` the commands.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,10 @@ use crate::effect::{Effect, Effects, LinkId};
 use crate::key_copy::KeyInDb;
 use crate::probes::Probe;
 
+/// A replica's relation to one primary. It outlives the single connections to that primary.
 pub(super) struct PrimaryLink {
     pub(super) replica: Replica,
+    /// The current connection, from the attempt to open it until it is closed.
     pub(super) link: Option<LinkId>,
     pub(super) incoming_dataset: Option<IncomingDataset>,
     /// The keys that differ, while they are received.
@@ -30,18 +32,19 @@ pub(super) struct PrimaryLink {
     complete_changes: Option<Changes>,
     /// How often the keys that differ have been requested since the link was in sync.
     pub(super) rewind_attempts: u32,
-    /// An operator has named this primary, and its dataset has not been received since.
+    /// An operator, the cluster or the group has named this primary, and the link has not been in sync since.
     pub(super) accepts_any_dataset: bool,
     has_been_in_sync: bool,
     /// The primary's last dataset was refused: it had another id, or was an ancestor of this server's.
     pub(super) refuses_other_dataset: bool,
-    /// The replication id of that ancestor. By it, sentinels know which server is meant, whatever names it has.
+    /// The replication id of the refused ancestor. It tells sentinels which server is meant, under whatever
+    /// address they know it.
     pub(super) refused_ancestor: Option<ReplId>,
     /// Since when this replica refuses a primary that has lost writes in a restart.
     pub(super) refusing_since: Option<Mono>,
     /// The primary has named its history on this connection, and it may replace this server's.
     pub(super) has_judged_history: bool,
-    /// Absent while a command of the stream is executed.
+    /// The executor of the stream. It is taken out while it runs, because commands call back into the node.
     pub(super) applier: Option<StreamApplier>,
     /// The primary has asked for an acknowledgement.
     pub(super) acknowledgement_wanted: bool,
@@ -50,7 +53,8 @@ pub(super) struct PrimaryLink {
     reason: FollowReason,
     /// In a cluster: the primary's id, and its identity on the link.
     node: Option<(NodeId, String)>,
-    /// This server was a primary before, and nothing has been written since.
+    /// This server was a primary before, and has taken no write since. If it turns out to follow itself, it
+    /// can resume under its old replication id.
     pub(super) was_primary: bool,
     /// This server's address on the link.
     local: String,
@@ -74,7 +78,7 @@ pub(super) enum LinkEvent {
     FailoverRefused(String),
 }
 
-/// After these many attempts, the whole dataset is requested instead of the keys that differ.
+/// After this many rewinds that have not brought the link in sync, the whole dataset is requested.
 const REWIND_ATTEMPTS_MAX: u32 = 2;
 
 /// Statistics of the link, for INFO.
@@ -111,6 +115,7 @@ impl LinkHistory {
 /// Why this server follows the primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum FollowReason {
+    /// The configuration had `replicaof` at the start.
     Configured,
     /// REPLICAOF, or a decision of the cluster.
     Ordered,
@@ -118,14 +123,13 @@ pub(super) enum FollowReason {
     Resumed,
     /// FAILOVER: the other server is to take over.
     Failover,
-    /// The member of the group that has been elected. `is_member`: this server has had the group's data before. Else its
-    /// own may be the only copy of something else.
-    Elected {
-        is_member: bool,
-    },
+    /// The group has elected the primary. `is_member` tells whether this server has had the group's data
+    /// before. If not, its dataset may be the only copy of something else, and stays guarded.
+    Elected { is_member: bool },
 }
 
 impl PrimaryLink {
+    /// Begins to follow a primary from `position`, at which the stream has selected the database `db`.
     pub fn begin(
         engine: &mut Engine,
         Address { host, port }: Address,
@@ -146,6 +150,8 @@ impl PrimaryLink {
             incoming_changes: None,
             complete_changes: None,
             rewind_attempts: 0,
+            // A member accepts its group's dataset under any id. Otherwise a founder that restarts from a
+            // snapshot older than the group would refuse that dataset, and stay out.
             accepts_any_dataset: matches!(
                 intent,
                 FollowReason::Ordered | FollowReason::Elected { is_member: true }
@@ -179,7 +185,8 @@ impl PrimaryLink {
             .set_options(ReplicaOptions { expected_node, ..options::replica_options(config, host, port) });
     }
 
-    /// Only this node of the cluster may answer at the primary's address.
+    /// Names the node of the cluster that has to answer at the primary's address. A node that has lost its
+    /// disk returns at the same address under another id, and a sync from it would empty this replica.
     pub fn expect_node(&mut self, config: &Config, id: NodeId, identity: String) {
         self.node = Some((id, identity));
         self.set_options(config);
@@ -207,7 +214,8 @@ impl PrimaryLink {
         self.replica.is_streaming()
     }
 
-    /// Whether the link has this address. A server that gets a PSYNC from it is its own primary.
+    /// Whether `peer` is this server's own end of the link. A PSYNC from there shows that the server follows
+    /// itself.
     pub fn comes_from(&self, peer: &str) -> bool {
         !self.local.is_empty() && self.local == peer
     }
@@ -217,7 +225,8 @@ impl PrimaryLink {
         self.reason == FollowReason::Configured
     }
 
-    /// The same, and the primary has not served this process yet. So nothing shows that the configuration is up to date.
+    /// Whether the primary comes from the configuration and has not served this process yet. Nothing then
+    /// shows that the configuration is up to date.
     pub fn is_as_configured(&self) -> bool {
         self.is_configured() && !self.has_been_in_sync
     }
@@ -229,7 +238,7 @@ impl PrimaryLink {
         self.replica.history_refused(reason, now);
     }
 
-    /// The database that its stream has selected. None while a command of the stream is executed.
+    /// The database that the stream has selected. `None` while a command of the stream is executed.
     pub fn db(&self) -> Option<usize> {
         self.applier.as_ref().map(StreamApplier::db)
     }
@@ -253,7 +262,8 @@ impl PrimaryLink {
         self.replica.retry_now(now);
     }
 
-    /// The replica is in sync. From now on another dataset id is refused.
+    /// Notes that the replica is in sync. That uses up the consent to another dataset, or a REPLICAOF of long
+    /// ago would let a primary that restarts empty wipe this replica.
     pub fn mark_in_sync(&mut self) {
         self.accepts_any_dataset = false;
         self.has_been_in_sync = true;
@@ -263,7 +273,8 @@ impl PrimaryLink {
         self.rewind_attempts = 0;
     }
 
-    /// All keys that differ have been received. If they cannot be used, the next attempt requests the whole dataset.
+    /// All keys that differ have been received. If they cannot be used, the next attempt requests the whole
+    /// dataset.
     fn check_changes(&mut self, engine: &Engine, changes: IncomingChanges) {
         match changes.finish(engine) {
             Ok(changes) => self.complete_changes = Some(changes),
@@ -278,7 +289,7 @@ impl PrimaryLink {
 
     // --- The connection ---
 
-    /// The name of the connection, if there is one.
+    /// The id of the connection, if there is one.
     pub fn id(&self) -> Option<LinkId> {
         self.link
     }
@@ -333,7 +344,7 @@ impl PrimaryLink {
         self.drop_dataset(engine);
     }
 
-    /// Does what is due. False if that is nothing.
+    /// Runs the protocol's timer. Returns false if it was not due.
     pub fn timeout(&mut self, effects: &mut Effects, now: Mono) -> bool {
         if self.next_timeout().is_none_or(|due| due > now) {
             return false;
@@ -348,7 +359,8 @@ impl PrimaryLink {
 
     // --- What the protocol decides ---
 
-    /// Carries out what the protocol has decided, up to something that concerns the rest of the server.
+    /// Carries out what the protocol has decided, and stops at the first event that concerns the rest of the
+    /// server. The caller handles that event and polls again.
     pub fn poll(&mut self, engine: &mut Engine, effects: &mut Effects) -> Option<LinkEvent> {
         while let Some(event) = self.replica.poll_event() {
             match event {
@@ -412,15 +424,16 @@ impl PrimaryLink {
         self.complete_changes.take()
     }
 
-    /// This server has the primary's data at the position that the link has announced. Its stream begins in `db`.
+    /// This server has the primary's data at the position that the link has announced. Its stream begins in
+    /// `db`.
     pub fn data_replaced(&mut self, db: usize, now: Mono) {
         self.mark_in_sync();
         self.applier.as_mut().expect("no command is executed").start_at(db);
         self.replica.dataset_loaded(now);
     }
 
-    /// Asks for the keys that differ since `from`, where `changed` are those that this server has changed. Without them,
-    /// or after too many attempts, asks for the whole dataset.
+    /// Asks for the keys that differ. `changed` has the last common position, and the keys that this server
+    /// has changed since. If those are unknown, or after too many attempts, asks for the whole dataset.
     pub fn request_difference(&mut self, changed: Option<(Position, BTreeSet<KeyInDb>)>) {
         match changed.filter(|_| self.rewind_attempts < REWIND_ATTEMPTS_MAX) {
             None => self.replica.request_dataset(),

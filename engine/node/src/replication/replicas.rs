@@ -1,6 +1,6 @@
-//! The replicas of this server: PSYNC, REPLCONF, and what the primary protocol decides about them. A replica's
-//! connection is a client's. Replies and the dataset are that client's output, and the stream follows straight from the
-//! backlog.
+//! The replicas of this server: PSYNC, REPLCONF, and what the primary protocol decides about them. A
+//! replica's connection is a client's. Replies and the dataset are that client's output, and the stream
+//! follows straight from the backlog.
 
 use std::io::IoSlice;
 
@@ -42,12 +42,17 @@ impl Replication {
         let request = SyncRequest::parse(args).map_err(|error| CommandError::line(error.to_string()))?;
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
+        // A replica with another history may have followed this server before it lost its disk.
         if let (Some(start), SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) =
             (&mut self.empty_start, request)
             && wanted.id != self.primary.history().id
         {
             start.note_other_history(key);
         }
+        // A sync must not destroy writes that a failover can still save:
+        // 1. P restarts without its latest writes, which R has.
+        // 2. R reconnects before it is promoted, and P sends it the older dataset.
+        // 3. No server has those writes any more.
         if (self.keeps_replicas_ahead || self.must_guard_dataset_of(engine, key)) && self.is_ahead(&request) {
             return Err(CommandError::line(
                 "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
@@ -57,7 +62,7 @@ impl Replication {
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => reply.simple(&text),
-            // It sends PSYNC again.
+            // The replica chooses between a rewind and a full sync, and sends PSYNC again.
             PsyncReply::Diverged(text) => {
                 reply.simple(&text);
                 self.serve(engine, effects);
@@ -80,8 +85,9 @@ impl Replication {
         Ok(())
     }
 
-    /// A replica that runs Redis or Valkey takes any dataset. So a primary that may have lost its disk serves it no sync while
-    /// sentinels may promote it.
+    /// Whether this primary has to protect the replica's dataset, because the replica cannot do so itself.
+    /// Redis and Valkey take any dataset, so a primary that may have lost its disk serves them no sync while
+    /// sentinels may promote them. They are recognised by lacking the capability to rewind.
     fn must_guard_dataset_of(&self, engine: &Engine, replica: ReplicaKey) -> bool {
         let awaits_failover = |start: &EmptyStart| {
             !start.has_files
@@ -101,8 +107,11 @@ impl Replication {
         wanted.offset.0 > started_from && !self.primary.history().contains(*wanted)
     }
 
-    /// This server has been told to follow itself. An order is taken back. With such a configuration, operators of
-    /// Kubernetes start replicas whose primary they have not chosen yet.
+    /// Handles a PSYNC that this server has sent to itself, and returns the error for it.
+    ///
+    /// A REPLICAOF command is undone, since it would leave the server read-only for good. A configured
+    /// `replicaof` stays in force, because Kubernetes operators use it to start replicas whose primary they
+    /// have not chosen yet.
     fn refuse_itself(&mut self, effects: &mut Effects) -> CommandError {
         let primary_link = self.upstream.link_mut().expect("it follows itself");
         if primary_link.is_configured() {
@@ -142,6 +151,7 @@ impl Replication {
         Ok(())
     }
 
+    /// `REPLCONF`, either from a replica or in the stream of this server's primary.
     pub fn replconf(
         &mut self,
         engine: &mut Engine,
@@ -171,7 +181,8 @@ impl Replication {
         Ok(())
     }
 
-    /// `count` bytes before the stream have been written to a replica.
+    /// Notes that `count` bytes of what precedes the stream, such as the dataset, have been written to a
+    /// replica.
     pub fn dataset_written(&mut self, engine: &mut Engine, id: ClientId, count: usize) {
         self.primary.dataset_written(ReplicaKey(id.0), count, engine.data.now.mono);
         self.decide_on_writes(engine);
@@ -188,7 +199,7 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// The next part of the stream for a replica.
+    /// Fills `slices` with the next part of the stream for a replica, and returns how many it has filled.
     pub fn output_slices<'a>(&'a self, id: ClientId, slices: &mut [IoSlice<'a>]) -> usize {
         self.primary.stream_slices(ReplicaKey(id.0), slices)
     }
@@ -206,7 +217,9 @@ impl Replication {
         self.decide_on_writes(engine);
     }
 
-    /// Holds writes back during a failover, and to let a replica catch up.
+    /// Holds writes back during a failover, and to let a replica catch up. These reasons share one flag, so
+    /// all are evaluated together. Otherwise a slow replica that leaves would let writes in during a
+    /// failover.
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
         let is_failing_over = self.failover.is_some() || self.cluster_failover_started;
         let is_throttled = self.primary.awaited_replica().is_some();
@@ -228,7 +241,7 @@ impl Replication {
         }
     }
 
-    /// Whether all replicas have acknowledged everything.
+    /// Whether all online replicas have acknowledged the whole stream. Always true at a replica.
     pub fn replicas_are_in_sync(&self, engine: &Engine) -> bool {
         let offset = self.primary.history().offset;
         self.is_following()
@@ -238,7 +251,7 @@ impl Replication {
             })
     }
 
-    /// Carries out what the primary protocol decided, and wakes replicas with new stream.
+    /// Carries out what the primary protocol has decided, and wakes the replicas that have unsent stream.
     pub(super) fn serve(&mut self, engine: &mut Engine, effects: &mut Effects) {
         while let Some(event) = self.primary.poll_event() {
             match event {
@@ -290,7 +303,7 @@ impl Replication {
         self.count_good_replicas(engine);
     }
 
-    /// For `min-replicas-to-write`.
+    /// Counts the replicas whose lag is small enough for `min-replicas-to-write`.
     pub(super) fn count_good_replicas(&self, engine: &mut Engine) {
         if engine.config.min_replicas_to_write > 0 {
             let lag_max = Nanos::from_secs(engine.config.min_replicas_max_lag_seconds);

@@ -1,5 +1,5 @@
-//! Replication's part in securing a shard's data (see `node::securing`): a primary asks its replicas and counts their
-//! answers, and a replica takes the request and answers it.
+//! Replication's part in securing a shard's data (see `node::securing`): a primary asks its replicas and
+//! counts their answers, and a replica takes the request and answers it.
 
 use squall_clock::Mono;
 use squall_commands::{Engine, Hold};
@@ -10,8 +10,9 @@ use crate::effect::{Effects, LinkId};
 use crate::persistence::Persistence;
 
 impl Replication {
-    /// Asks the replicas, and returns the offset that their answers have to name. None while a failover needs the stream to
-    /// stand still.
+    /// Asks the replicas to secure `what`, and returns the offset that their answers have to name. The
+    /// request travels in the stream, so this returns `None` at a replica, and while a failover needs the
+    /// stream to stand still.
     pub fn ask_to_secure(
         &mut self,
         engine: &mut Engine,
@@ -36,8 +37,8 @@ impl Replication {
         self.upstream.link_mut()?.securing_wanted.take()
     }
 
-    /// Answers the primary, if `id` is still the connection that has brought its request. On a later connection, the offset
-    /// might belong to another dataset.
+    /// Answers the primary, if `id` is still the connection that has brought its request. On a later
+    /// connection, the offset might belong to another dataset.
     pub fn answer_secured(
         &mut self,
         engine: &mut Engine,

@@ -1,9 +1,10 @@
-//! A dataset that goes through a file on its way to replicas, because its length has to be said first.
+//! A dataset that goes through a file on its way to replicas, because its length has to be sent first.
 //!
 //! ```text
 //!   snapshot --append--> temp-repl-N.rdb --read--> replicas, then the file is removed
 //! ```
-//! The file is nobody's data: it is not synced, and what a crash leaves of it is never read.
+//!
+//! The file is only a buffer. It is not synced, and what a crash leaves of it is never read.
 
 use bytes::Bytes;
 use squall_commands::Engine;
@@ -38,7 +39,7 @@ enum Stage {
     },
 }
 
-/// What a finished operation means.
+/// What a finished disk operation means for the transfer.
 pub(super) enum FileProgress {
     Nothing,
     /// All of the dataset is in the file.
@@ -67,11 +68,13 @@ impl SnapshotFile {
         self.in_flight.iter().any(|(own, _)| *own == ticket)
     }
 
-    /// Whether it is still encoding the keyspace.
+    /// Whether the keyspace is still being encoded.
     pub fn uses_cursor(&self) -> bool {
         self.stage == Stage::Writing
     }
 
+    /// Whether `advance` has work. The disk sets the pace of writing and the replicas that of reading, so
+    /// that the dataset never piles up in memory.
     pub fn wants_slice(&self, window_is_open: bool) -> bool {
         match self.stage {
             Stage::Writing => {

@@ -19,7 +19,7 @@ use crate::persistence::IncomingSync;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicationStatus {
     pub is_primary: bool,
-    /// Host of the primary.
+    /// The host of this server's primary.
     pub follows: Option<String>,
     pub link_is_up: bool,
     /// Whether a dataset is being received.
@@ -35,7 +35,7 @@ pub struct ReplicationStatus {
     pub replicas: usize,
 }
 
-/// The second replication id if there is none.
+/// What INFO shows as `master_replid2` if there is no earlier id.
 const NO_ID: &str = "0000000000000000000000000000000000000000";
 
 impl Replication {
@@ -71,7 +71,7 @@ impl Replication {
         }
     }
 
-    /// For the cluster: whether the primary's stream is received, and since when it is not.
+    /// Returns whether the primary's stream is being received, and if not, since when the link is down.
     pub fn stream_state(&self, now: Mono) -> (bool, Option<Mono>) {
         match &self.upstream {
             Upstream::None => (false, None),
@@ -88,8 +88,8 @@ impl Replication {
         self.is_following() && self.has_streamed
     }
 
-    /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could take over, and
-    /// its reads are all that clients have.
+    /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could
+    /// take over, and its reads are all that clients have.
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         if !self.upstream.is_broken() {
             Ok(())
@@ -104,6 +104,7 @@ impl Replication {
         }
     }
 
+    /// Whether this primary still waits to learn if it has lost its disk (see `empty_start`).
     pub fn may_have_lost_disk(&self, now: Mono) -> bool {
         self.upstream.is_none()
             && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(now))
@@ -114,7 +115,7 @@ impl Replication {
         self.primary.replicas_with_dataset()
     }
 
-    /// Under which addresses replicas can be reached.
+    /// The addresses at which the replicas can be reached.
     pub fn replica_addresses(&self, now: Mono) -> Vec<Address> {
         self.primary.replicas(now).map(|(_, info)| info.address).collect()
     }

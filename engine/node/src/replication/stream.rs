@@ -5,8 +5,10 @@
 //!   input:  [ applied, taken off ][ MULTI, commands read and queued ][ half a command ]
 //!                                 0                                  read
 //! ```
-//! What changes no data (PUBLISH, PING) is for whoever follows this server in turn, and not for its append-only file.
-//! Bytes that are not applied stay in the link's input and die with the link; the primary sends them again.
+//!
+//! Commands that change no data, such as PUBLISH and PING, are passed on to this server's replicas, but are
+//! left out of its append-only file. Bytes that have not been applied stay in the link's input. If the link
+//! closes they are dropped, and the primary sends them again.
 
 use std::ops::Range;
 
@@ -32,10 +34,11 @@ pub(crate) struct StreamApplier {
     parser: RequestParser,
     /// Length of the incomplete transaction at the front of the input.
     read: usize,
-    /// Commands that have been read, and applied ones that have not been counted yet.
+    /// The number of commands that have been read of the incomplete unit.
     read_commands: u64,
+    /// The number of applied commands that have not been added to the history yet.
     applied_commands: u64,
-    /// Ranges of the input that are not logged.
+    /// The ranges of the input that are left out of the append-only file.
     unlogged: Vec<Range<usize>>,
     /// Replies, which are dropped.
     discarded_output: Output,
@@ -44,7 +47,8 @@ pub(crate) struct StreamApplier {
     is_member: bool,
 }
 
-/// The link's input while it is executed. If it is long, values and the backlog share it.
+/// The link's input while it is executed. A long input is frozen, so that values and the backlog can share
+/// its memory without a copy. On drop, the unapplied rest returns to the link's buffer.
 pub(crate) struct StreamInput<'a> {
     buffer: &'a mut BytesMut,
     pub long: Option<Bytes>,
@@ -75,19 +79,15 @@ impl Drop for StreamInput<'_> {
     }
 }
 
-/// Result of `execute`.
+/// How far `StreamApplier::execute` has come.
 pub(crate) enum Progress {
     /// This many bytes at the front have been applied.
     Applied(usize),
-    Broken {
-        applied: usize,
-        reason: String,
-    },
-    /// The unit at the front has been applied: a record of the group's protocol. The rest of the input follows.
-    Record {
-        applied: usize,
-        text: String,
-    },
+    /// The stream cannot go on after the first `applied` bytes.
+    Broken { applied: usize, reason: String },
+    /// The unit at the front has been applied: a record of the group's protocol. The rest of the input
+    /// follows.
+    Record { applied: usize, text: String },
 }
 
 impl Progress {
@@ -100,21 +100,21 @@ impl Progress {
     }
 }
 
-/// What has been applied, as it continues this server's history.
+/// One or more whole units that have been applied, and now continue this server's history.
 pub(super) struct AppliedUnit {
     pub stream: Bytes,
-    /// Ranges that are not logged.
+    /// The ranges of `stream` that are left out of the append-only file.
     pub unlogged: Vec<Range<usize>>,
     pub commands: u64,
-    /// The databases that are selected before and after it.
+    /// The databases that are selected before and after `stream`.
     pub begins_in: usize,
     pub ends_in: usize,
     pub position: Option<Position>,
 }
 
 impl PrimaryLink {
-    /// The applier has executed a part of `input`, which is taken off. Also returns why the stream cannot go on, if it
-    /// cannot.
+    /// Takes the applier back, and splits what it has applied off `input`. Returns those units, and the
+    /// reason if the stream is broken.
     pub fn applied(
         &mut self,
         mut applier: StreamApplier,
@@ -140,8 +140,8 @@ impl PrimaryLink {
         (Some(AppliedUnit { stream, unlogged, commands, begins_in, ends_in, position }), broken)
     }
 
-    /// What has been applied is in this server's history: acknowledges it if the primary has asked, or says that the
-    /// stream is broken.
+    /// Sends an acknowledgement if the primary has asked for one, or disconnects if the stream is broken. To
+    /// be called once the applied units are in this server's history.
     pub fn answer_stream(&mut self, broken: Option<String>, now: Mono) {
         if let Some(reason) = broken {
             self.replica.stream_broken(&reason, now);
@@ -178,7 +178,7 @@ impl StreamApplier {
         self.session.local_address = local.to_owned();
     }
 
-    /// How many more bytes the argument needs that the input ends in.
+    /// How many bytes are missing of the argument in which the input ends.
     pub fn bytes_wanted(&self, input_len: usize) -> usize {
         self.parser.bytes_wanted(input_len.saturating_sub(self.read))
     }
@@ -194,7 +194,8 @@ impl StreamApplier {
         self.session.db = db;
     }
 
-    /// The ranges of the applied bytes that are not logged. Later ranges stay.
+    /// Takes the unlogged ranges within the first `applied` bytes. Later ranges are shifted, because those
+    /// bytes are about to leave the input.
     fn take_unlogged(&mut self, applied: usize) -> Vec<Range<usize>> {
         let later = self.unlogged.partition_point(|part| part.start < applied);
         let rest = self.unlogged.split_off(later);
@@ -211,12 +212,14 @@ impl StreamApplier {
         self.session.transaction = None;
     }
 
+    /// Executes the complete commands in `input`, and stops early at a record of the group.
     pub fn execute(&mut self, engine: &mut Engine, control: &mut dyn NodeControl, input: &[u8]) -> Progress {
         self.db_before = self.session.db;
         let mut applied = 0;
         loop {
             let rest = &input[self.read..];
-            // The stream consists of commands. Anything else means that the two servers disagree about the offset.
+            // The stream consists of commands. Anything else means that the two servers disagree about the
+            // offset.
             if rest.first().is_some_and(|byte| !b"*\r\n".contains(byte)) {
                 let reason = "its stream does not go on with a command".to_owned();
                 return Progress::Broken { applied, reason };
@@ -228,7 +231,8 @@ impl StreamApplier {
                     let record =
                         record_in(self.parser.args(rest)).filter(|_| self.is_member).map(str::to_owned);
                     if record.is_some() && applied > 0 {
-                        // What precedes a record belongs to the earlier history.
+                        // A record may change the replication id. What precedes it has to enter the history
+                        // under the earlier id first, so the record waits for the next call.
                         break;
                     }
                     if let Err(reason) = self.execute_one(engine, control, rest) {
@@ -250,6 +254,10 @@ impl StreamApplier {
                 }
             };
             self.read += consumed;
+            // The commands of a transaction count only with their EXEC:
+            // 1. R counts MULTI and a queued SET as applied, and the link breaks.
+            // 2. R drops the open transaction, and continues from the offset behind the SET.
+            // 3. The SET is never executed, although R counts as in sync.
             if self.session.transaction.is_none() {
                 applied = self.read;
                 self.applied_commands += std::mem::take(&mut self.read_commands);
@@ -259,7 +267,8 @@ impl StreamApplier {
         Progress::Applied(applied)
     }
 
-    /// Executes a command. One that fails ends the link, because the dataset is not the primary's any more.
+    /// Executes a command. An error ends the link: the command has succeeded at the primary, so a replica
+    /// that skipped it would count as in sync with different data.
     fn execute_one(
         &mut self,
         engine: &mut Engine,
@@ -289,7 +298,8 @@ impl StreamApplier {
     }
 }
 
-/// Commands of a primary that do not change the dataset. The records of slot migrations belong to it.
+/// Whether the command leaves the dataset unchanged, so that the append-only file does not need it.
+/// `CLUSTER SYNCSLOTS NOTE` is logged, because the records of slot migrations belong to the dataset.
 fn is_for_replicas_alone(args: Args<'_>) -> bool {
     const NAMES: [&[u8]; 5] = [b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF", b"CLUSTER"];
     let is = |at, word: &[u8]| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
@@ -297,8 +307,8 @@ fn is_for_replicas_alone(args: Args<'_>) -> bool {
     NAMES.iter().any(|name| command.eq_ignore_ascii_case(name)) && !(is(1, b"syncslots") && is(2, b"note"))
 }
 
-/// Commands whose failure does not tell that the datasets differ: a script that older servers send as it was called, and
-/// that has failed there, too; and CLUSTER, where this server is in no cluster.
+/// Whether the command can fail although the datasets are equal. Older servers send a script as it was
+/// called, even if it has failed there too. CLUSTER fails if this server is in no cluster.
 fn may_fail(args: Args<'_>) -> bool {
     const NAMES: [&[u8]; 4] = [b"EVAL", b"EVALSHA", b"FCALL", b"CLUSTER"];
     NAMES.iter().any(|name| args.at(0).eq_ignore_ascii_case(name))

@@ -1,5 +1,5 @@
-//! The server that this one follows: the state of being a replica, and what the link to the primary means for the
-//! history, the dataset and the append-only file.
+//! The server that this one follows: the state of being a replica, and what the link to the primary means for
+//! the history, the dataset and the append-only file.
 
 use bytes::BytesMut;
 use squall_clock::Mono;
@@ -49,7 +49,7 @@ impl Upstream {
         }
     }
 
-    /// The link with this name, unless another one has taken its place.
+    /// The link, if `id` is still its connection. Events of an earlier connection may arrive late.
     fn link_with(&mut self, id: LinkId) -> Option<&mut PrimaryLink> {
         self.link_mut().filter(|link| link.id() == Some(id))
     }
@@ -76,7 +76,7 @@ impl Upstream {
 /// How ROLE and INFO show a primary that is not known yet.
 pub(super) const UNKNOWN_PRIMARY: (&str, u16) = ("?", 0);
 
-/// The connection.
+/// The connection to the primary.
 impl Replication {
     pub fn link_opened(
         &mut self,
@@ -95,8 +95,8 @@ impl Replication {
         }
     }
 
-    /// While appends fail or hang, the stream would pile up in memory. The replica catches up when they succeed again. True if it has
-    /// closed the link.
+    /// Closes the link if writes to the append-only file fail or hang, and returns whether it has done so.
+    /// The stream would otherwise pile up in memory. The replica catches up when the disk works again.
     fn close_unless_logged(
         &mut self,
         engine: &mut Engine,
@@ -179,9 +179,10 @@ impl Replication {
     }
 }
 
-/// What arrives over it.
+/// The data that arrives from the primary.
 impl Replication {
-    /// Bytes from the primary. False if `id` is no longer the link to it: then nothing was taken.
+    /// Passes bytes from the primary to the protocol. Returns false, and takes nothing, if `id` is no longer
+    /// the link to the primary.
     pub fn primary_data(
         &mut self,
         engine: &mut Engine,
@@ -215,6 +216,8 @@ impl Replication {
                 }
                 LinkEvent::Diverged(ids) => {
                     let changed = self.changed_since_common_position(engine, &ids);
+                    // A replica that has changed nothing since the histories parted loses nothing, even to an
+                    // ancestor. If its changes are unknown, it has to assume that there are some.
                     let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
                     let current = ids.first().copied().filter(|_| has_own_writes);
                     if current.is_some_and(|theirs| self.refuse_ancestor(engine, effects, theirs)) {
@@ -227,8 +230,9 @@ impl Replication {
                 }
                 LinkEvent::DatasetBegins(position) => {
                     let held = self.primary.position();
-                    // A primary that knows this replica's position, and sends everything, is ahead of it. One that counted
-                    // no offset until now cannot tell.
+                    // A primary that knows this replica's position and sends its whole dataset is ahead of
+                    // the replica. But one that has counted no offset until now cannot report a divergence,
+                    // so the replica checks here whether it is an ancestor.
                     let may_be_ahead =
                         !link.has_judged_history && held.is_none_or(|held| held.offset > position.offset);
                     if may_be_ahead && self.refuse_ancestor(engine, effects, position) {
@@ -274,14 +278,16 @@ impl Replication {
         self.dataset_id = dataset_id_of(&loaded).map(|dataset_id| dataset_id.replacing(old));
         warn_of_skipped_modules(effects, &loaded.aux);
         let stream_db = loaded.aux.replication.and_then(|aux| aux.stream_db).unwrap_or(0) as usize;
-        // A snapshot of the old dataset is aborted.
+        // A running save reads the keyspace that is about to be replaced.
         persistence.abort_saving(engine, effects);
         self.primary.adopt_history(position, engine.data.now.mono);
+        // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         engine.replace_keyspace(keyspace);
         if let Err(reason) = engine.adopt(&loaded.aux.attachments) {
             effects.warning(format!("a library of functions cannot be loaded and is left out: {reason}"));
         }
+        // The journal's offsets belong to the old history, and would give a later rewind the wrong keys.
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
         self.stream_db = stream_db.min(engine.data.keyspace.databases() - 1);
@@ -306,7 +312,7 @@ impl Replication {
         self.upstream.link_mut()?.take_changes()
     }
 
-    /// The applier, if the link carries the stream by now. It comes back with `stream_applied`.
+    /// Lends out the applier, if the link carries the stream by now. `stream_applied` takes it back.
     pub fn take_applier(&mut self, id: LinkId) -> Option<StreamApplier> {
         self.upstream.link_with(id).filter(|link| link.is_streaming())?.applier.take()
     }
@@ -342,6 +348,9 @@ impl Replication {
         if let Some(link) = self.upstream.link_mut() {
             link.answer_stream(broken, now);
         }
+        // After a broken stream the data may differ from the primary's, so nobody may continue from this
+        // position. A member of a group keeps it, because the group counts on what the member has
+        // acknowledged.
         if is_broken && engine.config.group_members.is_empty() {
             self.end_history(engine, effects);
         }
@@ -349,7 +358,8 @@ impl Replication {
         self.serve(engine, effects);
     }
 
-    /// `REPLCONF` from the primary, in its stream.
+    /// Notes a `REPLCONF GETACK` in the primary's stream. The answer waits until the commands before it count
+    /// as applied, so that the acknowledged offset includes them.
     pub(super) fn note_primary_question(&mut self, args: Args<'_>) {
         let asks = args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"getack"));
         if let Some(link) = self.upstream.link_mut().filter(|_| asks) {

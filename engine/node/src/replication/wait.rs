@@ -1,5 +1,5 @@
-//! WAIT and WAITAOF. A client waits until replicas, or disks, have its own last write, as an offset in the stream and a
-//! position in the append-only file.
+//! WAIT and WAITAOF. A client waits until replicas, or disks, have its own last write, as an offset in the
+//! stream and a position in the append-only file.
 
 use std::collections::BTreeMap;
 
@@ -17,27 +17,33 @@ use crate::probes::Probe;
 #[derive(Default)]
 pub(super) struct WaitClients {
     clients: BTreeMap<ClientId, Waiter>,
-    /// All replicas are asked for an acknowledgement, once for all clients of this turn.
+    /// The replicas have to be asked for an acknowledgement. One request serves all clients that have begun
+    /// to wait.
     asks_replicas: bool,
     /// How far this server's append-only file is durable.
     log_durable: Option<LogPosition>,
 }
 
+/// A client that is blocked in WAIT or WAITAOF.
 struct Waiter {
+    /// The end of the client's last write in the stream.
     offset: ReplOffset,
     replicas: u64,
+    /// What WAITAOF waits for. `None` for WAIT.
     disks: Option<Disks>,
     deadline: Option<Mono>,
 }
 
-/// The disks that have to have the write.
+/// The part of a WAITAOF that concerns this server's own disk.
 #[derive(Clone, Copy)]
 struct Disks {
+    /// Whether the client waits for this server's append-only file.
     local: bool,
+    /// The end of the client's last write in that file.
     log: LogPosition,
 }
 
-/// What has been reached for a client.
+/// Where a client's last write is by now: whether on the local disk, and at how many replicas.
 #[derive(Clone, Copy)]
 struct Reached {
     local: bool,
@@ -124,7 +130,8 @@ impl Replication {
         Ok(())
     }
 
-    /// The append-only file is durable up to here: answers clients, and tells this server's primary.
+    /// Notes how far the append-only file is durable, as a place in the file and as a position in the stream.
+    /// Answers clients in WAITAOF, and tells this server's primary.
     pub fn log_reached(
         &mut self,
         engine: &mut Engine,
@@ -134,6 +141,7 @@ impl Replication {
     ) {
         let history = self.primary.history().id;
         if let Some(primary_link) = self.upstream.link_mut() {
+            // An offset of another history says nothing about which of this primary's writes are on the disk.
             let offset = position.filter(|position| position.id == history).map(|position| position.offset);
             primary_link.replica.set_durable_offset(offset, engine.data.now.mono);
         }
@@ -167,7 +175,7 @@ impl Replication {
         self.answer_where(engine, effects, Waiter::is_satisfied);
     }
 
-    /// Also answers clients whose timeout is over.
+    /// Answers clients whose condition is met or whose timeout is over.
     pub(super) fn answer_overdue(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
         self.answer_where(engine, effects, |waiter, reached| {
@@ -175,7 +183,8 @@ impl Replication {
         });
     }
 
-    /// This server has become a replica: no client can be answered about the stream.
+    /// Fails all waiting clients, because this server becomes a replica. Its history may be replaced, and
+    /// their offsets would then name other writes.
     pub(super) fn unblock_all(&mut self, engine: &mut Engine, effects: &mut Effects) {
         for (id, _) in std::mem::take(&mut self.wait_clients.clients) {
             effects.probe(Probe::WaitUnblocked);
@@ -193,6 +202,7 @@ impl Replication {
         // Replicas are counted once for each offset.
         let mut counted: BTreeMap<(ReplOffset, bool), u64> = BTreeMap::new();
         waiting.retain(|id, waiter| {
+            // The append-only file has been switched off during the wait, so it will never have the write.
             if !engine.config.appendonly && waiter.disks.is_some_and(|disks| disks.local) {
                 effects.answer(engine, *id, |reply| reply.error(WaitAofTarget::NO_LOG));
                 return false;

@@ -11,9 +11,9 @@ const NOTE_PERIOD: Nanos = Nanos::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct WriteDelay {
-    /// Since when writes wait.
+    /// The start of the current wait, if writes are waiting.
     since: Option<Mono>,
-    /// Earlier times together.
+    /// The sum of all earlier waits.
     before: Nanos,
     last_note: Option<Mono>,
 }
@@ -35,6 +35,7 @@ impl WriteDelay {
 }
 
 impl Replication {
+    /// Warns in the log that writes wait for a replica, at most once in `NOTE_PERIOD`.
     pub(super) fn note_write_delay(&mut self, engine: &Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
         let is_due = self.write_delay.last_note.is_none_or(|last| now.since(last) >= NOTE_PERIOD);

@@ -1,8 +1,9 @@
-//! The primary's side of a rewind: copies the keys that the replica has changed, and those that have changed here since
-//! the histories parted.
+//! The primary's side of a rewind: copies the keys that the replica has changed, and those that have changed
+//! here since the histories parted.
 //!
-//! Clients go on writing meanwhile. A key that changes after it was copied is found in the journal, and copied again. When
-//! nothing is left to copy and the journal has been read to its end, the copies are the keys as they are at that offset.
+//! Clients go on writing meanwhile. A key that changes after it was copied is found in the journal, and
+//! copied again. When nothing is left to copy and the journal has been read to its end, the copies are the
+//! keys as they are at that offset.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +24,14 @@ pub(crate) struct Rewind {
     replica: ReplicaKey,
     /// The keys that have changed and have not been copied since.
     changed: KeyCopier,
+    /// The commands of the latest copy of each key.
     copies: BTreeMap<KeyInDb, BytesMut>,
     copies_bytes: usize,
 }
 
 impl Rewind {
-    /// `keys` are the arguments of PSYNC after REWIND: each key follows the number of its database.
+    /// Begins a rewind to `from`. `keys` are the arguments of PSYNC after REWIND: pairs of a database's
+    /// number and a key.
     fn new(
         engine: &Engine,
         replica: ReplicaKey,
@@ -47,7 +50,8 @@ impl Rewind {
         Ok(Rewind { replica, changed, copies: BTreeMap::new(), copies_bytes: 0 })
     }
 
-    /// Reads and copies a part. True when nothing is left; the error is why the whole dataset is needed.
+    /// Reads a slice of the journal, and copies a slice of the keys. Returns true when nothing is left. An
+    /// error says why the whole dataset is needed.
     fn advance(&mut self, engine: &Engine) -> Result<bool, String> {
         let is_read = self.changed.read(engine, slice::KEYS)?;
         let fits = self.changed.copy(engine, slice::BYTES, Some(CHANGES_BYTES_MAX), |key, copy| {
@@ -59,13 +63,14 @@ impl Rewind {
         } else if self.copies_bytes > CHANGES_BYTES_MAX {
             return Err(format!("more than {} MB differ", CHANGES_BYTES_MAX >> 20));
         }
-        // A script that waits for its next time slice has changed keys that the stream does not name yet.
+        // A suspended script has made writes that are not in the stream yet. The replica would get them
+        // twice: in the copies, and later in the stream.
         let is_settled =
             engine.data.propagation.is_empty() && !engine.data.propagation.has_unfinished_request();
         Ok(is_settled && is_read && self.changed.keys.is_empty())
     }
 
-    /// The copies as commands, after a header with what belongs to the offset.
+    /// Encodes the copies, after a header with the selected database and the group's records at this offset.
     fn encode(&self, stream_db: usize, group_records: &[String]) -> Bytes {
         let mut commands = BytesMut::with_capacity(self.copies_bytes);
         let stream_db = stream_db.to_string();
@@ -105,6 +110,7 @@ impl Replication {
         let Some(mut rewind) = self.rewinds.pop_front() else { return };
         let replica = rewind.replica;
         let now = engine.data.now.mono;
+        // The replica may have been disconnected since the last slice.
         if !self.primary.is_rewinding(replica) {
             return;
         }

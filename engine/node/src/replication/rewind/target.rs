@@ -1,5 +1,5 @@
-//! The replica's side of a rewind: names the keys that it has changed since the histories parted, and replaces them, and
-//! what has changed at the primary, in one turn.
+//! The replica's side of a rewind. The replica names the keys that it has changed since the histories parted.
+//! It then replaces all keys that differ in one turn, so that no client sees a mixture of the two histories.
 
 use std::collections::BTreeSet;
 
@@ -16,12 +16,13 @@ use crate::effect::Effects;
 use crate::key_copy::{KeyCopier, KeyInDb};
 use crate::persistence::{Persistence, Recorded};
 
-/// The first command of the changes. The database that the stream has selected follows, and the records of a group.
+/// The first command of the changes. The database that the stream has selected follows, and the records of a
+/// group.
 pub(super) const HEADER: [&[u8]; 2] = [b"REPLCONF", b"REWIND"];
 
 /// A replica that has changed more keys requests the whole dataset.
 const OWN_KEYS_MAX: usize = 200_000;
-/// So does one that has made more changes: they are read in one turn.
+/// A replica with more entries in its journal requests the whole dataset, because it reads them in one turn.
 const OWN_CHANGES_MAX: usize = 500_000;
 
 /// Changes that are being received.
@@ -40,8 +41,8 @@ pub(crate) struct Changes {
 }
 
 impl IncomingChanges {
-    /// None if there are too many: more than a primary sends, or than a start could read from the append-only file as one
-    /// transaction.
+    /// Returns `None` if the changes are too long: longer than a primary sends, or than a restart could read
+    /// from the append-only file as one transaction.
     pub fn new(config: &Config, position: Position, length_bytes: Option<u64>) -> Option<IncomingChanges> {
         let bytes_max = config.client_query_buffer_bytes_max.min(4 * CHANGES_BYTES_MAX as u64) / 2;
         let length_bytes = length_bytes.filter(|bytes| *bytes <= bytes_max);
@@ -52,7 +53,8 @@ impl IncomingChanges {
         self.input.extend_from_slice(bytes);
     }
 
-    /// All of them are there. They are checked as a whole, so that no key is replaced if one cannot be.
+    /// Checks the complete changes before any is executed. A failure halfway would leave a dataset that
+    /// belongs to neither history.
     pub fn finish(self, engine: &Engine) -> Result<Changes, String> {
         let IncomingChanges { position, input } = self;
         let mut parser = RequestParser::new();
@@ -102,6 +104,7 @@ impl Changes {
     }
 }
 
+/// Checks that a command is one of those that copy a key, and that its value or database is valid here.
 fn check_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
     match args.at(0) {
         b"RESTORE" if args.len() >= 4 => {
@@ -113,14 +116,15 @@ fn check_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
             let is_known = db.is_some_and(|db| db < engine.data.keyspace.databases());
             if is_known { Ok(()) } else { Err("one is in a database that does not exist here".to_owned()) }
         }
+        // SUBSTR carries the metadata of a Memcached item.
         b"DEL" | b"BLESS" | b"SUBSTR" => Ok(()),
         other => Err(format!("'{}' copies no key", other.escape_ascii())),
     }
 }
 
 impl Replication {
-    /// The primary's history is another one, with these ids. Where the two have parted, and which keys this server may
-    /// have changed since; None if that cannot be told.
+    /// Returns the last position that this server shares with a primary whose ids are `theirs`, and the keys
+    /// that it may have changed since. Returns `None` if either is unknown.
     pub(in super::super) fn changed_since_common_position(
         &self,
         engine: &Engine,
@@ -154,6 +158,7 @@ impl Replication {
         self.primary.adopt_history(position, now);
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
+        // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         self.stream_db = stream_db;
         self.has_new_dataset = true;
