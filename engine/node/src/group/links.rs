@@ -1,6 +1,7 @@
-//! Connections to the other members of the group, for the messages of its protocol. Every message is answered with
-//! `+OK` and the newest list of members that the other one knows. A connection that is silent for `group-timeout` is
-//! opened again: after a partition the kernel would wait for seconds before it sends anything on the old one.
+//! Connections to the other members of the group, for the messages of its protocol. Every message is answered
+//! with `+OK` and the newest list of members that the other one knows. A connection that is silent for
+//! `group-timeout` is opened again: after a partition the kernel would wait for seconds before it sends
+//! anything on the old one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -14,7 +15,7 @@ use squall_resp::Value;
 use crate::effect::{Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose};
 
-/// Messages that wait for a connection. Older ones say nothing that the newer ones do not.
+/// How many messages may wait for a connection. The oldest are dropped, since newer ones supersede them.
 const MESSAGES_WAITING_MAX: usize = 32;
 
 #[derive(Default)]
@@ -30,6 +31,7 @@ struct MemberLink {
 }
 
 impl MemberLinks {
+    /// Sends a message to a member, and connects first if there is no link.
     pub fn send(&mut self, engine: &Engine, effects: &mut Effects, to: Address, envelope: Envelope) {
         let member = self.links.entry(to.clone()).or_default();
         member.peer.get_or_insert_with(|| PeerLink::connect(engine, effects, Purpose::Group, to));
@@ -40,7 +42,7 @@ impl MemberLinks {
         member.send_waiting(effects, engine.data.now.mono);
     }
 
-    /// The next message opens another connection.
+    /// Closes the connections that have not opened or answered in time. The next message opens a new one.
     pub fn close_overdue(&mut self, engine: &Engine, effects: &mut Effects) {
         let is_overdue =
             |peer: &mut PeerLink| deadline(engine, peer).is_some_and(|at| at <= engine.data.now.mono);
@@ -69,14 +71,16 @@ impl MemberLinks {
 
     pub fn closed(&mut self, effects: &mut Effects, id: LinkId, reason: &io::Error) {
         let Some((address, member)) = self.find(id) else { return };
-        // The log says elsewhere for whom the group waits. Here only what waiting does not mend.
+        // The group itself logs which members it waits for. Only a TLS failure is logged here, because
+        // waiting does not mend it.
         if let Some(failure) = peers::tls_failure(reason) {
             member.log_once(effects, address, failure);
         }
         member.peer = None;
     }
 
-    /// Replies of the other member. Returns what it says about the list of members.
+    /// Reads the replies of another member. Returns its address and the last list of members that it has
+    /// named.
     pub fn data(
         &mut self,
         effects: &mut Effects,
@@ -122,8 +126,9 @@ impl MemberLink {
         }
     }
 
+    /// Logs an error unless it repeats the previous one, as it would for every heartbeat.
     fn log_once(&mut self, effects: &mut Effects, address: &Address, error: String) {
-        // A server that loads its dataset takes part in the group afterwards.
+        // LOADING needs no warning: that server takes part in the group once it has loaded its dataset.
         if self.last_logged_error != error && !error.starts_with("LOADING") {
             let cause = peers::login_advice(&error).unwrap_or(&error);
             effects.warning(format!("The member {address} does not take messages of the group: {cause}"));

@@ -1,5 +1,23 @@
-//! What this node keeps for its part in a group. The protocol itself is `squall-group`; `node::group` carries out what
-//! the protocol decides.
+//! What this node keeps for its part in a group. The protocol itself is `squall-group`, and `node::group`
+//! carries out what the protocol decides.
+//!
+//! # Terms
+//!
+//! - A **group** is a set of servers, its **members**, that elect their primary. A **term** is the number of
+//!   an election.
+//! - A **record** is an entry of the replication stream that names a term and the list of members.
+//! - An offset is **committed** when every later primary is certain to have the stream up to it.
+//! - A member's **service** is what it may do for clients now: serve them as the primary, make them wait, or
+//!   act as a replica.
+//!
+//! # The normal course
+//!
+//! 1. The member starts as a replica without a primary, and reads `group.conf` and its dataset.
+//! 2. The protocol begins. Its messages leave as `REPLCONF GROUP` over this member's own connections
+//!    (`links`), and arrive as requests of clients (`part`). The data travels by ordinary replication.
+//! 3. Each turn begins by telling the engine the current service, and ends by carrying out the protocol's
+//!    events (`part`). Replies wait until the data that they show is committed.
+//! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`).
 
 mod links;
 mod part;
@@ -26,12 +44,14 @@ pub(crate) const FILE_NAME: &str = "group.conf";
 /// This node's part in a group, which begins when `group.conf` and the dataset have been read.
 pub(crate) type GroupPart = Participation<GroupFile, GroupState>;
 
+/// `group.conf` before the protocol has begun.
 pub(crate) struct GroupFile {
     pub file: StateFile,
-    /// Its content, once it has been read. None in it if there was no file.
+    /// The content of the file: `None` until it has been read, and `Some(None)` if there is no file.
     pub content: Option<Option<Stored>>,
 }
 
+/// The state of a member whose protocol is running.
 pub(crate) struct GroupState {
     pub group: Group,
     pub file: StateFile,
@@ -40,7 +60,7 @@ pub(crate) struct GroupState {
     pub delayed: VecDeque<GroupEvent>,
     /// The link over which the primary's stream has been joined.
     pub joined: Option<LinkId>,
-    /// Why `group.conf` could not be written the last time.
+    /// Why the last write of `group.conf` has failed. Empty if it has succeeded.
     pub store_error: String,
     /// `group.conf` says that the process ends in an orderly way.
     pub has_noted_end: bool,
@@ -71,7 +91,8 @@ impl GroupState {
         }
     }
 
-    /// A write of `group.conf` has ended. A member that cannot write it does not vote.
+    /// Reports the outcome of a write of `group.conf` to the protocol. A member that cannot write the file
+    /// does not vote, because after a restart it could vote again in the same term.
     pub fn conf_written(&mut self, effects: &mut Effects, outcome: FileOutcome, now: Mono) {
         match outcome {
             FileOutcome::Written(_) => {
@@ -106,7 +127,7 @@ pub(crate) fn options(config: &Config) -> GroupOptions {
     }
 }
 
-/// What survives when the process ends without an order.
+/// How much of this member's data survives a crash, given its settings for the append-only file.
 pub(crate) fn kept(engine: &Engine) -> Kept {
     let ProcessInfo { boot_id, .. } = &engine.process_info;
     match engine.config.appendfsync {
@@ -116,8 +137,8 @@ pub(crate) fn kept(engine: &Engine) -> Kept {
     }
 }
 
-/// The replication id of a term: its number, and the beginning of the group's id. So every position tells its term, and
-/// a term has one history.
+/// The replication id of a term: the term's number, followed by the beginning of the group's id. Every
+/// position thus tells its term, and all members derive the same id.
 pub(crate) fn replication_id(group: GroupId, term: Term) -> ReplId {
     let group = group.to_string();
     ReplId::parse(format!("{:016x}{}", term.0, &group[..24]).as_bytes()).expect("forty hexadecimal digits")
@@ -131,7 +152,9 @@ pub(crate) fn log_end(group: Option<GroupId>, position: Position) -> LogEnd {
     LogEnd { term: if is_of_group { term } else { Term(0) }, offset: position.offset.0 }
 }
 
-/// The earlier replication ids of this group's history, and where each ends.
+/// The replication ids of the group's earlier terms, each with the offset at which the next term begins. A
+/// former primary may have written beyond that offset. No majority had those writes, so it must not continue
+/// behind them.
 pub(crate) fn earlier_positions(group: &Group) -> Vec<Position> {
     let Some(id) = group.group() else { return Vec::new() };
     let records = group.records();

@@ -1,4 +1,5 @@
-//! What a member does without the other subsystems: its start, its service to clients, orders and messages.
+//! What a member does without the other subsystems: starting, deciding on its service to clients, and taking
+//! operators' commands and other members' messages.
 
 use bytes::BytesMut;
 use squall_clock::{Mono, soonest};
@@ -13,6 +14,7 @@ use super::{GroupFile, GroupPart, GroupState};
 use crate::effect::{Effects, LinkId};
 
 impl GroupPart {
+    /// Tells the engine what this member may do for clients now.
     pub fn update_service(&self, engine: &mut Engine) {
         let Some(GroupState { group, .. }) = self.running() else { return };
         let primary = group.primary().map(|member| &member.address);
@@ -21,6 +23,7 @@ impl GroupPart {
             Service::Waits => GroupService::Waits,
             Service::Replica if group.is_removed() => GroupService::Removed,
             Service::Replica => {
+                // This runs in every turn, so the host is not cloned while the primary stays the same.
                 if let Some(GroupService::Replica { primary: known }) = &engine.node_status.group
                     && known.as_ref().map(|(host, port)| (host, port))
                         == primary.map(|address| (&address.host, &address.port))
@@ -37,7 +40,8 @@ impl GroupPart {
         self.running().is_some_and(|state| state.group.is_primary())
     }
 
-    /// `group-members`: reads `group.conf` beside the dataset. Until then this member takes part in nothing.
+    /// Begins to read `group.conf`, if `group-members` is set. Meanwhile this member is a replica without a
+    /// primary.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if engine.config.group_members.is_empty() {
             return;
@@ -55,7 +59,8 @@ impl GroupPart {
         soonest([state.group.poll_timeout(), state.links.next_timeout(engine)])
     }
 
-    /// What this member may do in the turn that begins.
+    /// Decides what this member may do in the turn that begins. Its lease may have run out since the last
+    /// turn, and another primary may have been elected.
     pub fn begin_turn(&mut self, engine: &mut Engine) {
         if self.is_configured() {
             engine.must_await_commit = false;
@@ -63,7 +68,8 @@ impl GroupPart {
         }
     }
 
-    /// The next event. Changes of the role wait for the end of a script that is running.
+    /// The protocol's next event. Changes of the role wait for the end of a suspended script, whose writes
+    /// have to enter the stream as one unit. Messages do not wait, so heartbeats go on during a long script.
     pub fn next_event(&mut self, engine: &Engine) -> Option<GroupEvent> {
         let is_busy = engine.scripts.is_suspended();
         let state = self.running_mut()?;
@@ -79,6 +85,8 @@ impl GroupPart {
         }
     }
 
+    /// Gives the engine the group's records. A snapshot has to carry them, because it replaces the part of
+    /// the stream that had them.
     pub fn keep_records_for_snapshots(&self, engine: &mut Engine) {
         let Some(GroupState { group, .. }) = self.running() else { return };
         let records = group.records().iter();
@@ -102,7 +110,7 @@ impl GroupPart {
         result.map_err(|reason| CommandError::line(format!("ERR {reason}")))
     }
 
-    /// `REPLCONF GROUP`.
+    /// `REPLCONF GROUP`: takes a message of another member, and answers with the list of members.
     pub fn receive(
         &mut self,
         engine: &mut Engine,
@@ -113,6 +121,7 @@ impl GroupPart {
         if !self.is_configured() {
             return Err(CommandError::line("ERR this server has no group-members"));
         }
+        // Without this check, any client that may use REPLCONF could send votes and heartbeats.
         if !engine.acl.may_speak_for_member(session, &engine.config) {
             return Err(CommandError::line(
                 "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
@@ -147,8 +156,8 @@ impl GroupPart {
         }
     }
 
-    /// CLUSTER FAILOVER at a member of a group: a planned failover to this member. FORCE and TAKEOVER do the same,
-    /// since a group without a primary elects one by itself.
+    /// CLUSTER FAILOVER at a member of a group: a planned failover to this member. FORCE and TAKEOVER do the
+    /// same, since a group without a primary elects one by itself.
     pub fn request_place(&mut self, engine: &Engine) -> CommandResult {
         let state = self.for_command()?;
         state
@@ -162,7 +171,8 @@ impl GroupPart {
     }
 }
 
-/// Whether the event has to wait for the end of a script, and ends the batch before it.
+/// Whether the event changes the role or writes to the stream. Such an event waits for the end of a script,
+/// and is followed by a flush.
 pub(crate) fn changes_role(event: &GroupEvent) -> bool {
     match event {
         GroupEvent::Lead(_) | GroupEvent::Write(_) | GroupEvent::Follow(_) | GroupEvent::Detach => true,

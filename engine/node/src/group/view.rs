@@ -1,5 +1,5 @@
-//! What a member of a group tells about it: to commands, to INFO, and to clients that watch for another primary as they
-//! do at a Sentinel.
+//! What a member tells about its group: to commands, to INFO, and to clients that subscribe to
+//! `+switch-master` as they would at a Sentinel.
 
 use squall_commands::Engine;
 use squall_commands::administration::info::InfoFields;
@@ -10,14 +10,14 @@ use squall_group::{Address, MemberStatus};
 use super::GroupPart;
 
 impl GroupPart {
-    /// Tells the engine how the group is.
+    /// Updates the engine's view of the group, and publishes `+switch-master` if the primary has changed.
     pub fn publish(&mut self, engine: &mut Engine) {
         let Some(state) = self.running_mut() else { return };
         let group = &state.group;
         let me = group.me();
         let primary = group.primary().map(|member| member.id);
         let members = group.members();
-        // Without a primary, the member that has most.
+        // Lag is measured from the primary's offset, or from the greatest one if that is unknown.
         let leader = members.iter().find(|member| Some(member.member.id) == primary);
         let offsets = members.iter().filter_map(|member| member.offset);
         let end = leader.and_then(|leader| leader.offset).or(offsets.max()).unwrap_or(0);

@@ -1,5 +1,6 @@
-//! The key copier: keys that another server lacks, copied in slices while clients go on writing. A key that changes after
-//! its copy is queued again. The queue may name keys that have not changed: their copies do no harm.
+//! The key copier: keys that another server lacks, copied in slices while clients go on writing. A key that
+//! changes after its copy is queued again. The queue may name keys that have not changed: their copies do no
+//! harm.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +9,13 @@ use squall_commands::{Change, Engine, JournalPosition};
 
 use super::{Form, put_key};
 
-/// A key, after the number of its database.
+/// The number of a database, and a key in it.
 pub(crate) type KeyInDb = (usize, Vec<u8>);
 
 const TOO_OLD: &str = "the changes since the histories parted are not known any more";
 
 pub(crate) struct KeyCopier {
+    /// The queue of keys that have yet to be copied.
     pub keys: BTreeSet<KeyInDb>,
     pub form: Form,
     /// How far the journal has been read.
@@ -25,7 +27,7 @@ impl KeyCopier {
         KeyCopier { keys: BTreeSet::new(), form, read: JournalPosition::default() }
     }
 
-    /// For the keys that have changed since a replication offset.
+    /// Creates a copier for the keys that have changed since a replication offset.
     pub fn since(engine: &Engine, offset: u64) -> Result<KeyCopier, &'static str> {
         if engine.site.is_some() {
             return Err("a site keeps versions beside its keys");
@@ -34,7 +36,8 @@ impl KeyCopier {
         Ok(KeyCopier { read, ..KeyCopier::new(Form::Dumps) })
     }
 
-    /// Queues the keys of up to `count` changes, and returns whether no more are left. The error says why keys are not enough.
+    /// Queues the keys of up to `count` entries of the journal, and returns whether it has reached the end.
+    /// An error says why copying keys cannot bring the other server up to date.
     pub fn read(&mut self, engine: &Engine, count: usize) -> Result<bool, &'static str> {
         let journal = &engine.data.observer.journal;
         for (change, next) in journal.since(self.read).ok_or(TOO_OLD)?.take(count) {
@@ -45,8 +48,8 @@ impl KeyCopier {
         Ok(self.read == journal.end())
     }
 
-    /// Gives `send` the commands for about `bytes` of keys. Copies are made and executed whole, so it stops at a key of more
-    /// than `key_bytes_max`, and returns false.
+    /// Gives `send` the commands for about `bytes` of keys. Returns false at a key of more than
+    /// `key_bytes_max`: a copy is made and executed in one piece, so that key would stall both servers.
     pub fn copy(
         &mut self,
         engine: &Engine,

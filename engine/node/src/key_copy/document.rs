@@ -1,12 +1,13 @@
-//! A large JSON document as a sequence of commands. A large array or object is created empty and then filled; its small
-//! children are sent whole.
+//! A large JSON document as a sequence of commands. A large array or object is created empty and then filled;
+//! its small children are sent whole.
 
 use bytes::BytesMut;
 use squall_store::document::{Document, JsonValue, Layout, TEXT_DEPTH_MAX, View, print};
 
 use super::large_key::{PART_BYTES, Part, Unfit, put};
 
-/// Adding a member to an object takes time in proportion to the others, so a wider one is not filled one by one.
+/// The most members of an object that is filled one by one. Adding a member takes time in proportion to the
+/// others, so filling takes quadratic time.
 const MEMBERS_MAX: usize = 200_000;
 
 /// The containers that are being filled, from the root down.
@@ -29,6 +30,7 @@ impl DocumentWalk {
             }
             return Ok(!self.0.is_empty());
         };
+        // In each parent, the child that was begun last leads to the current container.
         let location: Vec<u32> = parents.iter().map(|parent| parent.begun as u32 - 1).collect();
         let value = document.value().at(&location).expect("the document does not change");
         let is_object = matches!(value.view(), View::Object(_));
@@ -66,11 +68,13 @@ impl DocumentWalk {
     }
 }
 
+/// Whether the value is a large array or object, which is created empty.
 fn is_filled_later(value: JsonValue<'_>) -> bool {
     value.stored_bytes() > PART_BYTES && matches!(value.view(), View::Array(_) | View::Object(_))
 }
 
-/// The text that creates a value within `depth` containers.
+/// The JSON text that creates a value within `depth` containers. Fails if the value is too wide, or is nested
+/// too deeply.
 fn text_of(value: JsonValue<'_>, depth: usize) -> Result<Vec<u8>, Unfit> {
     let levels_left = TEXT_DEPTH_MAX.checked_sub(depth + 1).ok_or(Unfit)?;
     match (is_filled_later(value), value.view()) {
@@ -89,7 +93,8 @@ fn nests_at_most(value: JsonValue<'_>, levels: usize) -> bool {
     value.children().all(|(_, child)| levels > 0 && nests_at_most(child, levels - 1))
 }
 
-/// Servers differ in how they read escapes in a path, so a name that needs one is unfit.
+/// The JSONPath of an object's member. Fails for a name that needs an escape, because servers differ in how
+/// they read escapes.
 fn member_path(parent: &[u8], name: &[u8]) -> Result<Vec<u8>, Unfit> {
     let needs_escape = name.iter().any(|byte| matches!(byte, b'"' | b'\\' | ..0x20));
     if needs_escape { Err(Unfit) } else { Ok([parent, b"[\"", name, b"\"]"].concat()) }

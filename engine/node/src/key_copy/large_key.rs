@@ -1,8 +1,10 @@
-//! A large key as a sequence of ordinary commands, each of which takes little time to write and to execute. Every server
-//! knows them, so they also suit the target's replicas, its append-only file, and Redis and Valkey.
+//! A large key as a sequence of ordinary commands, each of which takes little time to write and to execute.
+//! Every server knows them, so they also suit the target's replicas, its append-only file, and Redis and
+//! Valkey.
 //!
-//! What such commands cannot rebuild comes first, as the RESTORE of the value without its elements: the groups of a stream,
-//! the options of a time series. If a value turns out to have more of that kind, one RESTORE replaces all that was sent.
+//! What such commands cannot rebuild comes first, as the RESTORE of the value without its elements: the
+//! groups of a stream, the options of a time series. If a value turns out to have more of that kind, one
+//! RESTORE replaces all that was sent.
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
@@ -25,12 +27,12 @@ const SMALL_BYTES_MAX: usize = 128 << 10;
 /// A command is full with this many arguments, or this many bytes of them.
 const PART_ARGS: usize = 1_024;
 pub(super) const PART_BYTES: usize = 32 << 10;
-/// Elements of one step of a scan.
+/// How many elements one step of a scan asks for.
 const SCANNED_PER_STEP: usize = 16;
 
 pub(crate) struct LargeKey {
     key: Vec<u8>,
-    /// A clone, which later writes do not change.
+    /// A clone of the value, so that all parts show one state while clients go on writing.
     value: Value,
     expire_at: Option<UnixMs>,
     is_blessed: bool,
@@ -41,7 +43,8 @@ pub(crate) struct LargeKey {
     walk: DocumentWalk,
 }
 
-/// An index, the cursor of a scan or a time; for streams, both halves of an id.
+/// A place within a value. A stream uses both numbers, for an entry's id. Other types use only the first, for
+/// an index, the cursor of a scan, or a timestamp.
 type Place = (u64, u64);
 
 /// The value has something that its commands cannot rebuild.
@@ -75,7 +78,7 @@ impl LargeKey {
         }
     }
 
-    /// The clone, which may be the last one of a key that has been deleted since.
+    /// Returns the clone of the value. If the key has been deleted since, dropping it frees the whole value.
     pub fn into_value(self) -> Value {
         self.value
     }
@@ -101,13 +104,14 @@ impl LargeKey {
         if self.is_blessed {
             put(out, &[b"BLESS", b"SET", key, b"NO-EVICT"]);
         }
+        // The expiry time comes last, so that the key cannot expire at the target between two parts.
         if let Some(at) = self.expire_at {
             put(out, &[b"PEXPIREAT", key, at.0.max(1).to_string().as_bytes()]);
         }
         false
     }
 
-    /// Returns where the next part begins, if there is one.
+    /// Writes one part of the value. Returns where the next part begins, if there is one.
     fn put_part(&mut self, out: &mut BytesMut) -> Result<Option<Place>, Unfit> {
         let key = &self.key[..];
         let at = self.next.map_or(0, |(at, _)| at);
@@ -134,6 +138,7 @@ impl LargeKey {
 
     fn put_array(&self, array: &Array, from: u64, out: &mut BytesMut) -> Option<u64> {
         let mut elements = array.range(from, array.end().saturating_sub(1)).peekable();
+        // The first element travels in a RESTORE, which also carries the index of the last insertion.
         if self.next.is_none() {
             let (index, element) = elements.next()?;
             let mut first = Array::default();
@@ -152,7 +157,7 @@ impl LargeKey {
 
     fn put_stream(&self, stream: &Stream, out: &mut BytesMut) -> Result<Option<Place>, Unfit> {
         if self.next.is_none() {
-            // XSETID refuses this state, and XADD would count beyond the range.
+            // XSETID refuses a deleted id beyond the last id, and the XADDs could overflow so great a count.
             if stream.max_deleted_id > stream.last_id || stream.entries_added > i64::MAX as u64 / 2 {
                 return Err(Unfit);
             }
@@ -170,6 +175,7 @@ impl LargeKey {
             }
             part.put(3, out);
         }
+        // The XADDs tell nothing of deleted entries, so the stream's ids and its count are set afterwards.
         let last = stream.last_id.to_string();
         let deleted = stream.max_deleted_id.to_string();
         let added = stream.entries_added.to_string();
@@ -269,7 +275,8 @@ fn put_hash(key: &[u8], hash: &Hash, cursor: u64, out: &mut BytesMut) -> Option<
     })
 }
 
-/// Fills a command by the steps of a scan. A step may also write commands that follow it.
+/// Fills a command by the steps of a scan, and returns the next cursor. A step may also write commands that
+/// have to follow that command, such as the expiry times of its elements.
 fn put_scanned(
     head: [&[u8]; 2],
     mut cursor: u64,
@@ -288,6 +295,7 @@ fn put_scanned(
     }
 }
 
+/// Writes the command that sets the expiry time of a field or member, if it has one.
 fn put_expiry(
     collection: &impl ExpiringCollection,
     [command, key, keyword]: [&[u8]; 3],
@@ -310,7 +318,8 @@ impl Part {
         Part(OwnedArgs::from_slices(head))
     }
 
-    /// There is always room for one element behind the `head_len` arguments that precede the elements.
+    /// Whether another element fits behind the `head_len` leading arguments. The first one always does, or a
+    /// very long key name would stop all progress.
     pub fn has_room(&self, head_len: usize) -> bool {
         let len = self.0.as_args().len();
         len == head_len || len < PART_ARGS && self.0.bytes_len() < PART_BYTES

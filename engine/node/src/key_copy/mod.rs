@@ -1,5 +1,22 @@
-//! A key as the command that copies it to another server. `large_key` copies a large one with many commands, and
-//! `document` has those for JSON. `copier` queues the keys of rewinds and slot migrations.
+//! Copies of keys for another server, in the form of ordinary commands. Rewinds and slot migrations use them.
+//!
+//! # Terms
+//!
+//! - The **target** is the server that executes the commands.
+//! - A **copy** is the commands that give a key its current state at the target. For a key that no longer
+//!   exists, that is a DEL.
+//! - A **part** is a piece of a large key's copy, which takes little time to write and to execute.
+//! - A **blessed** key is exempt from eviction, and an **item** is a value with Memcached's metadata. Neither
+//!   SET nor RESTORE carries these properties, so they follow in commands of their own.
+//!
+//! # The normal course
+//!
+//! 1. The keys that the target lacks are queued (`copier`).
+//! 2. Each slice copies some of them (`put_key`), with a SELECT wherever the database changes (`Selection`).
+//! 3. A key that changes after its copy is queued again, and the later copy replaces the earlier one.
+//!
+//! A slot migration sends a large key in parts (`large_key`, and `document` for JSON), so that it stalls
+//! neither server.
 
 mod copier;
 mod document;
@@ -19,25 +36,29 @@ pub(crate) use self::large_key::LargeKey;
 /// How values are written.
 #[derive(Clone, Copy)]
 pub(crate) enum Form {
-    /// As RESTORE. A replica that rewinds accepts no SET.
+    /// Every value is written as RESTORE, because a replica that rewinds accepts no SET.
     Dumps,
-    /// Strings as SET, which needs neither compression nor a checksum; the others for a server of this series.
+    /// Strings are written as SET, which needs neither compression nor a checksum. Other values are written
+    /// as RESTORE, in the RDB format of this series.
     Cheapest(VersionSeries),
 }
 
 /// Writes the key as it is now, or its deletion.
 pub(crate) fn put_key(engine: &Engine, db: usize, key: &[u8], form: Form, out: &mut BytesMut) {
-    // A value that replaces another one would inherit its blessing.
+    // The DEL also precedes a key that exists, because its value would inherit the blessing of the one that
+    // it replaces.
     encode_command(out, [&b"DEL"[..], key].into_iter());
     if let Some(entry) = engine.data.keyspace.db(db).lookup(key) {
         put_entry(entry, form, out);
     }
 }
 
+/// Writes the commands that create an entry, with its expiry time and its metadata.
 pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
     let mut time = itoa::Buffer::new();
     let mut digits = itoa::Buffer::new();
     let key = entry.key();
+    // A time of zero would mean "no expiry" to RESTORE, and SET would refuse it.
     let at = entry.expire_at().map(|at| time.format(at.0.max(1)).as_bytes());
     let mut put = |args: &[&[u8]]| encode_command(out, args.iter().copied());
     let (string, series) = match form {
@@ -59,7 +80,8 @@ pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
     }
 }
 
-/// Stands for the SELECT of a whole database. A target that would put its keys into other slots fails at it.
+/// The command that takes the place of SELECT for one of `cluster-whole-databases`. It fails at a target that
+/// would put that database's keys into other slots.
 pub(crate) const SELECT_WHOLE: &[u8] = b"SELECT-WHOLE-DATABASE";
 
 /// The database that is selected at the target.
@@ -70,7 +92,7 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// Returns `out`, for commands in this database.
+    /// Writes a SELECT unless `db` is selected already. Returns `out`, for the commands in that database.
     pub fn select<'a>(&mut self, db: usize, out: &'a mut BytesMut) -> &'a mut BytesMut {
         if self.db.replace(db) != Some(db) {
             let name = if self.whole_databases.contains(&db) { SELECT_WHOLE } else { b"SELECT" };

@@ -1,10 +1,24 @@
-//! The client for other servers: it connects, logs in, pipelines requests, reads replies, and knows when one is overdue.
-//! The cluster bus and the link to the primary have protocols of their own.
+//! The client with which this server talks to other servers. The cluster bus and the link to the primary have
+//! protocols of their own.
 //!
-//! In a cluster, a link for clients' requests, queries or settings first names the node that it expects. Addresses are
-//! reused, and a node that has lost its disk returns at its address as another one.
+//! # Terms
 //!
-//! A subsystem owns its [`PeerLink`]s, and passes on what the driver reports about them.
+//! - A **peer** is the other server, and a **link** ([`PeerLink`]) is one connection to it. A subsystem owns
+//!   its links, and passes on what the driver reports about them.
+//! - The **login** is the commands that precede the owner's requests. Depending on the link's [`Purpose`], it
+//!   has AUTH, `REPLCONF expect-node` and `PROXY LINK`, in this order.
+//! - A request is **held** while it waits for the replies to the login.
+//!
+//! # The normal course
+//!
+//! 1. `connect` asks the driver for a connection, and puts the login into its output.
+//! 2. The owner may send requests at once. They are pipelined behind the login, or held if they may be long.
+//! 3. `next_reply` consumes the replies to the login, and then returns those to the requests, in order.
+//!    `send_held` releases the held requests.
+//! 4. A link has no timer. Its owner announces replies with `expect_replies`, and watches `deadline`.
+//!
+//! In a cluster, a link for clients' requests, queries or settings first names the node that it expects.
+//! Addresses are reused, and a node that has lost its disk returns at its address as another node.
 
 mod retries;
 #[cfg(test)]
@@ -37,7 +51,7 @@ pub(crate) enum Purpose {
     Forward,
     Migrate,
     SlotMigration,
-    /// With a node of Redis, which has a secret, or of Valkey.
+    /// A slot migration with a node of Redis, which has a secret, or with one of Valkey.
     ForeignSlotMigration(Option<BusSecret>),
     Group,
     Site,
@@ -53,7 +67,7 @@ pub(crate) struct PeerLink {
     login_replies: u8,
     /// The value of `login_replies` at which the reply to `REPLCONF expect-node` comes; zero without one.
     identity_reply: u8,
-    /// Requests that wait for that reply.
+    /// The requests that wait for the end of the login.
     held: BytesMut,
     /// When each request was made whose reply is expected, oldest first.
     unanswered: VecDeque<Mono>,
@@ -76,12 +90,14 @@ pub(crate) enum PeerError {
 }
 
 impl Purpose {
-    /// Such a link may begin with a long request. It waits for the login and has no limit on replies. An
-    /// unauthenticated client that sends a long request is disconnected, and may never read why.
+    /// Whether requests and replies may be long. Such a link has no limit on replies, and holds its requests
+    /// until the login has succeeded. A server disconnects an unauthenticated client that sends a long
+    /// request, so this server might never read that its password is the cause.
     fn carries_long_messages(self) -> bool {
         matches!(self, Purpose::Query | Purpose::Forward | Purpose::ForeignSlotMigration(_))
     }
 
+    /// Whether `tls-replication` applies to the link even in a cluster.
     fn follows_tls_replication(self) -> bool {
         matches!(self, Purpose::Group | Purpose::Site)
     }
@@ -125,7 +141,7 @@ impl PeerLink {
                 put(&[b"AUTH", INTERNAL_USER, &secret.text()])
             }
             (Purpose::Forward, _, []) => {}
-            // Finds out whether a password is needed.
+            // There is no password to send. A harmless command finds out whether the peer wants one.
             (_, _, []) if purpose.carries_long_messages() => login.extend_from_slice(b"SELECT 0\r\n"),
             (_, _, []) => {}
             (_, [], password) => put(&[b"AUTH", password]),
@@ -137,6 +153,7 @@ impl PeerLink {
         if let Some(node) = expected.filter(|_| matches!(purpose, Purpose::Forward | Purpose::Query)) {
             encode_command(login, [&b"REPLCONF"[..], EXPECT_NODE.as_bytes(), node.as_bytes()].into_iter());
             login_replies += 1;
+            // Replies are counted down, and on a forwarding link the one to PROXY LINK comes after this one.
             identity_reply = 1 + u8::from(purpose == Purpose::Forward);
         }
         if purpose == Purpose::Forward {
@@ -207,11 +224,12 @@ impl PeerLink {
         }
     }
 
-    /// Bytes of requests that have not left.
+    /// How many bytes of requests have not been sent yet.
     pub fn waiting_bytes(&self, effects: &Effects) -> usize {
         self.held.len() + effects.links.waiting_bytes(self.id)
     }
 
+    /// Encodes and sends one request.
     pub fn command<'a>(&mut self, effects: &mut Effects, args: impl ExactSizeIterator<Item = &'a [u8]>) {
         self.send_held(effects);
         if self.holds_requests() {
@@ -230,7 +248,7 @@ impl PeerLink {
         }
     }
 
-    /// So many more replies are due from now on.
+    /// Notes that `count` more replies are expected. Their timeout runs from `now`.
     pub fn expect_replies(&mut self, count: usize, now: Mono) {
         self.unanswered.extend(iter::repeat_n(now, count));
     }
@@ -240,8 +258,8 @@ impl PeerLink {
         self.connecting_since.or(self.unanswered.front().copied()).map(|since| since + timeout)
     }
 
-    /// Takes the next complete reply from `input`. The reply to the login is left out, unless it is an error. The
-    /// requests behind a failed login may still succeed, at a server that needs no password.
+    /// Takes the next complete reply from `input`. The reply to the login is left out, unless it is an error.
+    /// The requests behind a failed login may still succeed, at a server that needs no password.
     pub fn next_reply(&mut self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
         if let Some(error) = self.log_in(input)? {
             return Ok(Some(error));
@@ -256,13 +274,15 @@ impl PeerLink {
         Ok(reply)
     }
 
-    /// Takes the replies to the login from `input`. Returns an error that no request has waited for.
+    /// Takes the replies to the login from `input`. An error reply fails a link that holds its requests. On
+    /// any other link it is returned as a reply, since the requests have left already.
     pub fn log_in(&mut self, input: &mut BytesMut) -> Result<Option<PeerReply>, PeerError> {
         while self.login_replies > 0
             && let Some(reply) = self.read(input).inspect_err(|_| input.clear())?
         {
             if self.login_replies == self.identity_reply {
-                // The wrong node closes the link. Its requests are still held then, as if nobody had answered.
+                // The wrong node closes the link. The login stays unfinished, so the requests are still held
+                // then, as if nobody had answered. Any other reply lets the login go on.
                 let is_wrong = matches!(&reply.value, Value::Error(error) if error.starts_with(WRONG_NODE));
                 self.login_replies -= u8::from(!is_wrong);
                 continue;
@@ -299,6 +319,7 @@ impl PeerLink {
     }
 
     fn wake(&self, effects: &mut Effects) {
+        // A link that is still connecting is woken by `opened`.
         effects.extend(self.is_open().then_some(Effect::WakeLink(self.id)));
     }
 }

@@ -10,9 +10,10 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// The next address in turn, and the factor of this attempt's timeouts. With each round over the addresses that has
-    /// timed out, the factor goes 1, 1, 1, 2, 1, 1, 1, 4 and so on. A slow link gets through with a long attempt. Most
-    /// are short, so that the end of a partition is noticed soon.
+    /// Returns the next address in turn, and the factor for this attempt's timeouts. With each round over the
+    /// addresses that has timed out, the factor goes 1, 1, 1, 2, 1, 1, 1, 4 and so on. A slow link gets
+    /// through with one of the long attempts. Most attempts are short, so that the end of a partition is
+    /// noticed soon.
     pub fn next<'a, A>(&mut self, addresses: &'a [A]) -> (&'a A, u32) {
         let address = &addresses[self.attempts % addresses.len()];
         let rounds = self.timeouts / addresses.len();

@@ -1,4 +1,9 @@
-//! SITES CHECK: the checks that clients of this site wait for, and this site's part in those of others.
+//! SITES CHECK, which compares the data of the sites while they take writes.
+//!
+//! 1. The asking site computes a digest of each slot, and sends the digests with its version vector.
+//! 2. Each other site waits until it has those batches, and computes its own digests. It answers with the
+//!    slots that differ, and with keys from them. Slots that were written meanwhile are left out.
+//! 3. The asking site lists its own keys in those slots, and tells its client which ones differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,33 +14,37 @@ use squall_site::{Comparison, Connection, Exchange, Message, SlotRange, VersionV
 
 use super::ledger;
 
-/// From the moment at which this site has its digests. A site reads about a million small keys in a second.
+/// How long an answer may take from the moment at which this site has its digests.
 const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(60);
+/// The additional time for each key. A site reads about a million small keys in a second.
 const ANSWER_TIME_PER_KEY: Nanos = Nanos(10_000);
 const KEYS_SHOWN_MAX: usize = 100;
 
 #[derive(Default)]
 pub(crate) struct Checks {
+    /// The checks for which clients of this site wait.
     own: BTreeMap<ClientId, Check>,
-    /// By site and number.
+    /// The checks of other sites, by site and number. The number is the id of the client there.
     asked: BTreeMap<(String, u64), Question>,
-    /// Keys are left to read, when the scheduler allows it.
+    /// Keys are left to read, and the checks wait for the scheduler to give them the next slice.
     pub is_paused: bool,
 }
 
 struct Check {
     scan: SlotScan,
-    /// Once the digests are there.
+    /// The question for the other sites and its deadline, once the digests are complete.
     request: Option<(Message, Mono)>,
     /// The sites that have not answered, and the connection over which each was asked.
     awaited: BTreeMap<String, Option<Connection>>,
     /// The answers whose keys are being compared.
     answers: BTreeMap<String, (Comparison, SlotScan)>,
+    /// The lines of the reply, by site. Until a site has answered, they say that it does not.
     lines: BTreeMap<String, Vec<String>>,
 }
 
 struct Question {
-    /// The pass begins when all is here that the other site had.
+    /// The batches that the asking site had. The scan waits for them, or writes that are merely on their way
+    /// would show as differences.
     seen: VersionVector,
     digests: Vec<u64>,
     scan: SlotScan,
@@ -69,7 +78,7 @@ impl Checks {
 
     pub fn receive(&mut self, slots: SlotRange, site: String, message: Message) {
         match message {
-            // A question is repeated over each new connection. The work on it goes on.
+            // The other site repeats its question over each new connection, which must not restart the scan.
             Message::Check { number, seen, digests } => {
                 let question = || Question { scan: SlotScan::begin(slots, seen.clone()), seen, digests };
                 self.asked.entry((site, number)).or_insert_with(question);
@@ -97,6 +106,8 @@ impl Checks {
         if engine.scripts.is_suspended() || self.own.is_empty() && self.asked.is_empty() {
             return messages;
         }
+        // Even a paused scan has to see the new batches before they leave the log. Otherwise all of its slots
+        // would count as written.
         for Check { scan, answers, .. } in self.own.values_mut() {
             for (_, listing) in answers.values_mut() {
                 listing.note_writes(engine.site.as_deref());
@@ -117,6 +128,8 @@ impl Checks {
             if !ledger(engine, slots).is_some_and(|ledger| ledger.seen.covers(&question.seen)) {
                 continue;
             }
+            // A question takes two passes: one for the digests, and one to list the keys of the slots that
+            // differ.
             if !question.scan.step(&engine.data) {
                 self.is_paused = true;
             } else if !question.scan.is_listing() {
@@ -144,7 +157,7 @@ impl Checks {
 }
 
 impl Check {
-    /// True if keys are left to read.
+    /// Does one slice of this check. Returns true if keys are left to read.
     fn advance(
         &mut self,
         engine: &Engine,
@@ -161,6 +174,8 @@ impl Check {
             let time = Nanos(ANSWER_TIMEOUT.0 + ANSWER_TIME_PER_KEY.0 * data.keyspace.len() as u64);
             (Message::Check { number: client.0, seen, digests }, data.now.mono + time)
         });
+        // A site is asked once on each connection, since the question may have been lost with the previous
+        // one.
         for (site, connection) in exchange.outlets() {
             if self.awaited.get_mut(site).is_some_and(|asked| asked.replace(connection) != Some(connection)) {
                 messages.push((connection, request.clone()));
@@ -175,11 +190,13 @@ impl Check {
     }
 }
 
+/// The lines of the reply about one site: a verdict, and some of the keys that differ.
 fn describe(site: &str, own: &Comparison, theirs: &Comparison, has_evicted: bool) -> Vec<String> {
     let mut keys = different_keys(own, theirs);
     let names =
         |it: &Comparison| -> BTreeSet<_> { it.keys.iter().map(|(db, key, _)| (*db, key.clone())).collect() };
     let common = &names(own) & &names(theirs);
+    // Each site evicts on its own, so a key that only one of them has is no fault.
     if has_evicted {
         keys.retain(|key| common.contains(key));
     }

@@ -1,4 +1,5 @@
-//! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes it.
+//! The source of a full sync: a snapshot with its versions, encoded in slices as fast as the other site takes
+//! it.
 
 use bytes::Bytes;
 use squall_commands::Engine;
@@ -9,6 +10,7 @@ use squall_store::{SnapshotOptions, SnapshotState};
 use super::range;
 use crate::{slice, snapshot};
 
+/// How many bytes may have been sent that the other site has not confirmed.
 const WINDOW_BYTES: u64 = 16 << 20;
 
 pub(crate) struct FullSync {
@@ -20,7 +22,7 @@ pub(crate) struct FullSync {
 }
 
 impl FullSync {
-    /// The snapshot cursor has to be free.
+    /// Begins a snapshot of the range for another site. The snapshot cursor has to be free.
     pub fn begin(engine: &mut Engine, slots: SlotRange, to: Connection, mut aux: Aux) -> FullSync {
         let range = range(engine, slots).expect("the range is served");
         let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
@@ -47,7 +49,7 @@ impl FullSync {
         pieces
     }
 
-    /// `None` when it has ended.
+    /// Ends the full sync if it is complete or its connection is gone. Otherwise returns it.
     pub fn advance(
         self,
         engine: &mut Engine,
@@ -58,7 +60,10 @@ impl FullSync {
             self.abort(engine);
             return None;
         }
-        // This site could not get back batches that it loses, if the snapshot has them and no log has.
+        // The end waits until all batches in the snapshot are safe here:
+        // 1. fra's snapshot has the result of a batch that fra's replica lacks, and nyc installs it.
+        // 2. fra fails over, and loses the batch.
+        // 3. fra cannot get the batch back, because it is in nyc's dataset but in no log.
         if self.uses_cursor || !exchange.is_secured(&self.seen) {
             return Some(self);
         }

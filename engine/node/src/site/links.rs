@@ -1,5 +1,6 @@
-//! The connections to other sites. A primary dials each on its ordinary port, trying the site's addresses in turn, and
-//! sends its messages in pieces as `SITES LINK <bytes>`. Each answer is a bulk string, and a refusal is an error.
+//! The connections to other sites. A primary dials each on its ordinary port, trying the site's addresses in
+//! turn, and sends its messages in pieces as `SITES LINK <bytes>`. Each answer is a bulk string, and a
+//! refusal is an error.
 //!
 //! In a cluster each piece also names its range of slots, and a node that does not own them answers MOVED.
 
@@ -15,36 +16,42 @@ use squall_site::{Connection, Message, SlotRange};
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose, Retries};
 
-/// Each piece serves as a heartbeat, also on a slow link.
+/// Messages are cut into pieces of this size. Each piece counts as a sign of life, so that a long message on
+/// a slow link does not look like silence.
 const PIECE_BYTES: usize = 16 << 10;
+/// The capacity that a link's buffer keeps after a flush.
 const KEPT_BYTES_MAX: usize = 256 << 10;
+/// The limit for answers, and for the first message of a connection.
 const STATUS_BYTES_MAX: usize = 1 << 20;
-/// A connection that is silent for so many ticks is opened again: after a partition the kernel would wait for many
-/// seconds before it sends on the old one. Ticks do not pass while this server stalls.
+/// A connection that is silent for so many ticks is opened again: after a partition the kernel would wait for
+/// many seconds before it sends on the old one. Ticks do not pass while this server stalls.
 const SILENT_TICKS_MAX: u32 = 30;
-/// The beginning of a full sync may stall its source.
+/// The limit of silence during a full sync, whose beginning may stall its source.
 const FULL_SYNC_SILENT_TICKS_MAX: u32 = 150;
 const DIALING_TICKS_MAX: u32 = 20;
 
 #[derive(Default)]
 pub(super) struct SiteLinks {
-    /// In a cluster, as text.
+    /// The range of slots as each piece names it. `None` outside a cluster.
     slots: Option<String>,
-    /// By site: the node to which the last one has referred.
+    /// For each site, the address from its last MOVED, which is dialled next.
     owners: BTreeMap<String, Address>,
+    /// The connections that this server has opened, by the number in their `LinkId`.
     dialed: BTreeMap<u64, Dialed>,
+    /// The connections that other sites have opened, as clients of this server.
     accepted: BTreeMap<ClientId, Accepted>,
-    /// By site.
+    /// The attempts to reach each site.
     retries: BTreeMap<String, Retries>,
 }
 
 struct Dialed {
     site: String,
     peer: PeerLink,
-    /// If its address has come from MOVED: the site's addresses in `site-peers` at that time.
+    /// If the address has come from MOVED, the site's entry in `site-peers` at that time. Such an address
+    /// need not be listed, so the link stays for as long as that entry is unchanged.
     referred_by: Option<SitePeer>,
     silent_ticks: u32,
-    /// The factor of this link's timeouts.
+    /// The factor for this link's timeouts. With fixed ones, a very slow link would never open.
     backoff: u32,
     unsent: Vec<u8>,
 }
@@ -73,7 +80,8 @@ impl SiteLinks {
         }
     }
 
-    /// Dials the sites that have no link. Returns the connections that it has closed.
+    /// Closes the connections that are silent or no longer configured, and returns them. Dials the sites that
+    /// have no link.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, is_syncing: bool) -> Vec<Connection> {
         let silent_ticks_max = if is_syncing { FULL_SYNC_SILENT_TICKS_MAX } else { SILENT_TICKS_MAX };
         let config = engine.config.clone();
@@ -129,7 +137,7 @@ impl SiteLinks {
         closed
     }
 
-    /// Returns the site that the link leads to.
+    /// Notes that a dialled link has opened, and returns the site that it leads to.
     pub fn opened(&mut self, effects: &mut Effects, number: u64) -> Option<&str> {
         let link = self.dialed.get_mut(&number)?;
         link.peer.opened(effects);
@@ -137,7 +145,7 @@ impl SiteLinks {
         Some(&link.site)
     }
 
-    /// Returns the site that was dialed.
+    /// Forgets a connection. If this server has dialled it, returns the site that it led to.
     pub fn forget(&mut self, connection: Connection) -> Option<String> {
         match connection {
             Connection::Dialed(number) => self.dialed.remove(&number).map(|link| link.site),
@@ -150,6 +158,7 @@ impl SiteLinks {
             Connection::Dialed(number) => effects.close_link(LinkId::Site(number)),
             Connection::Accepted(id) => {
                 let id = ClientId(id);
+                // A refusal is sent before the connection closes, so that the other site learns the reason.
                 let is_refused = self.accepted.get(&id).is_some_and(|client| client.is_refused);
                 let has_last_words = engine.clients.get_mut(id).is_some_and(|client| {
                     client.session.close_after_reply = true;
@@ -170,7 +179,8 @@ impl SiteLinks {
         }
     }
 
-    /// Over a link, the message leaves with the next `flush`.
+    /// Queues a message. On a dialled link it leaves with the next `flush`, and on an accepted one as a
+    /// reply.
     pub fn send(
         &mut self,
         engine: &mut Engine,
@@ -210,7 +220,8 @@ impl SiteLinks {
         }
     }
 
-    /// The error has a reason, unless the server is merely not the primary now.
+    /// Takes the next answer from the input of a dialled link. An error ends the link. It has a reason for
+    /// the operator, unless it needs no action, as when the other server is not the primary now.
     pub fn next_answer(
         &mut self,
         number: u64,
@@ -245,7 +256,8 @@ impl SiteLinks {
         client.input.extend_from_slice(bytes);
     }
 
-    /// A batch is as long as a transaction, so only the first message has a limit.
+    /// Takes the next message of an accepted connection. Its length is limited only until the other site has
+    /// been admitted, because a batch can be as long as any transaction.
     pub fn next_message(&mut self, id: ClientId, is_admitted: bool) -> Result<Option<Message>, String> {
         let Some(client) = self.accepted.get_mut(&id).filter(|client| !client.is_refused) else {
             return Ok(None);
@@ -264,6 +276,7 @@ fn owner_in(error: &str, asked: &Address) -> Option<Address> {
     Some(Address::new(if host.is_empty() { &asked.host } else { host }, port.parse().ok()?))
 }
 
+/// Turns an error reply into a reason for the operator. Returns `None` if another attempt may succeed.
 fn reason_of(error: &str) -> Option<String> {
     let reason = match error.split_once(' ').unwrap_or((error, "")) {
         ("READONLY" | "LOADING" | "MOVED" | "TRYAGAIN", _) => return None,
@@ -278,5 +291,6 @@ fn reason_of(error: &str) -> Option<String> {
         ("ERR", rest) => rest,
         _ => error,
     };
+    // The text comes from another server, and is shown here within one line.
     Some(reason.chars().filter(|letter| !letter.is_control()).take(300).collect())
 }

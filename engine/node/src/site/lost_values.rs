@@ -1,5 +1,5 @@
-//! The file with the values that reconciliations have lost, as commands. The oldest ones make room for new ones. Each
-//! change replaces the whole file, so a crash leaves no torn command.
+//! The file with the values that reconciliations have lost, as commands. The oldest ones make room for new
+//! ones. Each change replaces the whole file, so a crash leaves no torn command.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -18,18 +18,19 @@ pub const LOST_VALUES_FILE: &str = "site-lost-values.resp";
 #[derive(Default)]
 pub(crate) struct LostValues {
     work: Option<FileWork>,
-    /// The number of keys that the log has told of.
+    /// The number of lost keys that the server's log has reported.
     told: u64,
 }
 
 impl LostValues {
-    /// Tells of new losses, and begins to add their values to the file.
+    /// Warns of new losses, and begins to add their values to the file.
     pub fn keep(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(losses) = engine.site.as_mut().map(|site| &mut site.losses) else { return };
         if self.work.is_some() || losses.commands.is_empty() {
             return;
         }
         if losses.id == 0 {
+            // The lowest bit is set because zero means that there is no id.
             losses.id = engine.data.rng.next_u64() | 1;
         }
         let keys = losses.keys.saturating_sub(std::mem::replace(&mut self.told, losses.keys));
@@ -48,6 +49,7 @@ impl LostValues {
         )));
     }
 
+    /// Advances the update, which reads the file, appends the new values in memory, and replaces the file.
     pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) {
         let Some(work) = self.work.as_mut().filter(|work| work.owns(done.ticket)) else { return };
         let mut losses = engine.site.as_mut().map(|site| &mut site.losses);
@@ -90,7 +92,8 @@ impl LostValues {
     }
 }
 
-/// The oldest values leave their names, as far as those have room. What is no command is dropped up to the start of the next one.
+/// Drops the oldest commands until the file fits its limit. Each leaves an ECHO with its key's name, as far
+/// as `LOST_NAMES_BYTES` has room. Damaged bytes are dropped up to the start of the next command.
 fn drop_oldest(commands: &mut BytesMut) {
     let mut names = VecDeque::new();
     let mut names_bytes = 0;

@@ -1,9 +1,34 @@
-//! The primary of a site among the other sites. `squall-site` decides, and this folder carries it out.
+//! The primary of a site among the other sites. `squall-site` decides, and this folder connects it to the
+//! network, the disk and the scheduler.
 //!
-//! - `writer`: one range of slots, which outside a cluster has all; `ranges`: which ranges have a writer;
-//! - `links`: the connections; `safety`: what no failover can take; `full_sync`: the dataset, sent to another site;
-//! - `requests`: SITES WAIT; `checks`: SITES CHECK; `status`: SITES and INFO;
-//! - `lost_values`: the file for what a reconciliation loses.
+//! # Terms
+//!
+//! The documentation of `squall-site` has the full list. This folder mostly needs these:
+//!
+//! - A **range** is a run of slots that is replicated on its own. Outside a cluster, one range has all slots.
+//! - A **writer** is this primary's tenure of one range. Its **exchange** is the protocol's state machine.
+//! - A **batch** holds the CRDT effects of one turn. A range's **ledger** tells which batches have been
+//!   applied, and keeps those that other sites may lack.
+//! - A **record** is a change of a range's state, such as a merged batch. Records go into the replication
+//!   stream, so that replicas and the append-only file have the same state.
+//! - A batch is **safe** when no failover or restart can take it from this site.
+//! - A **tick** is the periodic timer, ten times a second.
+//!
+//! # The normal course
+//!
+//! 1. The server becomes a primary, and begins a writer for each range that it owns (`ranges`).
+//! 2. Each writer dials the other sites, and accepts their connections (`links`).
+//! 3. At the end of a turn, the writer applies the records that its exchange has ready, and sends this site's
+//!    new batches (`writer`).
+//! 4. When batches have become safe (`safety`), the exchange reports them to the other sites.
+//! 5. A site that cannot catch up from the log gets the dataset (`full_sync`). If it has to reconcile, it
+//!    keeps the values that lose in a file (`lost_values`).
+//!
+//! `requests` has the clients that wait in SITES WAIT and SITES CHECK, `checks` does the comparing, and
+//! `status` answers SITES and INFO.
+//!
+//! In the comments, fra and nyc are sites. Numbered events show what would happen *without* the rule beside
+//! which they stand.
 
 mod checks;
 mod full_sync;
@@ -35,10 +60,10 @@ use crate::effect::Effects;
 use crate::slice;
 
 const TICK: Nanos = Nanos::from_millis(100);
-/// The backlogs take at most this part of `site-log-max-size`.
+/// The backlogs together take at most `site-log-max-size` divided by this number.
 const BACKLOG_PARTS: u64 = 4;
 
-/// Exists while this server is a primary of a site.
+/// The state that a server has only while it is a primary of a site.
 pub(crate) struct SitePrimary {
     pub writers: Vec<RangeWriter>,
     pub replicas: Replicas,
@@ -46,7 +71,8 @@ pub(crate) struct SitePrimary {
     pub next_tick: Mono,
     /// This turn has a tick.
     pub is_tick: bool,
-    /// How many more entries the deletion of expired keys may look at in vain before the next tick. Zero while it rests.
+    /// How many more entries the deletion of expired keys may examine without deleting them, until the next
+    /// tick. Zero if no slice is due.
     expiry_allowance: usize,
     /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
     pub fitted: Option<u64>,
@@ -77,7 +103,8 @@ impl SitePrimary {
         }
     }
 
-    /// Ends the writers of these ranges. Those that are still this server's get new ones.
+    /// Ends the writers that `ends` selects. Ranges that are still this server's get new ones from
+    /// `fit_writers`.
     pub fn end_writers(
         &mut self,
         engine: &mut Engine,
@@ -86,6 +113,7 @@ impl SitePrimary {
     ) {
         while let Some(at) = self.writers.iter().position(|writer| ends(engine, writer)) {
             self.writers.remove(at).end(engine, effects);
+            // A waiting request covers all writers, so it cannot be answered once one of them is gone.
             std::mem::take(&mut self.requests).abort(engine, effects);
             for writer in &mut self.writers {
                 writer.checks.forget_all();
@@ -94,7 +122,7 @@ impl SitePrimary {
         }
     }
 
-    /// Frees the snapshot cursor. The other site asks again.
+    /// Aborts the full syncs to other sites, which frees the snapshot cursor. Those sites ask again.
     pub fn abort_full_sync(&mut self, engine: &mut Engine) {
         for writer in &mut self.writers {
             writer.abort_full_sync(engine);
@@ -111,10 +139,13 @@ impl SitePrimary {
         if self.writers.iter().any(|writer| writer.has_batches) { Mono(0) } else { self.next_tick }
     }
 
+    /// Whether the keys of some range are being replaced by those of another site.
     pub fn is_installing(engine: &Engine) -> bool {
         all_ranges(engine).iter().any(SiteRange::is_being_replaced)
     }
 
+    /// Divides the memory limit among the writers, and runs their timers. If `may_change` allows writes, also
+    /// deletes expired keys and shares the libraries of functions.
     pub fn tick(&mut self, engine: &mut Engine, effects: &mut Effects, may_change: bool) {
         self.next_tick = engine.data.now.mono + TICK;
         // A range may have all of the limit that the others leave, and an equal share in any case.
@@ -145,8 +176,9 @@ impl SitePrimary {
         self.expiry_allowance > 0
     }
 
-    /// Deletes a slice of the keys that no other site can have prolonged. Each tick does the first one. The keys that have to
-    /// stay use up an allowance, or they would be looked at over and over while a site is away.
+    /// Deletes a slice of the expired keys whose TTL no other site can have extended. A tick does the first
+    /// slice, and the scheduler the others. Keys that have to stay use up an allowance, or they would be
+    /// examined over and over while a site is away.
     pub fn expire_slice(&mut self, engine: &mut Engine) {
         let horizon = self.writers.iter().map(|writer| writer.exchange.expiry_horizon_ms()).min();
         let done = engine.expire_shared(UnixMs(horizon.unwrap_or(0)), slice::KEYS);
@@ -158,6 +190,7 @@ impl SitePrimary {
     /// Sends all that is ready, and answers the clients that waited for other sites.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let published = engine.site.as_mut().map(|site| std::mem::take(&mut site.published));
+        // Messages of PUBLISH travel with one range only, so that each site gets them once.
         if let Some(writer) = self.writers.first_mut() {
             for message in published.iter().flatten() {
                 writer.exchange.publish(message, ledger(engine, writer.slots));
@@ -169,6 +202,7 @@ impl SitePrimary {
         self.requests.answer(engine, effects, &mut self.writers);
     }
 
+    /// The writer that has dialled this link.
     fn dialer(&mut self, number: u64) -> Option<&mut RangeWriter> {
         self.writers.iter_mut().find(|writer| writer.has(Connection::Dialed(number)))
     }
@@ -185,7 +219,7 @@ impl SitePrimary {
         }
     }
 
-    /// Answers of the site that a link leads to.
+    /// Reads the answers that have arrived on a dialled link.
     pub fn link_data(
         &mut self,
         engine: &mut Engine,

@@ -1,4 +1,5 @@
-//! Which ranges have a writer: those whose slots this node owns, unless they are changing hands or being replaced.
+//! Which ranges have a writer: those whose slots this node owns, unless they are changing hands or being
+//! replaced.
 
 use rand_core::Rng;
 use squall_commands::cluster::SlotOwner;
@@ -10,7 +11,7 @@ use squall_store::Slot;
 use super::{RangeWriter, SitePrimary, all_ranges, range};
 use crate::effect::Effects;
 
-/// Cluster clients send the request again.
+/// The error for a write to a range without a writer. TRYAGAIN makes cluster clients repeat the request.
 const BETWEEN_WRITERS: &str = "TRYAGAIN These slots are being moved, or replaced by those of another site";
 
 /// Whether this node may write to all of the slots.
@@ -26,12 +27,13 @@ fn slots_of_ranges(engine: &Engine, is_wanted: impl Fn(&SiteRange) -> bool) -> V
     all_ranges(engine).iter().filter(|range| is_wanted(range)).map(|range| range.slots).collect()
 }
 
-/// Splits, drops and adds ranges, so that they are this node's slots.
+/// Splits, drops and adds ranges until they match this node's slots.
 fn fit_ranges(engine: &mut Engine) {
     let own = engine.own_slot_ranges();
     let is_left_over = |range: &SiteRange| match engine.routing.as_deref() {
-        // It was a node of a cluster.
+        // Outside a cluster, a partial range remains from a time when this server was a node of one.
         None => !range.slots.is_all(),
+        // A range stays while one of its slots is being imported or handed over, or still has keys here.
         Some(routing) => range.slots.slots().all(|slot| {
             matches!(routing.owner(slot), SlotOwner::OtherNode(_))
                 && !engine.data.hidden_slots.contains(&slot)
@@ -42,6 +44,7 @@ fn fit_ranges(engine: &mut Engine) {
     for slots in slots_of_ranges(engine, is_left_over) {
         engine.write_site_record(slots, &Record::Leave).expect("any range can be left");
     }
+    // Data without any ledger is older than this server's part in a site, and founds the site's dataset.
     let has_data = !engine.data.keyspace.is_empty() || !engine.data.indexes.is_empty();
     let founds = has_data
         && all_ranges(engine).iter().all(|range| range.ledger().is_none() && !range.is_being_replaced());
@@ -60,14 +63,16 @@ fn fit_ranges(engine: &mut Engine) {
 }
 
 impl SitePrimary {
-    /// Follows a change of the ranges or of the cluster. `may_change`: nothing holds writes back.
+    /// Ends and begins writers after a change of the ranges or of the cluster. `routes` is the version of the
+    /// cluster's routes, and `may_change` is false while writes are held back.
     pub fn fit_writers(&mut self, engine: &mut Engine, effects: &mut Effects, routes: u64, may_change: bool) {
         let has_lost_range =
             |writer: &RangeWriter| range(engine, writer.slots).is_none_or(|it| !it.has_writer());
         if self.fitted == Some(routes) && !self.writers.iter().any(has_lost_range) {
             return;
         }
-        // The first slots that a node gets may be followed by their neighbours.
+        // Ranges wait until the cluster is up. The first slots that a node gets may be followed by their
+        // neighbours, which would otherwise become a separate range.
         let may_fit = engine.routing.as_deref().is_none_or(|routing| may_change && routing.cluster_is_up);
         if may_fit {
             fit_ranges(engine);
@@ -96,10 +101,12 @@ impl SitePrimary {
             ));
             engine.write_site_record(slots, &Record::Leave).expect("any range can be left");
         }
+        // Once the installation has ended, `fit_writers` has to run again to give the range a writer.
         self.fitted.take_if(|_| super::range(engine, slots).is_none_or(|range| !range.is_being_replaced()));
     }
 
-    /// The writer for a connection of another site. A range is split if that site has a smaller one, and it dials again.
+    /// Returns the writer for the slots that another site has dialled. If that site has a smaller range, this
+    /// site splits its own and answers with an error, so that the next attempt finds a matching writer.
     pub fn writer_for(
         &mut self,
         engine: &mut Engine,
@@ -115,7 +122,7 @@ impl SitePrimary {
         Err(CommandError::line("TRYAGAIN The sites have different ranges of slots"))
     }
 
-    /// SITES JOIN.
+    /// `SITES JOIN`: replaces all writers by ones that take the dataset of the site `source`.
     pub fn join(&mut self, engine: &mut Engine, effects: &mut Effects, source: &str) {
         let ranges: Vec<SlotRange> = self.writers.iter().map(|writer| writer.slots).collect();
         self.end_writers(engine, effects, |_, _| true);

@@ -13,19 +13,19 @@ use crate::effect::Effects;
 #[derive(Default)]
 pub(crate) struct Requests {
     waits: BTreeMap<ClientId, Wait>,
-    /// The lines of the ranges whose check has ended.
+    /// For each client in SITES CHECK, the lines of the ranges whose check has ended.
     checks: BTreeMap<ClientId, BTreeMap<SlotRange, Vec<String>>>,
 }
 
 struct Wait {
-    /// What each writer had.
+    /// The version vector of each range when the wait began, in the order of the writers.
     seen: Vec<VersionVector>,
     sites: usize,
     deadline: Option<Mono>,
 }
 
 impl Wait {
-    /// How many sites have it all.
+    /// How many other sites have the awaited batches, in the range where they are fewest.
     fn count(&self, writers: &[RangeWriter]) -> usize {
         writers
             .iter()

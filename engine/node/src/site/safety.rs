@@ -1,12 +1,20 @@
-//! What no failover or restart can take from this site. In a group that is what is committed. Elsewhere it is what is
-//! synced, and what all replicas have acknowledged.
+//! Which batches are safe, so that no failover or restart can take them from this site. In a group those are
+//! the committed ones. Elsewhere they have to be synced to disk and acknowledged by all replicas.
+//!
+//! A site reports only safe batches to the others. Otherwise:
+//!
+//! 1. fra's primary applies a batch of nyc, and reports it at once.
+//! 2. nyc now has the reports of all sites, and drops the batch's versions.
+//! 3. fra fails over to a replica that lacks the batch, and takes new writes.
+//! 4. Those writes are concurrent with the batch, and nyc no longer has the versions to merge them.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_clock::{Mono, Nanos};
 use squall_site::VersionVector;
 
-/// With more marks than this, the newest one moves.
+/// Beyond this many marks, a new one replaces the newest. The older ones stay, so that a slow disk or replica
+/// still reaches some of them.
 const MARKS_MAX: usize = 64;
 /// A replica that has lost its link counts for this long, since it may be promoted.
 const REPLICA_GRACE: Nanos = Nanos::from_secs(60);
@@ -20,15 +28,17 @@ pub(crate) struct Reach {
 
 #[derive(Default)]
 pub(crate) struct Safety {
+    /// The version vectors that are not safe yet, oldest first, each with the point at which it will be.
     marks: VecDeque<(Reach, VersionVector)>,
 }
 
-/// By address: what a replica has acknowledged, and when it was there last.
+/// For each replica's address, the offset that it has acknowledged and the time when it was last connected.
 #[derive(Default)]
 pub(crate) struct Replicas(BTreeMap<String, (u64, Mono)>);
 
 impl Safety {
-    /// `seen` is safe when everything up to `reach` is. False if that is nothing new.
+    /// Notes that `seen` will be safe when everything up to `reach` is. Returns false if the newest mark has
+    /// the same batches.
     pub fn mark(&mut self, reach: Reach, seen: &VersionVector) -> bool {
         let is_new = self.marks.back().is_none_or(|(_, last)| last != seen);
         if is_new {
@@ -38,7 +48,7 @@ impl Safety {
         is_new
     }
 
-    /// What has become safe.
+    /// Removes the marks up to `reach`, and returns the newest version vector that has become safe.
     pub fn reached(&mut self, reach: Reach) -> Option<VersionVector> {
         let count = self
             .marks
@@ -50,7 +60,8 @@ impl Safety {
 }
 
 impl Replicas {
-    /// The offset that all replicas have, given those that are connected now.
+    /// The offset that all replicas have acknowledged, including those that have left recently. Without
+    /// replicas it is `u64::MAX`, so that only the disk counts.
     pub fn acknowledged(&mut self, connected: impl Iterator<Item = (String, u64)>, now: Mono) -> u64 {
         self.0.extend(connected.map(|(address, offset)| (address, (offset, now))));
         self.0.retain(|_, (_, at)| now < *at + REPLICA_GRACE);

@@ -1,4 +1,4 @@
-//! How the sites are: in words for SITES, and as fields for INFO, from which the metrics come.
+//! The status of the sites: in words for SITES, and as fields for INFO, from which the metrics come.
 
 use std::fmt::Write as _;
 
@@ -33,13 +33,14 @@ fn figures(engine: &Engine) -> Figures {
 }
 
 impl SitePrimary {
-    /// That of the first range that does not simply serve.
+    /// The standing of this site, which is that of its first range that is not simply serving.
     fn standing(&self, engine: &Engine) -> Standing {
         let mut standings = self.writers.iter().map(|it| it.exchange.standing(ledger(engine, it.slots)));
         standings.find(|standing| *standing != Standing::Serving).unwrap_or(Standing::Serving)
     }
 
-    /// Each other site as it is in its worst range.
+    /// One view of each other site over all ranges: the sum of the missing batches, the greatest lag, and the
+    /// first state other than connected.
     fn peers(&self, engine: &Engine) -> Vec<PeerView> {
         let views =
             self.writers.iter().map(|it| it.exchange.peers(ledger(engine, it.slots), engine.data.now));
@@ -52,6 +53,7 @@ impl SitePrimary {
     }
 }
 
+/// The reply to `SITES`. `primary` is `None` at a replica.
 pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<String> {
     let own = &engine.config.site_id;
     let mut lines = vec![match primary {
@@ -108,6 +110,7 @@ pub(crate) fn lines(engine: &Engine, primary: Option<&SitePrimary>) -> Vec<Strin
     lines
 }
 
+/// Appends the fields about sites to the text of INFO.
 pub(crate) fn info(engine: &Engine, primary: Option<&SitePrimary>, text: &mut String) {
     let Some(site) = engine.site.as_ref().filter(|_| !engine.config.site_id.is_empty()) else { return };
     let Figures { log_bytes, version_bytes, versions, changed_keys, conflicts } = figures(engine);

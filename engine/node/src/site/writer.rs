@@ -19,13 +19,16 @@ use super::{LOST_VALUES_FILE, ledger, range};
 use crate::effect::{Effects, LinkId};
 use crate::{peers, slice};
 
-/// A long merge takes a slice for so many bytes of new writes, so that it gains on them.
+/// A long merge gets an extra slice after this many bytes of new writes. That is less than a slice merges, so
+/// the merge gains on them.
 const WRITTEN_BYTES_PER_SLICE: u64 = slice::BYTES as u64 / 4;
-/// The others are told after so many bytes, so that their windows stay open.
+/// After merging this many bytes, a site sends its status without waiting for a tick, so that the send
+/// windows of the other sites stay open.
 const UNTOLD_BYTES_MAX: usize = 1 << 20;
 /// Messages of PUBLISH wait while more than this is on its way to a site.
 const PUBLISH_BACKLOG_BYTES_MAX: usize = 16 << 20;
-/// Writes wait for 15 seconds without progress: the time to find a silent site away, and some slow round trips.
+/// How long writes are held back for a site that makes no progress. These 15 seconds cover the time to find
+/// that a silent site is away, and some slow round trips.
 const PATIENCE_TICKS: u32 = 150;
 
 pub(crate) struct RangeWriter {
@@ -36,18 +39,21 @@ pub(crate) struct RangeWriter {
     pub full_sync: Option<FullSync>,
     recovery: RecoveryProgress,
     pub checks: Checks,
-    /// Its part of `site-log-max-size`.
+    /// This range's share of `site-log-max-size`.
     pub bytes_max: u64,
     /// The last turn has left records for the next.
     pub has_records: bool,
-    /// The scheduler has given this turn to the merge. `last_slice` orders the ranges that wait for it.
+    /// The scheduler has given this turn to the merge of this range.
     pub may_merge: bool,
+    /// Orders the ranges that wait for a slice from the scheduler.
     pub last_slice: u64,
-    /// What has come from other sites since the last slice of records, and the replication offset at its end.
+    /// The bytes that have come from other sites since the last slice of records.
     received_bytes: u64,
+    /// The replication offset at the end of that slice, from which this site's own writes are measured.
     slice_offset: Option<u64>,
     /// More batches are ready to be sent.
     pub has_batches: bool,
+    /// The merged bytes that count towards `UNTOLD_BYTES_MAX`.
     untold_bytes: usize,
 }
 
@@ -70,12 +76,17 @@ fn options(engine: &Engine) -> Options {
 }
 
 impl RangeWriter {
-    /// With `joins`, the dataset of that site is to replace this one.
+    /// Begins a writer for a range. If `joins` names a site, that site's dataset is to replace this one.
     pub fn begin(engine: &mut Engine, slots: SlotRange, joins: Option<String>) -> RangeWriter {
         let random = engine.data.rng.next_u64();
+        // An earlier writer was receiving a full sync, whose rest was lost with its connection.
         if range(engine, slots).is_some_and(|range| range.has_copy_parts()) {
             engine.write_site_record(slots, &Record::FullSyncBroken).expect("parts can always be dropped");
         }
+        // Each writer has a new identity, and numbers its batches anew:
+        // 1. fra's primary sends its batch 7 to nyc, and fails before its replica has that batch.
+        // 2. The replica is promoted, and gives the number 7 to another batch.
+        // 3. nyc takes that batch for one that it has, and the sites differ for good.
         let era = ledger(engine, slots).map_or(0, |ledger| ledger.next_era(&engine.config.site_id));
         let writer = Writer::new(era, random);
         let mut begun = RangeWriter {
@@ -119,15 +130,17 @@ impl RangeWriter {
         }
     }
 
+    /// The batches that have been applied to this range.
     pub fn seen(&self, engine: &Engine) -> VersionVector {
         ledger(engine, self.slots).map(|ledger| ledger.seen.clone()).unwrap_or_default()
     }
 
+    /// Prefixes a line for the log with the slots, unless this range has all of them.
     fn about_slots(&self, line: String) -> String {
         if self.slots.is_all() { line } else { format!("Slots {}: {line}", self.slots) }
     }
 
-    /// Tells the commands whether they may write.
+    /// Sets or clears the error with which commands refuse writes to this range.
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine, self.slots);
         let risk = || self.exchange.risk_of_loss(own.filter(|_| engine.config.site_refuse_writes)?);
@@ -172,7 +185,8 @@ impl RangeWriter {
         self.inform(engine);
     }
 
-    /// A reconciliation at one site may lose writes of any, so all of them count it.
+    /// Exchanges the counts of lost keys with the other sites. A reconciliation at one site may lose writes
+    /// of any site, so all of them warn of it.
     fn share_losses(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(losses) = engine.site.as_mut().map(|site| &mut site.losses) else { return };
         self.exchange.losses = if losses.id == 0 { (0, 0) } else { (losses.id, losses.keys) };
@@ -189,14 +203,19 @@ impl RangeWriter {
 
     fn next_record(&mut self, engine: &Engine) -> Option<Record> {
         let range = range(engine, self.slots)?;
+        // During a sweep the size includes versions that are about to be dropped, which must not count
+        // against the limit.
         let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
         self.exchange
             .set_memory(self.bytes_max, Some(range.version_bytes(self.bytes_max)).filter(|_| !is_sweeping));
         self.exchange.next_record(range.ledger())
     }
 
-    /// Whether this turn applies records. A long merge is mostly left to the scheduler: with a slice in each turn, a client
-    /// would wait for as many slices as there are busy connections.
+    /// Decides whether this turn applies records. `is_spent` tells that the turn has had a slice of some job
+    /// already, and `offset` is the replication offset.
+    ///
+    /// A long merge is mostly left to the scheduler. With a slice in each turn, a client would wait for as
+    /// many slices as there are busy connections.
     pub fn begin_slice(&mut self, is_spent: bool, offset: u64) -> bool {
         let written = self.received_bytes + self.slice_offset.map_or(0, |end| offset.saturating_sub(end));
         let is_due = std::mem::take(&mut self.may_merge)
@@ -209,13 +228,13 @@ impl RangeWriter {
         is_due
     }
 
-    /// The records of this turn, if it had any, are in the replication stream.
+    /// Notes the replication offset after this turn's records, so that they do not count as new writes.
     pub fn end_slice(&mut self, offset: u64) {
         self.slice_offset.get_or_insert(offset);
     }
 
-    /// Applies what has come from other sites, and delivers their messages. True if the dataset is another one now, which
-    /// needs a new writer.
+    /// Applies a slice of the records from other sites, and delivers their messages. Returns true if the
+    /// range has another dataset now, and so needs a new writer.
     pub fn apply_records(
         &mut self,
         engine: &mut Engine,
@@ -228,7 +247,8 @@ impl RangeWriter {
             range(engine, slots).and_then(SiteRange::state).map_or(0, |state| state.versions.ordering_steps)
         };
         let steps_before = ordering_steps(engine, self.slots);
-        // A merged write also keeps the old value for a snapshot, and is sorted out for a migration.
+        // A merged write costs more if a snapshot needs the old value, or if a slot migration has to examine
+        // it. The slice shrinks accordingly.
         let sharers =
             [engine.data.keyspace.snapshot_running(), engine.data.propagation.feeds_slot_migration()];
         let bytes_max = slice::BYTES / (1 + sharers.iter().filter(|it| **it).count());
@@ -240,7 +260,7 @@ impl RangeWriter {
             match (engine.write_site_record(self.slots, &record), record) {
                 (Ok(()), Record::Found(_)) => return true,
                 (Ok(()), Record::FullSyncBroken) => self.recovery = RecoveryProgress::default(),
-                // Such a record is short, and may be much work.
+                // Such a record is short but may be much work, so the second one ends the slice.
                 (Ok(()), Record::Stable { .. }) => {
                     self.has_records = std::mem::replace(&mut has_settled, true)
                 }
@@ -259,8 +279,11 @@ impl RangeWriter {
         self.recover(engine, effects)
     }
 
-    /// Keeps expired keys from coming back with the namesakes that this turn has merged. An outdated site waits with that until
-    /// it has caught up, because the others could not merge what it writes. It reports nothing meanwhile.
+    /// Resolves the contests at the keys that this turn has merged. Otherwise an expired value could return
+    /// with the TTL of another site's key of the same name.
+    ///
+    /// An outdated site waits until it has caught up, because the others could not merge what it writes. It
+    /// reports nothing meanwhile.
     fn resolve_contests(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !engine.own_site().has_contests(self.slots) || !self.exchange.may_write(ledger(engine, self.slots))
         {
@@ -271,8 +294,10 @@ impl RangeWriter {
         }
     }
 
-    /// Adds a slice of this site's writes to a dataset that has arrived. True once that replaces this one.
+    /// Adds a slice of this site's writes to the dataset that a full sync has brought. Returns true once that
+    /// dataset replaces this site's.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
+        // Each slice waits until the losing values of the previous one are in their file.
         let are_losses_kept = engine.site.as_ref().is_none_or(|site| site.losses.are_kept());
         let Some(recovery) = self.exchange.recovery().filter(|_| are_losses_kept) else { return false };
         let has_evicted = |engine: &Engine| engine.site.as_ref().is_some_and(|site| site.has_evicted());
@@ -302,8 +327,8 @@ impl RangeWriter {
         false
     }
 
-    /// Gives subscribers the messages of other sites whose writes are here. Those for the other nodes of a cluster go to
-    /// `heard`.
+    /// Gives subscribers the messages of other sites, each once the writes that preceded it have been
+    /// applied. In a cluster the messages also go to `heard`, for the subscribers at the other nodes.
     pub fn deliver_messages(&mut self, engine: &mut Engine, heard: &mut Vec<Published>) {
         while let Some((channel, message)) = self.exchange.next_message(ledger(engine, self.slots)) {
             engine.publish_from_site(&channel, &message);
@@ -311,7 +336,7 @@ impl RangeWriter {
         }
     }
 
-    /// Sends all that is ready.
+    /// Sends the batches, messages and statuses that are ready, and advances the checks and the full sync.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if engine.config.site_refuse_writes {
             self.inform(engine);
@@ -390,7 +415,7 @@ impl RangeWriter {
         input.clear();
     }
 
-    /// `SITES LINK`.
+    /// `SITES LINK`: takes a piece of another site's messages, and handles those that are complete.
     pub fn client_data(&mut self, engine: &mut Engine, id: ClientId, bytes: &[u8]) {
         let connection = Connection::Accepted(id.0);
         self.links.append(id, bytes);
