@@ -9,7 +9,7 @@ use super::Proxy;
 use super::links::Awaited;
 use crate::effect::Effects;
 
-/// A node has `cluster-node-timeout` for its reply, and at least so long.
+/// A node has `cluster-node-timeout` for its reply to a call, but never less than this.
 const TIMEOUT_MS_MIN: u64 = 5_000;
 
 pub(super) fn timeout(engine: &Engine) -> Nanos {

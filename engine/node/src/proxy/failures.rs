@@ -1,4 +1,5 @@
-//! Lost links, silent servers, and changes of the routes: what they mean for the requests and the state of clients.
+//! Lost links, silent servers, and changes of the routes: what they mean for the requests and the state of
+//! clients.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,19 +18,22 @@ use super::{Proxy, calls};
 use crate::effect::{Effects, LinkId};
 use crate::peers::{login_advice, tls_failure};
 
-/// How long a server may take to accept a link. Nothing has been sent before that, so the requests can go elsewhere.
+/// How long a server may take to accept a link. No request has been sent before that, so all can safely go
+/// elsewhere.
 const LOGIN_TIMEOUT: Nanos = Nanos::from_secs(2);
 /// How long a former primary may take to answer or refuse what it still has.
 const SUCCESSION_GRACE: Nanos = Nanos::from_millis(500);
-/// Of links on which a client has state and nothing else happens.
+/// How long a client's own link may be quiet before it gets a heartbeat. Without one, a subscriber could not
+/// tell a lost server from one that has no messages.
 const HEARTBEAT_PERIOD: Nanos = Nanos::from_secs(1);
 
 /// Why a link has ended.
 pub(super) enum Loss {
     /// The server has answered with this error, and would not take a new link either.
     Rejected(String),
+    /// The connection has failed or timed out for this reason. A new link may succeed.
     Broken(String),
-    /// Nobody has used it for a while, or its server is no primary any more, or shuts down.
+    /// The link has not been used for a while, or its server is no longer a primary, or is shutting down.
     Retired,
 }
 
@@ -46,11 +50,13 @@ impl Proxy {
         self.lose(engine, effects, id, rejection.unwrap_or_else(|| Loss::Broken(reason.to_string())));
     }
 
+    /// Closes a link, and settles each request and each client that depended on it.
     pub(super) fn lose(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId, loss: Loss) {
         let Some(link) = self.links.close(effects, id) else { return };
         if let (Some(server), Loss::Rejected(reason) | Loss::Broken(reason)) = (link.server, &loss) {
             effects
                 .log(LogLevel::Verbose, format!("The proxy's link to {} has ended: {reason}", link.peer.to));
+            // A link that ends before its login has carried no write that the server could have lost.
             if link.peer.holds_requests() {
                 self.links.note_unreachable(server, engine.data.now.mono);
                 self.routes.follow_chain(None);
@@ -67,20 +73,20 @@ impl Proxy {
                 (Awaited::Call(call), Loss::Broken(reason)) => {
                     engine.tasks.answer(call, Value::Error(format!("CLUSTERDOWN {reason}")))
                 }
+                // No answer can come any more, and CLIENT KILL or CLIENT UNBLOCK must not wait for ever.
                 (Awaited::Release(number), _) => confirm_release(engine, number),
                 (Awaited::Part { ticket, .. }, _) => {
                     affected.insert(ticket.client);
-                    self.client_mut(ticket.client)
-                        .into_iter()
-                        .for_each(|client| client.lose_part(engine, &link, ticket, &loss));
+                    if let Some(client) = self.client_mut(ticket.client) {
+                        client.lose_part(engine, &link, ticket, &loss);
+                    }
                 }
                 _ => {}
             }
         }
-        link.holder
-            .and_then(|holder| self.client_mut(holder))
-            .into_iter()
-            .for_each(|client| client.lose_own_link(&link));
+        if let Some(client) = link.holder.and_then(|holder| self.client_mut(holder)) {
+            client.lose_own_link(&link);
+        }
         self.deliver_to(engine, effects, affected);
     }
 
@@ -91,7 +97,9 @@ impl Proxy {
         clients: BTreeSet<ClientId>,
     ) {
         for id in clients {
-            self.take(id).into_iter().for_each(|client| self.deliver(engine, effects, client));
+            if let Some(client) = self.take(id) {
+                self.deliver(engine, effects, client);
+            }
         }
     }
 
@@ -102,11 +110,18 @@ impl Proxy {
         if followed == self.routes.version {
             return;
         }
-        let (mut deaf, mut stale) = (BTreeSet::new(), BTreeSet::new());
+        // Listeners that hear only the primaries of an earlier set. They are disconnected, since they would
+        // miss the messages of a new primary without noticing.
+        let mut deaf = BTreeSet::new();
+        // Tracking clients that have to drop their whole cache:
+        // 1. A client reads and caches a key at A, which tracks it.
+        // 2. The slot moves to B, which does not know of that read.
+        // 3. The key changes at B, and the client keeps the old value.
+        let mut stale = BTreeSet::new();
         for link in self.links.iter_mut() {
             let is_primary = link.server.is_some_and(|server| self.routes.primaries.contains_key(&server));
             if link.was_primary && !is_primary {
-                // The grace begins.
+                // `SUCCESSION_GRACE` counts from now, however long a blocked request has kept the link quiet.
                 link.last_active = engine.data.now.mono;
             }
             link.was_primary |= is_primary;
@@ -122,7 +137,8 @@ impl Proxy {
         self.deliver_to(engine, effects, &deaf | &stale);
     }
 
-    /// To be called periodically.
+    /// Closes silent and unused links, sends heartbeats, and gives up overdue parts. It has to be called
+    /// periodically.
     pub fn check_deadlines(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
         if !self.clients.is_empty() {
@@ -150,11 +166,14 @@ impl Proxy {
                 _ => {}
             }
         }
-        losses.into_iter().for_each(|(id, loss)| self.lose(engine, effects, id, loss));
+        for (id, loss) in losses {
+            self.lose(engine, effects, id, loss);
+        }
         let mut waiting = BTreeSet::new();
         for client in self.clients.values_mut().flatten().filter(|client| !client.queue.entries.is_empty()) {
             client.queue.give_up_parts(|gather, _| gather.deadline.is_some_and(|deadline| deadline <= now));
-            // The replies before a slow one do not wait any longer for the rest of their batch.
+            // The replies before a slow one do not wait any longer for the rest of their batch. An empty push
+            // ends the batch without adding to the output.
             if !client.queue.staged.is_empty() {
                 client.pushes.push(Kind::Ready(Bytes::new()));
             }
@@ -165,13 +184,15 @@ impl Proxy {
 }
 
 impl ShardLink {
-    /// How long the server may be silent now. `is_former`: it is no primary any more.
+    /// How long the server may be silent now, or `None` for no limit. `is_former` says that it is no longer a
+    /// primary.
     fn timeout(&self, engine: &Engine, is_former: bool) -> Option<Nanos> {
         match self.awaited.front()? {
             // A shard of this server can be slow, but cannot be lost.
             _ if engine.config.has_fixed_slots() => None,
             Awaited::Call(_) => Some(calls::timeout(engine)),
             _ if self.server == Some(THIS_SERVER) => None,
+            // This also limits blocking requests, which would otherwise stay at a dead primary for ever.
             _ if is_former => Some(SUCCESSION_GRACE),
             _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
@@ -183,19 +204,27 @@ impl ShardLink {
 }
 
 impl ProxyClient {
+    /// Decides what becomes of a part whose link has ended before the reply came.
     fn lose_part(&mut self, engine: &mut Engine, link: &ShardLink, ticket: Ticket, loss: &Loss) {
         let is_optional = self
             .queue
             .entry_mut(ticket.entry)
             .is_some_and(|entry| matches!(&entry.kind, Kind::Gather(gather) if gather.deadline.is_some()));
         let Some(part) = self.queue.part_mut(ticket) else { return };
-        // A link that refuses runs none of the requests that it has.
-        let (has_left, target) = (!link.peer.holds_requests() && !link.is_refusing, part.target);
+        // The part cannot have run if the link had not logged in yet, or if the server was refusing all its
+        // requests.
+        let has_left = !link.peer.holds_requests() && !link.is_refusing;
+        let target = part.target;
         // A request that may block has not failed while it was waiting.
         let began = if part.lane == Lane::Blocking { engine.data.now.mono } else { link.last_active };
         part.may_have_run |= has_left;
+        // A write of unknown outcome closes the client's connection, as the loss of a standalone server
+        // would:
+        // 1. A runs an INCR, and the link breaks before the reply arrives.
+        // 2. The proxy sends the INCR again, and it counts twice.
         self.must_close |= has_left && part.repeat != Repeat::Always;
         let state = match loss {
+            // The part stays unanswered, so that the client gets neither a reply to it nor any later one.
             _ if self.must_close => State::Unsent,
             Loss::Rejected(error) if !is_optional => {
                 let advice = login_advice(error).unwrap_or(error);
@@ -208,6 +237,8 @@ impl ProxyClient {
         self.retry(engine, ticket, state);
     }
 
+    /// Handles the loss of the state that the client had on one of its own links. A listener may have missed
+    /// messages, a cache may have missed invalidations, and watched keys may have changed.
     fn lose_own_link(&mut self, link: &ShardLink) {
         self.own_links.retain(|_, id| *id != link.peer.id);
         self.must_close |= link.is_listening;

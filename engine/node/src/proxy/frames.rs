@@ -1,18 +1,20 @@
-//! Finds where replies end, and takes them apart, without decoding them. Forwarded replies are passed on as they are.
+//! Finds where replies end, and takes them apart, without decoding them. Forwarded replies are passed on as
+//! they are. A frame is one complete RESP value: a reply, a push, or an element of one.
 
 use squall_store::parse_i64;
 
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// The bytes are no reply.
+/// The bytes are not valid RESP.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// Remembers how far it has come, so that a long reply that arrives in pieces is read once.
+/// Finds the ends of frames. It remembers how far it has come, so that a long reply that arrives in pieces is
+/// read only once.
 #[derive(Default)]
 pub(super) struct Framer {
     position: usize,
-    /// Values that the reply still needs. Zero between replies.
+    /// The number of values that the reply still needs, at all levels of nesting. Zero between replies.
     missing: u64,
 }
 
@@ -29,7 +31,8 @@ impl Framer {
                 return if may_be_long || rest.len() < LINE_BYTES_MAX { Ok(None) } else { Err(Malformed) };
             };
             let count = || rest.get(1..end.saturating_sub(1)).and_then(parse_i64).ok_or(Malformed);
-            let (mut len, mut nested) = (end + 1, 0);
+            let mut len = end + 1;
+            let mut nested = 0;
             match rest[0] {
                 b'+' | b'-' | b':' | b',' | b'(' | b'_' | b'#' => {}
                 b'$' | b'!' | b'=' => {
@@ -37,6 +40,7 @@ impl Framer {
                 }
                 b'*' | b'~' | b'>' => nested = u64::try_from(count()?).unwrap_or(0),
                 b'%' => nested = 2 * u64::try_from(count()?).map_err(|_| Malformed)?,
+                // An attribute is a map, followed by the value that it describes.
                 b'|' => nested = 2 * u64::try_from(count()?).map_err(|_| Malformed)? + 1,
                 _ => return Err(Malformed),
             }
@@ -74,6 +78,7 @@ pub(super) fn content(frame: &[u8]) -> Option<&[u8]> {
     let content = after_header(frame).strip_suffix(b"\r\n")?;
     match frame[0] {
         b'$' | b'!' => Some(content),
+        // A verbatim string begins with its format, such as `txt:`.
         b'=' => content.get(4..),
         _ => None,
     }
@@ -106,7 +111,8 @@ mod tests {
             b">2\r\n$0\r\n\r\n*-1\r\n",
         ];
         for reply in replies {
-            let (input, mut framer) = ([reply, b"+next\r\n"].concat(), Framer::default());
+            let input = [reply, b"+next\r\n"].concat();
+            let mut framer = Framer::default();
             for arrived in 0..reply.len() {
                 assert_eq!(framer.next_len(&input[..arrived]), Ok(None));
             }

@@ -1,7 +1,13 @@
 //! Keeps the messages of a shard channel in order when its slot moves.
 //!
-//! They come over two links then. The new owner announces the slot before its first message. Its messages are held until
-//! the other primaries have answered a heartbeat, which follows all that the former owner has published.
+//! The messages then come over two links, and could overtake each other:
+//!
+//! 1. A publishes a message, which is delayed on its link.
+//! 2. The slot moves to B, which publishes a second message.
+//! 3. The subscriber gets the second message before the first.
+//!
+//! So the new owner announces the slot before its first message. Its messages are held until the other
+//! primaries have answered a heartbeat, since that answer follows all that the former owner has published.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +25,14 @@ use crate::effect::{Effects, LinkId};
 #[derive(Default)]
 pub(super) struct Handovers {
     pub by_slot: BTreeMap<Slot, Handover>,
+    /// The length of all held messages.
     pub bytes: usize,
 }
 
 pub(super) struct Handover {
     /// The link to the new owner.
     owner: LinkId,
+    /// The links to other primaries that have yet to answer their heartbeat.
     unanswered: BTreeSet<LinkId>,
     pub messages: Vec<Bytes>,
 }
@@ -61,6 +69,7 @@ impl Proxy {
         }
     }
 
+    /// Starts holding the messages of a slot that has been announced on the link `owner`.
     fn begin_handover(
         &mut self,
         engine: &Engine,
@@ -69,7 +78,8 @@ impl Proxy {
         owner: LinkId,
         slot: Slot,
     ) {
-        // Nothing tells which of two moves was the first.
+        // If the slot moves again during a handover, nothing tells which of the two moves was the first. The
+        // client is disconnected rather than given messages in the wrong order.
         client.must_close |= client.handovers.by_slot.contains_key(&slot);
         let mut unanswered = BTreeSet::new();
         for id in client.own_links.values().filter(|id| **id != owner) {
@@ -87,7 +97,8 @@ impl Proxy {
 }
 
 impl ProxyClient {
-    /// A primary has answered the heartbeat of a handover.
+    /// Notes that a primary has answered the heartbeat of a handover. The last answer releases the held
+    /// messages.
     pub fn advance_handover(&mut self, engine: &Engine, link: LinkId, slot: Slot) {
         let Some(handover) = self.handovers.by_slot.get_mut(&slot) else { return };
         handover.unanswered.remove(&link);

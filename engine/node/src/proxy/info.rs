@@ -1,4 +1,5 @@
-//! INFO of a cluster as that of one server: the text of one primary, with the sums of all for keys, memory and traffic.
+//! INFO of a cluster as that of one server: the text of one primary, with the sums of all primaries for keys,
+//! memory and traffic.
 
 use std::fmt::Write as _;
 
@@ -20,7 +21,8 @@ const SUMMED: &[&str] = &[
     "used_memory_rss",
 ];
 
-/// `own` is the text of this server, which stands in if no primary has answered.
+/// Merges the texts of the primaries. `own` is the text of this server, which stands in if no primary has
+/// answered.
 pub(super) fn merged(own: &str, primaries: &[String]) -> String {
     let fields = || primaries.iter().flat_map(|text| text.lines()).filter_map(|line| line.split_once(':'));
     let sum = |wanted: &str| -> u64 {
@@ -30,6 +32,7 @@ pub(super) fn merged(own: &str, primaries: &[String]) -> String {
     for line in primaries.first().map_or(own, String::as_str).lines() {
         let name = line.split_once(':').map_or("", |(name, _)| name);
         let _ = match name {
+            // The lines of the databases are written below, from those of all primaries.
             _ if database_of(name).is_some() => continue,
             _ if SUMMED.contains(&name) => write!(text, "{name}:{}\r\n", sum(name)),
             "role" => write!(text, "role:master\r\n"),

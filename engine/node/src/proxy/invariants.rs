@@ -27,13 +27,14 @@ pub(crate) struct Observed {
     heads: BTreeMap<ClientId, (u64, u64)>,
     /// The links that refuse, with the number of their requests.
     refusing: BTreeMap<LinkId, usize>,
+    /// The number of requests that had timed out.
     timeouts: u64,
-    /// No client had been waiting for a primary since before this.
+    /// The earliest time since which a client may have been waiting for a primary.
     waiting_since: Mono,
 }
 
 impl Proxy {
-    /// The error states the invariant that is violated.
+    /// Checks all links and clients. The error states the invariant that is violated.
     pub fn check_invariants(&self, engine: &Engine, observed: &mut Observed) -> Result<(), String> {
         let next = Observed {
             timeouts: engine.stats.proxy.timed_out,
@@ -73,7 +74,8 @@ impl Proxy {
         before: &Observed,
         after: &mut Observed,
     ) -> Checked {
-        let (id, others) = (link.peer.id, places.len());
+        let id = link.peer.id;
+        let others = places.len();
         let holder = link.holder.and_then(|holder| self.clients.get(&holder)?.as_deref());
         let is_known = holder.is_some_and(|holder| holder.own_links.values().any(|own| *own == id));
         ensure(is_known || link.holder.is_none(), "a client knows each link that it holds")?;
@@ -88,7 +90,8 @@ impl Proxy {
                     )?;
                     after.waiting_since = after.waiting_since.min(link.last_active);
                 }
-                // With other state on it, the link outlasts the subscriptions.
+                // A link that tracks or watches keys outlasts the subscriptions, whose end discards the
+                // handovers.
                 Awaited::Handover(slot) if !link.is_tracking && !link.is_watching => ensure(
                     holder.is_some_and(|holder| holder.handovers.by_slot.contains_key(&slot)),
                     "the messages of a slot's new owner wait until the other primaries have answered",
@@ -106,6 +109,7 @@ impl Proxy {
         Ok(())
     }
 
+    /// Checks that no client waits for something that will never come.
     fn check_progress(&self, client: &ProxyClient, connection: &Client) -> Checked {
         let Some(head) = client.queue.entries.front() else {
             let waits =
@@ -120,6 +124,7 @@ impl Proxy {
     }
 }
 
+/// Checks the counters of a client against what its queue really holds.
 fn check_accounts(client: &ProxyClient, connection: &Client) -> Checked {
     let Queue { entries, bytes, in_flight, unsent, .. } = &client.queue;
     let sum = |count: fn(&Kind) -> usize| entries.iter().map(|entry| count(&entry.kind)).sum::<usize>();
@@ -137,6 +142,7 @@ fn check_accounts(client: &ProxyClient, connection: &Client) -> Checked {
     )
 }
 
+/// Checks that no write is repeated, and that the requests for a slot stay in order.
 fn check_parts(client: &ProxyClient, places: &Places<'_>) -> Checked {
     // For each slot: where its latest request without a reply is, unless that waits to be sent.
     let mut latest = BTreeMap::new();
@@ -176,6 +182,7 @@ fn check_parts(client: &ProxyClient, places: &Places<'_>) -> Checked {
     Ok(())
 }
 
+/// Checks that a client has been given no output while the same entry was at the head of its queue.
 fn check_reply_order(
     client: &ProxyClient,
     connection: &Client,
@@ -197,7 +204,7 @@ fn check_reply_order(
     )
 }
 
-/// Looks at the next reply to a client of the proxy, or on a link.
+/// Checks that the next reply to a client of the proxy, or on a link, is not a redirection.
 fn check_output(engine: &Engine, Client { session, output, .. }: &Client) -> Checked {
     let Some(command) = session.last_command.map(|id| engine.table.row(id).command) else { return Ok(()) };
     let mut next = [IoSlice::new(&[])];

@@ -1,7 +1,8 @@
 //! The connections over which requests reach other servers.
 //!
-//! Clients share one link to each server for requests that are answered at once. A request that may block, a client with
-//! state, and a query each have a link of their own, so that they delay nobody. Such a link is used again afterwards.
+//! Clients share one link to each server for requests that are answered at once. A request that may block, a
+//! client with state, and a query each have a link of their own, so that they delay nobody. Such a link is
+//! used again afterwards.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,23 +24,26 @@ use crate::peers::{PeerLink, Purpose};
 pub(super) const IDLE_MAX: Nanos = Nanos::from_secs(10);
 /// How long a server that could not be reached is left alone.
 const RECONNECT_DELAY: Nanos = Nanos::from_millis(50);
-/// A link takes no further request beyond these.
+/// A link takes no further request while this many bytes wait to be sent.
 const WAITING_BYTES_MAX: usize = 4 << 20;
+/// A link takes no further request while this many have no reply.
 const UNANSWERED_MAX: usize = 1 << 16;
 
 #[derive(Default)]
 pub(super) struct ShardLinks {
     links: BTreeMap<LinkId, ShardLink>,
     shared: BTreeMap<ServerId, LinkId>,
-    /// By server; `None` for links of queries.
+    /// The open links that nobody uses, by server. The server is `None` for links of queries.
     idle: BTreeSet<(Option<ServerId>, LinkId)>,
     /// Servers whose last link has failed before its login, and when the next attempt may be.
     unreachable_until: BTreeMap<ServerId, Mono>,
 }
 
+/// A link, with what the proxy knows of the state at its other end.
 pub(super) struct ShardLink {
     pub peer: PeerLink,
-    /// The server that it forwards to. `None` for a link of queries, which run with the rights of `masteruser`.
+    /// The server that the link forwards to. `None` for a link of queries, which run with the rights of
+    /// `masteruser`.
     pub server: Option<ServerId>,
     /// The client whose own link it is.
     pub holder: Option<ClientId>,
@@ -56,19 +60,21 @@ pub(super) struct ShardLink {
     pub scripts: BTreeSet<ScriptDigest>,
     /// The server refuses requests until it is told to resume.
     pub is_refusing: bool,
-    /// It has said that it is shutting down. A write that follows a resumption could be left with an unknown outcome.
+    /// The server has said that it is shutting down, so the link must not resume.
     pub is_ending: bool,
     /// The server pushes messages that the holder must not miss.
     pub is_listening: bool,
     /// The server tracks the keys that the holder has read.
     pub is_tracking: bool,
-    /// The version of the routes when that began.
+    /// The version of the routes when the tracking began.
     pub tracks_since: u64,
+    /// The server watches keys for the holder.
     pub is_watching: bool,
     /// The server has been a primary while this link was open.
     pub was_primary: bool,
 }
 
+/// What a reply on a link will answer.
 #[derive(Clone, Copy)]
 pub(super) enum Awaited {
     Call(CallId),
@@ -92,15 +98,22 @@ pub(super) struct Ticket {
 }
 
 impl ShardLink {
+    /// Notes that a request has been sent, whose reply follows those that are already awaited.
     pub fn expect(&mut self, awaited: Awaited, now: Mono) {
+        // The time in which the server owed nothing does not count as silence.
         if self.awaited.is_empty() {
             self.last_active = now;
         }
         self.awaited.push_back(awaited);
     }
 
+    /// Sends a request that does nothing. Its reply shows that the server has handled all that came before
+    /// it.
     pub fn send_heartbeat(&mut self, effects: &mut Effects, awaited: Awaited, now: Mono) {
-        self.peer.write(effects, |out| [ANYWHERE, SYNC].iter().for_each(|name| put(out, &[name])));
+        self.peer.write(effects, |out| {
+            put(out, &[ANYWHERE]);
+            put(out, &[SYNC]);
+        });
         self.expect(awaited, now);
     }
 
@@ -109,8 +122,11 @@ impl ShardLink {
         matches!(self.awaited.back(), Some(Awaited::Part { may_block: true, .. }))
     }
 
-    /// A link that refuses has to answer all its requests first: their clients must learn of the refusal before they
-    /// send more.
+    /// Whether the link can take another request. A link that refuses has to answer all its requests first:
+    ///
+    /// 1. The server refuses a request of one client, and therefore also the SET of a second client.
+    /// 2. The first refusal arrives, and the link resumes.
+    /// 3. The second client, which does not know of its refusal yet, sends a GET. It runs before the SET.
     #[inline]
     pub fn has_room(&self, effects: &Effects) -> bool {
         self.awaited.is_empty()
@@ -143,6 +159,7 @@ impl ShardLinks {
         self.links.values_mut()
     }
 
+    /// The shared link to a server, which is opened if necessary. `None` if the server cannot be reached now.
     #[inline]
     pub fn shared(
         &mut self,
@@ -174,7 +191,8 @@ impl ShardLinks {
             None if server == THIS_SERVER => self.add(PeerLink::loopback(effects), Some(server), now),
             None if self.unreachable_until.get(&server).is_some_and(|until| *until > now) => return None,
             None => {
-                // One client tries for all that wait.
+                // One client tries for all that wait, so that they do not each open a connection to a server
+                // that is down.
                 if let Some(until) = self.unreachable_until.get_mut(&server) {
                     *until = now + RECONNECT_DELAY;
                 }
@@ -183,7 +201,8 @@ impl ShardLinks {
             }
         };
         let link = self.links.get_mut(&id)?;
-        (link.holder, link.was_primary) = (holder, routes.primaries.contains_key(&server));
+        link.holder = holder;
+        link.was_primary = routes.primaries.contains_key(&server);
         Some(id)
     }
 
@@ -228,7 +247,8 @@ impl ShardLinks {
         id
     }
 
-    /// Its user is done with a link. One that has had lasting state at the server is closed.
+    /// Takes back a link whose user is done with it. It is closed if replies, messages or invalidations may
+    /// still arrive, since the next user would get them.
     pub fn give_back(&mut self, effects: &mut Effects, id: LinkId) {
         match self.links.get_mut(&id) {
             Some(link) if link.awaited.is_empty() && !link.is_listening && !link.is_tracking => {
@@ -254,7 +274,7 @@ impl ShardLinks {
         self.unreachable_until.insert(server, now + RECONNECT_DELAY);
     }
 
-    /// The server has taken the login of this link.
+    /// Notes that the server has accepted the login of this link, and so is reachable again.
     pub fn note_login(&mut self, id: LinkId) {
         if let Some(server) = self.links.get(&id).and_then(|link| link.server) {
             self.unreachable_until.remove(&server);

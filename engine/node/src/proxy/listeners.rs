@@ -1,8 +1,8 @@
 //! Clients with state beyond a request: subscriptions, client-side caching, MONITOR.
 //!
-//! The client's own session has the state and gives the replies. The primaries get the same state on links of the client's
-//! own, and push their messages over them. In a cluster, the bus brings ordinary messages to every node, so only keyspace
-//! events and shard channels need links.
+//! The client's own session has the state and gives the replies. The primaries get the same state on the
+//! client's own links, and push their messages over them. In a cluster, the bus brings ordinary messages to
+//! every node, so only keyspace events and shard channels need links.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,9 @@ impl<N: Surroundings> Request<'_, N> {
         }
     }
 
-    /// The primaries subscribe first, so that no message after the confirmation is missed. The request is then offered again.
+    /// Subscribes in two passes. The first tells the primaries, and makes the request wait. When it is
+    /// dispatched again, it runs here and is confirmed. In the other order, a message that was published
+    /// right after the confirmation could be missed.
     pub fn subscribe(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         self.drain()?;
         let is_local = |name: &&[u8]| self.engine.config.has_cluster_bus() && travels_on_bus(row, name);
@@ -61,8 +63,8 @@ impl<N: Surroundings> Request<'_, N> {
         Err(Wait::Replies)
     }
 
-    /// UNSUBSCRIBE, MONITOR and CLIENT TRACKING run here, and their reply waits until the primaries know. So does a
-    /// listener's PING, which thereby follows all earlier messages.
+    /// Runs UNSUBSCRIBE, MONITOR or CLIENT TRACKING here, and holds the reply until the primaries know of it.
+    /// A listener's PING takes the same way, so that its reply follows all earlier messages.
     pub fn listen(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         self.drain()?;
         let (dispatched, reply) = self.capture(|engine, node, session, output| {
@@ -72,7 +74,8 @@ impl<N: Surroundings> Request<'_, N> {
             return Err(Wait::Hold(hold));
         }
         self.client.context = Bytes::new();
-        let (mut directives, has_listening_links) = (BytesMut::new(), self.has_listening_links());
+        let mut directives = BytesMut::new();
+        let has_listening_links = self.has_listening_links();
         match (row.command.name, self.engine.data.tracking.options(self.session.id)) {
             _ if frames::is_error(&reply) => {}
             ("ping", _) => {
@@ -81,10 +84,14 @@ impl<N: Surroundings> Request<'_, N> {
             }
             _ if row.placement == Placement::Unsubscribe && !has_listening_links => {}
             ("tracking", Some(options)) => {
+                // Only broadcast tracking needs every primary. Ordinary tracking is part of the context, and
+                // so reaches a server with the first request.
                 if let Some(prefixes) = &options.prefixes {
                     put(&mut directives, &[&TRACKING[..], &[b"OFF"]].concat());
                     let mut words = [&TRACKING[..], &[b"ON", b"BCAST"]].concat();
-                    words.extend(options.no_loop.then_some(&b"NOLOOP"[..]));
+                    if options.no_loop {
+                        words.push(&b"NOLOOP"[..]);
+                    }
                     words.extend(prefixes.iter().flat_map(|prefix| [b"PREFIX", &prefix[..]]));
                     put(&mut directives, &words);
                 }
@@ -109,6 +116,7 @@ impl<N: Surroundings> Request<'_, N> {
         self.client.own_links.values().any(|id| links.get(*id).is_some_and(|link| link.is_listening))
     }
 
+    /// Sends directives to every primary, with a request behind them whose reply confirms them.
     fn tell_primaries(&mut self, mut directives: BytesMut, finish: Finish) {
         put(&mut directives, &[SYNC]);
         let template = Part::of(Target::NearestPrimary, Lane::Own, Repeat::Always, directives.freeze());
@@ -116,8 +124,10 @@ impl<N: Surroundings> Request<'_, N> {
     }
 }
 
-/// Whether all messages for this channel or pattern come from PUBLISH.
+/// Whether all messages for this channel or pattern come from PUBLISH, so that the cluster bus brings them.
+/// Keyspace events and the messages of shard channels do not reach every node.
 fn travels_on_bus(row: &Row, name: &[u8]) -> bool {
+    // A pattern may match events if its text before the first special character fits one of their prefixes.
     let literal =
         name.iter().position(|byte| b"*?[\\".contains(byte)).filter(|_| row.command.name == "psubscribe");
     let may_be_event = |prefix: &&[u8]| {
@@ -127,7 +137,8 @@ fn travels_on_bus(row: &Row, name: &[u8]) -> bool {
 }
 
 impl Proxy {
-    /// Puts the messages that this server itself has for clients behind the replies that these wait for.
+    /// Queues the messages that this server itself has for clients, behind the replies that these clients
+    /// wait for.
     #[inline]
     pub fn queue_messages(&mut self, engine: &mut Engine, effects: &mut Effects) {
         while let Some(messages) = engine.clients.take_messages_behind_replies() {
@@ -167,6 +178,7 @@ impl Proxy {
         let watching = client.watch.as_ref().and_then(|watch| watch.link);
         client.own_links.retain(|_, id| {
             let Some(link) = self.links.get_mut(*id) else { return false };
+            // The link's next user must not inherit watched keys, which could make its EXEC fail.
             if watching != Some(*id) && std::mem::take(&mut link.is_watching) {
                 link.peer.write(effects, |out| put(out, &[DO, b"UNWATCH"]));
             }
@@ -181,24 +193,27 @@ impl Proxy {
 }
 
 impl ProxyClient {
-    /// A message follows the replies to earlier requests, but does not wait for one that blocks, or is about to block again.
+    /// Queues a message for the client. It follows the replies to earlier requests, but does not wait for a
+    /// request that blocks or is about to block again, since that could take for ever.
     pub fn push(&mut self, message: Kind) {
         let blocks = |part: &Part| {
             part.lane == Lane::Blocking && !matches!(part.state, State::Answered(_) | State::Missing)
         };
-        match self.queue.entries.front().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
-            true => self.pushes.push(message),
-            false => {
-                self.queue.push(message, true);
-                self.queue.entries.back_mut().into_iter().for_each(|entry| entry.ends_batch = true);
+        if self.queue.entries.front().is_none_or(|entry| entry.kind.parts().iter().any(blocks)) {
+            self.pushes.push(message);
+        } else {
+            self.queue.push(message, true);
+            if let Some(entry) = self.queue.entries.back_mut() {
+                entry.ends_batch = true;
             }
         }
     }
 
-    /// A push from a primary.
+    /// Passes a push from a primary on to the client, if the client still wants it.
     pub fn take_push(&mut self, engine: &Engine, frame: &[u8]) {
         let mut elements = frames::elements(frame);
-        let (Some(first), Some(connection)) = (elements.next(), engine.clients.get(self.id)) else { return };
+        let Some(first) = elements.next() else { return };
+        let Some(connection) = engine.clients.get(self.id) else { return };
         let second = elements.next().unwrap_or_default();
         let kind = match frames::content(first) {
             Some(b"message") => SubscriptionKind::Channel,
@@ -217,6 +232,7 @@ impl ProxyClient {
         // The client may have unsubscribed, or may not have its confirmation yet.
         if frames::content(second).is_some_and(|name| engine.subscriptions.has(self.id, kind, name)) {
             let message = self.queue.allocate(frame.len(), |out| {
+                // Pushes on a link are always in RESP3. A RESP2 client expects an array instead.
                 out.extend_from_slice(if connection.session.protocol == Protocol::Resp3 {
                     b">"
                 } else {

@@ -12,8 +12,8 @@ impl ProxyClient {
     #[inline]
     pub(super) fn stage_for_memcached(&mut self, addressee: Addressee, parts: &[Part]) {
         let replies = || parts.iter().filter_map(|part| part.state.reply());
-        let (reply, staged) =
-            (replies().find(|reply| is_error(reply)).or(replies().next()), &mut self.queue.staged);
+        let reply = replies().find(|reply| is_error(reply)).or(replies().next());
+        let staged = &mut self.queue.staged;
         match reply.map(|reply| (reply, content(reply))) {
             Some((reply, Some(text))) if text.len() > OUTPUT_COPY_BYTES_MAX => {
                 staged.push_bytes(reply.slice_ref(text))
@@ -24,7 +24,8 @@ impl ProxyClient {
                     failed.map_or(UNANSWERED.as_bytes(), |(error, _)| error[1..].trim_ascii_end()),
                     staged,
                 );
-                // The error ends the reply to a multi-get whose other keys are on their way.
+                // The error ends the reply to a multi-get whose other keys are still on their way. The client
+                // would take their values for the reply to its next request.
                 self.is_out_of_step |= addressee == Addressee::MoreKeys;
                 self.must_close |= self.is_out_of_step;
             }

@@ -29,7 +29,7 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
     if let Some(error) = replies.iter().find(|reply| is_error(reply))
         && !(success.is_some() && matches!(gather.finish, Finish::Merge(Merge::AnyOk)))
     {
-        // The state of a listener is at some primaries and not at others.
+        // A listener whose state is at some primaries and not at others would miss messages unnoticed.
         client.must_close |= matches!(gather.finish, Finish::Subscribe | Finish::Listen(_));
         // The shard that runs a script knows why it cannot be killed.
         let refusal =
@@ -38,8 +38,10 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
     }
     match (gather.finish, success) {
         (Finish::Wait(none), _) if !is_whole => reply.raw(none),
+        // The watch was lost with its link or its server, so EXEC fails as if a key had changed.
         (Finish::Exec(_), None) => reply.null_array(),
         (_, None) => reply.error(UNANSWERED),
+        // These replies speak for all servers, so none may be left out.
         (Finish::Merge(Merge::First | Merge::Min), _) if !is_whole => reply.error(UNANSWERED),
         (Finish::Merge(Merge::First | Merge::AnyOk) | Finish::Watch(_), Some(first)) => reply.raw(first),
         (Finish::Merge(merge), _) => merged(merge, &replies, reply, &mut engine.data.rng),
@@ -47,12 +49,15 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
         (Finish::ByKey(part_of_key), _) => {
             let mut lists: Vec<_> = replies.iter().map(|reply| elements(reply)).collect();
             reply.array(part_of_key.len());
-            part_of_key.iter().for_each(|part| reply.raw(lists[*part].next().unwrap_or(b"$-1\r\n")));
+            for part in &part_of_key {
+                reply.raw(lists[*part].next().unwrap_or(b"$-1\r\n"));
+            }
         }
         (Finish::Streams(limits), _) => streams::merge(limits, &replies, reply),
         (Finish::Transactions(_), _) => unreachable!("finished above"),
         (Finish::Log(count), _) => {
             let mut entries: Vec<_> = replies.iter().flat_map(|reply| elements(reply)).collect();
+            // The second element of an entry is its time. The newest entries come first.
             entries.sort_by_cached_key(|entry| std::cmp::Reverse(elements(entry).nth(1).and_then(integer)));
             entries.truncate(count);
             array(reply, entries.into_iter());
@@ -73,13 +78,15 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
         (Finish::Listen(own), _) => reply.raw(&own),
         (Finish::Subscribe, _) => client.is_subscription_prepared = true,
         (Finish::Exec(changes), Some(results)) => {
+            // A null reply means that the transaction has not run, and so has not changed the connection.
             client.replays.extend(changes.into_iter().filter(|_| !is_null(results)));
             reply.raw(results);
         }
     }
 }
 
-/// The error of a slot's transaction stands for each of its commands, since other slots may have been written.
+/// Stages the reply to a split transaction. If only some slots have failed, the error of each becomes the
+/// result of its commands. One error for the whole EXEC would hide that the other slots have been written.
 fn finish_transactions(
     engine: &mut Engine,
     client: &mut ProxyClient,
@@ -104,6 +111,7 @@ fn finish_transactions(
     }
 }
 
+/// Writes the merged reply. There is at least one of `replies`, and none is an error.
 fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl Rng) {
     let all = || replies.iter().flat_map(|reply| elements(reply));
     let present: Vec<_> = replies.iter().filter(|reply| !is_null(reply)).collect();
@@ -113,7 +121,9 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
         Merge::Min if replies[0].starts_with(b"*") => {
             let least = |place| replies.iter().filter_map(|reply| integer(elements(reply).nth(place)?)).min();
             reply.array(elements(replies[0]).count());
-            (0..).map_while(least).for_each(|number| reply.integer(number));
+            for number in (0..).map_while(least) {
+                reply.integer(number);
+            }
         }
         Merge::Min => reply.integer(replies.iter().filter_map(|reply| integer(reply)).min().unwrap_or(0)),
         Merge::Concat => array(reply, all().collect::<Vec<_>>().into_iter()),
@@ -121,6 +131,7 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
         Merge::Union => array(reply, all().collect::<BTreeSet<_>>().into_iter()),
         Merge::CountUnion => reply.integer(all().collect::<BTreeSet<_>>().len() as i64),
         Merge::SumByName => {
+            // All servers list the names in the order of the request, so the counts are added by position.
             let mut sums = BTreeMap::new();
             for (place, count) in replies.iter().flat_map(|reply| elements(reply).enumerate()) {
                 *sums.entry(place).or_insert(0) += integer(count).unwrap_or(0);
@@ -145,5 +156,7 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
 
 fn array<'e>(reply: &mut Reply<'_>, elements: impl ExactSizeIterator<Item = &'e [u8]>) {
     reply.array(elements.len());
-    elements.for_each(|element| reply.raw(element));
+    for element in elements {
+        reply.raw(element);
+    }
 }

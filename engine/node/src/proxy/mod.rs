@@ -1,20 +1,49 @@
 //! `proxy-port`: at this port a server answers as one standalone server with all the data.
+//! `squall_commands::proxy` says where each command runs, and is the receiving end of forwarded requests.
 //!
-//! A request runs in the client's own session if its keys are here. Otherwise it is forwarded over a link, and the
-//! client's queue keeps the replies in order. `squall_commands::proxy` says where each command runs, and is the other end
-//! of the links.
+//! # Terms
 //!
-//! - `requests`: a request becomes an entry of the queue; `transactions`, `listeners`: those with state;
-//!   `splitting`, `streams`: those with keys of several slots; `handovers`: shard channels whose slot moves;
-//!   `shards`: those about the shards of this server;
-//! - `queue`: a client's entries; `sending`: their way to a link, also again; `replies`: their way back; `merge`, `info`:
-//!   several replies become one; `memcached`: a reply in Memcached's protocols; `failures`: lost links, silent servers, and changes of the routes;
-//! - `routes`: which server has which slot; `links`: the connections, which the queries of a cluster use too (`calls`);
-//!   `frames`: where a reply ends; `invariants`: what holds between two turns.
+//! - A **link** is a connection over which this server forwards requests. All clients use one **shared link**
+//!   to each server. A client that blocks, or needs state at a server, is the **holder** of an **own link**.
+//!   A **loopback link** leads back to this server.
+//! - A **directive** is a command on a link that prepares the server for the requests that follow, and has no
+//!   reply. A client's **context** is the directives that set its database, protocol, user and the like.
+//! - A **refusal** is a server's answer that it has not run a request, which is therefore safe to send again.
+//! - The **routes** say which server owns which slot. Each change raises their **version**.
+//! - A client's **queue** has an **entry** for each reply that the client has yet to get, in the order of its
+//!   requests. To **drain** is to wait until the queue is empty.
+//! - A **part** is a request to one server. A **gather** is an entry whose reply is made from the replies to
+//!   its parts. A **round** is one attempt of a gather that needs a reply from every primary.
+//! - A **batch** is the requests of one read from the client's socket. Their replies are **staged** in a
+//!   buffer, so that they leave in one write.
+//! - A **push** is a message that answers no request, such as a pub/sub message or an invalidation.
 //!
-//! The requests of a client for one slot run in order, because of three rules. A server that refuses a request refuses all
-//! that follow on the link. A client sends nothing while one of its requests waits to be sent again. And it waits for its
-//! replies before it uses other routes or another kind of link.
+//! # The normal course
+//!
+//! 1. A request arrives, and the routes name the owner of its keys (`requests`, `routes`). If that is this
+//!    server, the request runs in the client's own session.
+//! 2. Otherwise the request becomes an entry of the client's queue (`queue`), and its parts are written to
+//!    links (`sending`, `links`).
+//! 3. Each link returns replies in the order of its requests, and each reply is stored in its part (`frames`,
+//!    `replies`). A part that was refused is sent again after a backoff.
+//! 4. When the first entry of the queue is complete, its reply is made (`merge`, `info`, `memcached`),
+//!    staged, and passed to the client.
+//!
+//! `splitting` and `streams` handle requests with keys in several slots, and `shards` those about the shards
+//! of this server. `transactions`, `listeners` and `handovers` handle clients with state at other servers.
+//! `failures` deals with lost links, silent servers and changed routes. `calls` lends the links to the
+//! queries of a cluster, and `invariants` checks what holds between two turns.
+//!
+//! # The order of requests
+//!
+//! The requests of a client for one slot run in order, because of three rules:
+//!
+//! - A server that refuses a request also refuses all that follow on the link, until it is told to resume.
+//! - A client sends nothing new while one of its requests waits to be sent again.
+//! - A client waits for its replies before it uses other routes or another kind of link.
+//!
+//! In the comments, A and B are primaries. Numbered events show what would happen *without* the rule beside
+//! which they stand.
 
 mod calls;
 mod failures;
@@ -51,17 +80,19 @@ use self::queue::ProxyClient;
 use self::routes::Routes;
 use crate::effect::{Effects, LinkId};
 
+/// The state of the proxy: its clients, its routes and its links.
 #[derive(Default)]
 pub(crate) struct Proxy {
-    /// `None` while a client is being served. A hash map, because every request looks its client up several times.
+    /// The clients of `proxy-port`. A value is `None` while its client is taken out to be served. This is a
+    /// hash map because every request looks its client up several times.
     clients: HashMap<ClientId, Option<Box<ProxyClient>>, FixedState>,
     routes: Routes,
     /// The version of the routes that links and clients have been adapted to.
     followed_version: u64,
     links: ShardLinks,
-    /// When clients try again to send.
+    /// The times at which clients next try to send their unsent parts.
     retries: BTreeSet<(Mono, ClientId)>,
-    /// Takes the reply of a request that runs here and cannot be delivered yet.
+    /// A reused buffer for the reply of a request that runs here and cannot be delivered yet.
     scratch: Output,
 }
 
@@ -73,12 +104,14 @@ pub(crate) trait Surroundings: NodeControl {
 /// Why a request has not been taken. It has had no effect.
 #[derive(Clone, Copy)]
 pub(crate) enum Wait {
+    /// A hold such as CLIENT PAUSE keeps the request from starting.
     Hold(Hold),
     /// The session is blocked until the replies to its earlier requests are there.
     Replies,
 }
 
 impl Proxy {
+    /// Takes a client out until `put_back`, so that it can be borrowed together with the rest of the proxy.
     fn take(&mut self, id: ClientId) -> Option<Box<ProxyClient>> {
         self.clients.get_mut(&id)?.take()
     }
@@ -91,8 +124,8 @@ impl Proxy {
         self.clients.get_mut(&id)?.as_deref_mut()
     }
 
-    /// The requests of one read have been taken. Their replies leave together, since each write to a socket costs more
-    /// than many replies.
+    /// Marks the end of the requests of one read. Their replies leave together, since one write to a socket
+    /// costs more than making many replies.
     pub fn end_batch(&mut self, connection: &mut Client) {
         let Some(client) = self.client_mut(connection.session.id) else { return };
         match client.queue.entries.back_mut() {
@@ -102,8 +135,8 @@ impl Proxy {
         connection.session.proxy_bytes = client.held_bytes();
     }
 
-    /// Whether all replies are in the client's output, so that more can be written there. If not, the session is
-    /// blocked until they are.
+    /// Whether all replies are in the client's output, so that more can be written there. If not, the
+    /// session is blocked until they are.
     pub fn is_drained(&mut self, connection: &mut Client) -> bool {
         self.end_batch(connection);
         let waiting =
@@ -114,7 +147,7 @@ impl Proxy {
         false
     }
 
-    /// Whether the client has no reply here, finished or not.
+    /// Whether the proxy has no reply for the client, finished or not.
     pub fn is_idle(&mut self, id: ClientId) -> bool {
         self.client_mut(id)
             .is_none_or(|client| client.queue.entries.is_empty() && client.queue.staged.is_empty())
@@ -125,16 +158,21 @@ impl Proxy {
         self.client_mut(id).map_or(0, |client| client.queue.staged.len())
     }
 
-    /// The session has another user, although no command has changed it.
+    /// Discards the client's context, because the session has changed its user without a command. A Memcached
+    /// client logs in that way.
     pub fn note_login(&mut self, id: ClientId) {
-        self.client_mut(id).into_iter().for_each(|client| client.context.clear());
+        if let Some(client) = self.client_mut(id) {
+            client.context.clear();
+        }
     }
 
-    /// The client has gone. Closing its own links ends what it was waiting for at other servers.
+    /// Forgets a client that has gone. Closing its own links ends what it was waiting for at other servers.
     pub fn forget(&mut self, effects: &mut Effects, id: ClientId) {
         let Some(client) = self.clients.remove(&id).flatten() else { return };
         self.retries.remove(&(client.retry_at.unwrap_or(Mono(0)), id));
-        client.own_links.values().for_each(|link| _ = self.links.close(effects, *link));
+        for link in client.own_links.values() {
+            _ = self.links.close(effects, *link);
+        }
     }
 
     pub fn link_opened(&mut self, effects: &mut Effects, id: LinkId) {
@@ -143,6 +181,7 @@ impl Proxy {
         }
     }
 
+    /// When `retry_due` has to be called next. A change of the routes makes it due at once.
     #[inline]
     pub fn next_timeout(&self) -> Option<Mono> {
         if self.followed_version == self.routes.version {

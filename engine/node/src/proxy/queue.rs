@@ -19,15 +19,17 @@ use crate::effect::LinkId;
 /// A client with this much in its queue is not read from until the queue is empty.
 const ENTRIES_MAX: usize = 1024;
 const BYTES_MAX: usize = 1 << 20;
-/// The size of a reply is not known before it is there. So a client begins with few requests in flight, and gets this many
-/// times as many whenever it has used them and the replies were short.
+/// The first size of the window, which is the number of parts that a client may have in flight. The size of a
+/// reply is not known in advance, so a large window could fill the proxy's memory with long replies.
 const WINDOW_START: usize = 16;
+/// The factor by which the window grows whenever a client has filled it and the replies were short.
 const WINDOW_GROWTH: usize = 4;
-/// Any of them may turn out to be long.
+/// The largest window. Even after many short replies, all the next ones may be long.
 const WINDOW_MAX: usize = 128;
 /// The least size of a block of `Queue::arena`.
 const BLOCK_BYTES: usize = 2048;
 
+/// What the proxy keeps for one client, beside its session.
 pub(super) struct ProxyClient {
     pub id: ClientId,
     pub queue: Queue,
@@ -35,41 +37,50 @@ pub(super) struct ProxyClient {
     pub awaits_drain: bool,
     /// The directives that tell a server about this client. Empty when they are out of date.
     pub context: Bytes,
+    /// Counts the changes of `context`, so that a link can tell whether its server has the current one.
     pub context_version: u32,
     /// Between shards: what the context says beside the address, and the directive for that alone.
     pub short_context: Option<(Bytes, Bytes)>,
     /// The version of the routes by which the parts in flight were sent.
     pub routes_version: u64,
-    /// Some of them are on the loopback link, where later requests for this server must not overtake them.
+    /// Whether some parts in flight are on a loopback link. A later request must not run directly in the
+    /// client's session then, since it would overtake them.
     pub uses_loopback: bool,
     /// The queue has a request that a PUBLISH must not overtake.
     pub has_data_requests: bool,
+    /// The links that this client holds, at most one to each server.
     pub own_links: BTreeMap<ServerId, LinkId>,
+    /// Whether the client had client-side caching on when its context was made.
     pub is_tracking: bool,
     pub watch: Option<Watch>,
-    /// What a forwarded transaction has done to its link, and has yet to do to the session.
+    /// Commands such as SELECT that a forwarded transaction has run on its link, and that have yet to run in
+    /// the client's session.
     pub replays: VecDeque<OwnedArgs>,
-    /// The primaries have the subscriptions of the next request.
+    /// Whether the primaries already have the subscriptions that the next request asks for.
     pub is_subscription_prepared: bool,
     /// The servers that have been sent writes, with the version of the routes at the first one.
     pub written: Vec<(ServerId, u64)>,
     /// Messages that need not wait for the blocking request in the queue.
     pub pushes: Vec<Kind>,
     pub handovers: Handovers,
-    /// A write has an unknown outcome, or messages may have been lost.
+    /// Whether the connection has to be closed, because a write has an unknown outcome or messages may have
+    /// been lost.
     pub must_close: bool,
-    /// It would take the replies that are left for those to other requests.
+    /// Whether a Memcached client would mistake the remaining replies for those to other requests. It gets
+    /// none of them then.
     pub is_out_of_step: bool,
+    /// The time of this client's element in `Proxy::retries`.
     pub retry_at: Option<Mono>,
-    /// The attempts since a server has last taken a request.
+    /// The number of failed attempts in the current outage, which determines the backoff.
     pub failures: u32,
-    /// When the first and the last of them were.
+    /// The times of the first and the last failed attempt. `proxy-timeout` counts from the first.
     pub failing: Option<(Mono, Mono)>,
 }
 
+/// Where a client's watched keys are. They all have to be in one slot.
 pub(super) struct Watch {
     pub slot: Slot,
-    /// `None` if the server has lost the watched keys, so that EXEC has to fail.
+    /// The link on which the keys are watched. `None` if the watch has been lost, so that EXEC has to fail.
     pub link: Option<LinkId>,
 }
 
@@ -78,16 +89,18 @@ pub(super) struct Queue {
     pub entries: VecDeque<Entry>,
     /// The number of the first entry among all that the client has had.
     pub first: u64,
+    /// The memory of all entries, with their requests and replies.
     pub bytes: usize,
-    /// Parts that a link has, and parts that wait to be sent.
+    /// The number of parts whose replies a link awaits.
     pub in_flight: usize,
+    /// The number of parts that wait to be sent. A round that has not begun counts as one.
     pub unsent: usize,
     /// How many parts may be in flight; zero for `WINDOW_START`.
     window: usize,
     /// The most parts in flight, and the longest reply, since the queue was last empty.
     peak_in_flight: usize,
     longest_reply: usize,
-    /// Replies that are in order, until their batch is complete.
+    /// Finished replies in their final order, which wait for the end of their batch.
     pub staged: Output,
     /// Requests and replies are cut from this, so that most need no allocation.
     pub arena: BytesMut,
@@ -95,10 +108,11 @@ pub(super) struct Queue {
 
 pub(super) struct Entry {
     pub kind: Kind,
+    /// Whether the staged replies go to the client's output after this entry.
     pub ends_batch: bool,
     /// False after CLIENT REPLY OFF.
     pub wants_reply: bool,
-    /// For a forwarded request of a Memcached client.
+    /// How the reply has to be addressed, if this is a forwarded request of a Memcached client.
     pub addressee: Option<squall_memcached::Addressee>,
 }
 
@@ -107,6 +121,7 @@ pub(super) enum Kind {
     Ready(Bytes),
     /// The keys that the client has to forget; `None` for all.
     Invalidation(Option<Vec<Bytes>>),
+    /// A request that is forwarded whole, and whose reply is passed on as it is.
     One(Part),
     Gather(Box<Gather>),
 }
@@ -116,52 +131,57 @@ pub(super) struct Part {
     pub target: Target,
     pub lane: Lane,
     pub repeat: Repeat,
-    /// With its directives.
+    /// The encoded request, preceded by its directives.
     pub request: Bytes,
-    /// What its EVALSHAs need.
+    /// The scripts that the server needs for the EVALSHA commands of this request.
     pub scripts: Vec<ScriptDigest>,
     pub state: State,
-    /// When the first attempt to send it was, if it may block. Its timeout counts from then.
+    /// The time of the first attempt to send a request that may block. Its timeout counts from then, also
+    /// when it moves to another server.
     pub began: Option<Mono>,
-    /// A link has ended after sending it.
+    /// Whether a link has ended after this part had left, so that its outcome is unknown.
     pub may_have_run: bool,
 }
 
+/// Where a part goes. The server is looked up again for each attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Slot(Slot),
     NearestPrimary,
-    /// Only this server. The part is not sent again.
+    /// One particular server. If that server refuses or is lost, the part is missing and is not sent again.
     Server(ServerId),
 }
 
+/// The kind of link that a part takes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lane {
     Shared,
     /// The client's own link.
     Own,
-    /// The same, and the reply may take any time.
+    /// The client's own link, for a request whose reply may take any time.
     Blocking,
 }
 
 /// When a request may be sent again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Repeat {
-    /// It changes nothing.
+    /// The request changes nothing, so it may run twice.
     Always,
-    /// If it is known not to have run.
+    /// The request is sent again only if it is known not to have run. Otherwise an INCR could count twice.
     IfRefused,
-    /// Not after it has blocked, either: it waits for entries after the last one, and would miss some.
+    /// Like `IfRefused`, but the request must not have blocked either. An XREAD from `$` that began anew
+    /// would miss the entries added in between.
     IfNotBegun,
 }
 
+/// How far a part has come.
 pub(super) enum State {
     Unsent,
-    /// To be sent to this node, after ASKING.
+    /// The part was redirected with ASK, and waits to be sent to the given node after ASKING.
     Asked(ServerId),
     InFlight,
     Answered(Bytes),
-    /// Its one server has refused it, or has not answered.
+    /// The part gets no reply: its one possible server has refused it, or has not answered.
     Missing,
 }
 
@@ -171,41 +191,44 @@ pub(super) struct Gather {
     pub finish: Finish,
     /// Parts that are not answered by then are missing.
     pub deadline: Option<Mono>,
-    /// For a request to every primary: it starts again if a part is missing.
+    /// The state of a request to every primary, which starts again if a part is missing.
     pub round: Option<Round>,
 }
 
 pub(super) struct Round {
-    /// Each part is a copy of this.
+    /// The part of which each primary gets a copy.
     pub template: Part,
-    /// Each primary has to own exactly the slots that this server takes it to have.
+    /// Whether each primary has to own exactly the slots that the routes give it. Otherwise a slot that has
+    /// just moved could be counted twice by DBSIZE, or be left out.
     pub covers_slots: bool,
     /// The version of the routes by which the parts were made. `None` until they are.
     pub version: Option<u64>,
 }
 
+/// How the replies to the parts of a gather become the client's reply.
 pub(super) enum Finish {
     Merge(Merge),
-    /// For each key, the number of its part.
+    /// An array in the order of the request's keys. The list gives the number of each key's part.
     ByKey(Vec<usize>),
     Streams(ReplyLimits),
-    /// The parts are transactions. For each command of the client's: the parts that have a piece of it, and how their
-    /// results become one.
+    /// The parts are transactions. For each of the client's commands, the list gives the parts that have a
+    /// piece of it, and how their results are merged.
     Transactions(Vec<(Vec<usize>, Finish)>),
-    /// At most so many entries of a log.
+    /// The newest entries of the servers' logs, up to the given number.
     Log(usize),
-    /// The first part is that of this server. True if it is a primary.
+    /// INFO. The first part is that of this server, and the flag says whether this server is a primary.
     Info(bool),
-    /// The parts are copies of keys, on which this request runs.
+    /// The parts fetch copies of the given keys, on which the given request then runs.
     Copies(OwnedArgs, Vec<Bytes>),
     /// WAIT, with the reply for a server that has lost its role.
     Wait(&'static [u8]),
-    /// The reply that this server has given. It waits until the primaries have the state.
+    /// The reply that this server has already made. It is held until the primaries have the client's new
+    /// state.
     Listen(Bytes),
-    /// No reply: the request is offered again, and runs here.
+    /// The primaries have subscribed. There is no reply yet: the request is dispatched again, and runs here.
     Subscribe,
     Watch(Slot),
-    /// The commands of the transaction that change the connection.
+    /// EXEC, with those commands of the transaction that change the connection.
     Exec(Vec<OwnedArgs>),
 }
 
@@ -237,7 +260,7 @@ impl ProxyClient {
         }
     }
 
-    /// What counts as the client's output, although it is still here.
+    /// The bytes that count towards the client's output limits, although the proxy still holds them.
     #[inline]
     pub fn held_bytes(&self) -> usize {
         self.queue.bytes + self.handovers.bytes
@@ -261,16 +284,17 @@ impl Queue {
         if self.window == 0 { WINDOW_START } else { self.window }
     }
 
-    /// To be called when the queue has become empty.
+    /// Sizes the window so that replies as long as the latest ones fit into `BYTES_MAX`. It is called when
+    /// the queue has become empty.
     #[inline]
     pub fn adapt_window(&mut self) {
-        let (peak, longest) =
-            (std::mem::take(&mut self.peak_in_flight), std::mem::take(&mut self.longest_reply));
+        let peak = std::mem::take(&mut self.peak_in_flight);
+        let longest = std::mem::take(&mut self.longest_reply);
         let wanted = if peak >= self.window() { self.window() * WINDOW_GROWTH } else { self.window() };
         self.window = wanted.min(BYTES_MAX / longest.max(1)).clamp(1, WINDOW_MAX);
     }
 
-    /// Bytes that `write` appends, of which there are about `len`.
+    /// Returns the bytes that `write` appends. `len` is an estimate of their length.
     #[inline]
     pub fn allocate(&mut self, len: usize, write: impl FnOnce(&mut BytesMut)) -> Bytes {
         if len > BLOCK_BYTES {
@@ -317,7 +341,7 @@ impl Queue {
         self.entries.get_mut(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
 
-    /// The part, while a link has it.
+    /// The part that the ticket names, if it is still in flight.
     pub fn part_mut(&mut self, ticket: Ticket) -> Option<&mut Part> {
         let part = self.entry_mut(ticket.entry)?.kind.parts_mut().get_mut(ticket.part);
         part.filter(|part| matches!(part.state, State::InFlight))
@@ -338,7 +362,7 @@ impl Queue {
         }
     }
 
-    /// Changes the state of a part, and keeps the counts.
+    /// Changes the state of a part, and updates the queue's counters.
     #[inline]
     pub fn set_state(&mut self, entry: u64, part: usize, state: State) {
         let part = &mut self.entries[(entry - self.first) as usize].kind.parts_mut()[part];
@@ -350,10 +374,11 @@ impl Queue {
         self.longest_reply = self.longest_reply.max(part.state.bytes());
     }
 
-    /// Changes an entry that has no part in flight, and keeps the counts.
+    /// Changes an entry that has no part in flight, and updates the queue's counters.
     pub fn change(&mut self, index: usize, change: impl FnOnce(&mut Kind)) {
         let kind = &mut self.entries[index].kind;
-        let (bytes, unsent) = (kind.bytes(), kind.unsent_len());
+        let bytes = kind.bytes();
+        let unsent = kind.unsent_len();
         change(kind);
         self.bytes = self.bytes + kind.bytes() - bytes;
         self.unsent = self.unsent + kind.unsent_len() - unsent;
@@ -362,11 +387,14 @@ impl Queue {
     /// Moves the staged replies to the client's output.
     #[inline]
     pub fn release(&mut self, output: &mut Output) {
-        match output.is_empty() {
-            // Appending would free the buffer, which the next reply needs.
-            _ if self.staged.is_empty() => {}
-            true => std::mem::swap(output, &mut self.staged),
-            false => output.append(std::mem::take(&mut self.staged)),
+        // Appending would free the buffer, which the next reply needs.
+        if self.staged.is_empty() {
+            return;
+        }
+        if output.is_empty() {
+            std::mem::swap(output, &mut self.staged);
+        } else {
+            output.append(std::mem::take(&mut self.staged));
         }
     }
 }
@@ -395,6 +423,7 @@ impl Kind {
         matches!(self, Kind::Gather(gather) if gather.round.as_ref().is_some_and(|round| round.version.is_none()))
     }
 
+    /// Whether the entry waits for no server any more, so that its reply can be made.
     #[inline]
     pub fn is_done(&self) -> bool {
         !self.awaits_round()
@@ -423,10 +452,12 @@ impl Kind {
 }
 
 impl State {
+    /// What a part in this state adds to `Queue::in_flight`.
     pub fn in_flight(&self) -> usize {
         usize::from(matches!(self, State::InFlight))
     }
 
+    /// What a part in this state adds to `Queue::unsent`.
     pub fn unsent(&self) -> usize {
         usize::from(matches!(self, State::Unsent | State::Asked(_)))
     }
@@ -442,7 +473,8 @@ impl State {
 
 impl Part {
     pub fn of(target: Target, lane: Lane, repeat: Repeat, request: Bytes) -> Part {
-        let (scripts, state) = (Vec::new(), State::Unsent);
+        let scripts = Vec::new();
+        let state = State::Unsent;
         Part { target, lane, repeat, request, scripts, state, began: None, may_have_run: false }
     }
 
@@ -460,7 +492,7 @@ impl Gather {
         Box::new(Gather { parts, finish, deadline: None, round: None })
     }
 
-    /// Ends the rounds with this outcome.
+    /// Stops trying further rounds, and gives the gather one part with this outcome.
     pub fn give_up(&mut self, outcome: State) {
         self.parts.extend(self.round.take().map(|round| Part { state: outcome, ..round.template }));
     }

@@ -16,6 +16,7 @@ use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
 
 impl Proxy {
+    /// Handles all complete frames that have arrived on a link, and leaves the rest in `input`.
     pub fn link_data(
         &mut self,
         engine: &mut Engine,
@@ -24,7 +25,8 @@ impl Proxy {
         input: &mut BytesMut,
     ) {
         if self.followed_version != self.routes.version {
-            // The change does not concern state that these replies bring about.
+            // Earlier changes of the routes are applied first. Otherwise a subscription that one of these
+            // replies confirms would seem older than the change, and its client would be disconnected.
             self.follow_routes(engine, effects);
         }
         let Some(link) = self.links.get_mut(id) else { return input.clear() };
@@ -36,7 +38,8 @@ impl Proxy {
                     link.peer.send_held(effects);
                     self.links.note_login(id);
                 }
-                // Links count as clients until they have logged in, so a burst of them fills the server for a moment.
+                // Links count as clients until they have logged in, so a burst of them fills the server for a
+                // moment. The requests are therefore tried again, instead of failing.
                 Err(PeerError::Login(error)) if error == TOO_MANY && link.server.is_some() => {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Broken(error));
@@ -48,7 +51,8 @@ impl Proxy {
                 Err(PeerError::Protocol) => return self.lose(engine, effects, id, speaks_another_protocol()),
             }
         }
-        // The client of the last reply. A link often has several in a row for one.
+        // The client of the last reply stays taken out, because a link often has several replies in a row for
+        // one client.
         let mut current: Option<Box<ProxyClient>> = None;
         while !input.is_empty() {
             let Some(link) = self.links.get_mut(id) else {
@@ -57,18 +61,23 @@ impl Proxy {
             };
             let (len, awaited) = match link.framer.next_len(input) {
                 Ok(None) => break,
+                // A push answers no request. Any other frame answers the oldest one.
                 Ok(Some(len)) if input[0] == b'>' => (len, None),
                 Ok(Some(len)) if !link.awaited.is_empty() => (len, link.awaited.pop_front()),
                 _ => {
                     input.clear();
-                    current.take().into_iter().for_each(|client| self.deliver(engine, effects, client));
+                    if let Some(client) = current.take() {
+                        self.deliver(engine, effects, client);
+                    }
                     return self.lose(engine, effects, id, speaks_another_protocol());
                 }
             };
+            // A blob error is a refusal, since no command can produce one.
             if input[0] == b'!' {
                 link.is_refusing = true;
                 link.is_ending |= frames::content(&input[..len]) == Some(ENDING.as_bytes());
             }
+            // The server may have dropped scripts that this link has sent, so they have to be sent again.
             if input.starts_with(b"-NOSCRIPT") {
                 link.scripts.clear();
             }
@@ -78,7 +87,9 @@ impl Proxy {
                 link.holder
             };
             if current.as_ref().map(|client| client.id) != owner {
-                current.take().into_iter().for_each(|client| self.deliver(engine, effects, client));
+                if let Some(client) = current.take() {
+                    self.deliver(engine, effects, client);
+                }
                 current = owner.and_then(|owner| self.take(owner));
             }
             match (awaited, &mut current) {
@@ -100,14 +111,20 @@ impl Proxy {
             }
             input.advance(len);
         }
-        current.into_iter().for_each(|client| self.deliver(engine, effects, client));
+        if let Some(client) = current {
+            self.deliver(engine, effects, client);
+        }
+        // The link to a server that shuts down is closed while its requests are known not to have run:
+        // 1. The link resumes, and carries a write.
+        // 2. The server exits before it has refused that write.
+        // 3. The outcome is unknown, so a planned shutdown has cost the client its connection.
         if let Some(server) = self.links.get(id).filter(|link| link.is_ending).and_then(|link| link.server) {
             self.links.note_unreachable(server, engine.data.now.mono);
             self.lose(engine, effects, id, Loss::Retired);
         }
     }
 
-    /// Takes the first `len` bytes of `input`.
+    /// Takes the first `len` bytes of `input` as the answer to the part that `ticket` names.
     #[inline]
     fn take_reply(
         &mut self,
@@ -118,16 +135,15 @@ impl Proxy {
         input: &mut BytesMut,
         len: usize,
     ) {
-        let reply = match len > OUTPUT_COPY_BYTES_MAX {
-            true => input.split_to(len).freeze(),
-            false => {
-                let reply = client.queue.copy(&input[..len]);
-                input.advance(len);
-                reply
-            }
+        let reply = if len > OUTPUT_COPY_BYTES_MAX {
+            input.split_to(len).freeze()
+        } else {
+            let reply = client.queue.copy(&input[..len]);
+            input.advance(len);
+            reply
         };
         let Some(entry) = client.queue.entry_mut(ticket.entry) else { return };
-        // Its deadline may have passed.
+        // The part may have been given up at its gather's deadline.
         if !matches!(entry.kind.parts()[ticket.part].state, State::InFlight) {
             return;
         }
@@ -142,18 +158,23 @@ impl Proxy {
                 Finish::Watch(slot) => {
                     state.is_watching = true;
                     let watch = client.watch.get_or_insert(Watch { slot, link: Some(link) });
+                    // EXEC runs on one link, and would miss changes of keys that an earlier WATCH has named
+                    // on another. So it has to fail in that case.
                     watch.link = watch.link.filter(|earlier| *earlier == link);
                 }
                 _ => {}
             }
         }
-        // A round may fail at one server again and again.
+        // A reply to a part of a gather does not end an outage. If A answers in every round and B never does,
+        // the request would otherwise never time out.
         if !matches!(&client.queue.entry_mut(ticket.entry), Some(Entry { kind: Kind::Gather(_), .. })) {
-            (client.failures, client.failing) = (0, None);
+            client.failures = 0;
+            client.failing = None;
         }
         client.queue.set_state(ticket.entry, ticket.part, State::Answered(reply));
     }
 
+    /// Decides what becomes of a refused part. A refusal is a reason, which a host and a port may follow.
     fn take_refusal(
         &mut self,
         engine: &mut Engine,
@@ -167,9 +188,11 @@ impl Proxy {
         let address = words.next().zip(words.next().and_then(|port| port.parse().ok()));
         let address = address.map(|(host, port)| (host.to_owned(), port));
         let Some(part) = client.queue.part_mut(ticket) else { return };
+        // An XREAD from `$` that has been waiting cannot begin anew without missing entries.
         client.must_close |= reason == UNBLOCKED && part.repeat == Repeat::IfNotBegun;
         let state = match (reason, address) {
             _ if matches!(part.target, Target::Server(_)) => State::Missing,
+            // The part was refused only because of an earlier one, so it counts as no failed attempt.
             (BEHIND, _) => State::Unsent,
             (ASK, Some(address)) => State::Asked(self.routes.id_of(&address)),
             (reason, address) => {
@@ -180,7 +203,7 @@ impl Proxy {
         client.retry(engine, ticket, state);
     }
 
-    /// Passes on the replies that are due, and lets the client go on if it can.
+    /// Passes on the replies that are due, lets the client go on if it can, and puts it back.
     pub(super) fn deliver(
         &mut self,
         engine: &mut Engine,
@@ -189,15 +212,16 @@ impl Proxy {
     ) {
         let id = client.id;
         let Some(mut connection) = engine.clients.take(id) else { return self.put_back(client) };
-        let (was_blocked, sent) =
-            (connection.session.blocked == Some(BlockedOn::Proxy), connection.output.len());
+        let was_blocked = connection.session.blocked == Some(BlockedOn::Proxy);
+        let sent = connection.output.len();
         let invalidations = self.take_done(engine, &mut client, &mut connection);
         if client.queue.entries.is_empty() || client.must_close {
             client.queue.release(&mut connection.output);
         }
         let Client { session, output, .. } = &mut *connection;
         if client.queue.entries.is_empty() {
-            (client.awaits_drain, client.has_data_requests) = (false, false);
+            client.awaits_drain = false;
+            client.has_data_requests = false;
             client.queue.adapt_window();
             self.release_links(engine, effects, &mut client, session);
         }
@@ -212,8 +236,8 @@ impl Proxy {
             session.blocked = None;
         }
         session.proxy_bytes = client.held_bytes();
-        let (has_news, closes) =
-            (is_unblocked || output.len() > sent || client.queue.entries.is_empty(), client.must_close);
+        let has_news = is_unblocked || output.len() > sent || client.queue.entries.is_empty();
+        let closes = client.must_close;
         if closes {
             session.close_after_reply = true;
             let is_done = output.is_empty() && session.io_thread == 0;
@@ -228,7 +252,9 @@ impl Proxy {
         if has_news {
             engine.clients.flushed_later(id);
         }
-        invalidations.iter().for_each(|keys| engine.deliver_invalidation(id, keys.as_deref()));
+        for keys in &invalidations {
+            engine.deliver_invalidation(id, keys.as_deref());
+        }
     }
 
     /// Writes the replies at the head of the queue. Returns the invalidations that follow them.
@@ -239,7 +265,8 @@ impl Proxy {
         client: &mut ProxyClient,
         connection: &mut Client,
     ) -> Vec<Option<Vec<Bytes>>> {
-        let (mut invalidations, mut pushes) = (Vec::new(), std::mem::take(&mut client.pushes).into_iter());
+        let mut invalidations = Vec::new();
+        let mut pushes = std::mem::take(&mut client.pushes).into_iter();
         let as_entry = |kind| Entry { kind, ends_batch: true, wants_reply: true, addressee: None };
         while let Some(entry) = pushes.next().map(as_entry).or_else(|| client.queue.pop_done()) {
             let start = client.queue.staged.len();
@@ -271,7 +298,7 @@ impl Proxy {
         invalidations
     }
 
-    /// The error is the same request, which has to go to all primaries again.
+    /// Returns `Ok` with a gather whose reply can be made, or `Err` with one that needs another round.
     fn next_round(
         &self,
         engine: &mut Engine,
@@ -279,10 +306,14 @@ impl Proxy {
         mut gather: Box<Gather>,
     ) -> Result<Box<Gather>, Box<Gather>> {
         let is_whole = gather.parts.iter().all(|part| part.state.reply().is_some());
+        // If the round covers the slots, each primary has checked its share. Any other round has to be as new
+        // as the set of primaries, or a subscription would be missing at a primary that has appeared
+        // meanwhile.
         let is_current =
             |round: &Round| round.covers_slots || round.version >= Some(self.routes.primaries_since);
         let Some(round) = gather.round.as_mut().filter(|round| !is_whole || !is_current(round)) else {
-            (client.failures, client.failing) = (0, client.failing.filter(|_| gather.has_error()));
+            client.failures = 0;
+            client.failing = client.failing.filter(|_| gather.has_error());
             return Ok(gather);
         };
         round.version = None;
@@ -297,7 +328,8 @@ impl Proxy {
 }
 
 impl ProxyClient {
-    /// A part has not been answered. Later requests wait until it has.
+    /// Sets the state of a part that was refused or lost. If it is to be sent again, later requests wait for
+    /// its reply, so that they cannot overtake it.
     pub fn retry(&mut self, engine: &mut Engine, ticket: Ticket, state: State) {
         engine.stats.proxy.retried += state.unsent() as u64;
         self.awaits_drain |= state.unsent() > 0;

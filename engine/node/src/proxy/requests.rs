@@ -25,12 +25,13 @@ pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the
 /// The entries of a log that SLOWLOG GET returns by default.
 const LOG_ENTRIES: usize = 10;
 
+/// `Ok` if a request has been answered or queued. Otherwise it has to be dispatched again later.
 pub(super) type Taken = Result<(), Wait>;
 
 /// The keys of a request are in several slots.
 pub(super) struct CrossSlot;
 
-/// A request while it is taken.
+/// The state that is borrowed while one request is dispatched.
 pub(super) struct Request<'a, N> {
     pub engine: &'a mut Engine,
     pub node: &'a mut N,
@@ -43,7 +44,8 @@ pub(super) struct Request<'a, N> {
 pub(super) struct Route {
     pub target: Target,
     pub lane: Lane,
-    /// The request names no key, so its server has to check that it has the slot.
+    /// Whether the server is told to check that it has the whole slot. It could not know the slot otherwise,
+    /// because the request names no key.
     pub is_guarded: bool,
 }
 
@@ -55,13 +57,19 @@ pub(crate) fn dispatch<N: Surroundings>(
     session: &mut Session,
     args: Args<'_>,
 ) -> Taken {
-    let (proxy, id) = (node.proxy().0, session.id);
+    let proxy = node.proxy().0;
+    let id = session.id;
     proxy.routes.refresh(engine);
     let mut client = proxy.take(id).unwrap_or_else(|| Box::new(ProxyClient::of(id)));
+    // New routes are used only when nothing is in flight by the old ones:
+    // 1. The client's `SET k 1` is on its way to A.
+    // 2. The slot moves to B, and the client's `SET k 2` runs there.
+    // 3. A refuses the first SET, which is sent to B and overwrites the second.
     let has_other_routes = client.queue.in_flight > 0 && client.routes_version != proxy.routes.version;
-    let taken = match client.is_blocked() || has_other_routes || client.queue.is_full() {
-        true => Err(Wait::Replies),
-        false => Request { engine, node, session, client: &mut client }.take(args),
+    let taken = if client.is_blocked() || has_other_routes || client.queue.is_full() {
+        Err(Wait::Replies)
+    } else {
+        Request { engine, node, session, client: &mut client }.take(args)
     };
     client.awaits_drain |= matches!(taken, Err(Wait::Replies));
     if client.is_blocked() {
@@ -90,6 +98,7 @@ impl<N: Surroundings> Request<'_, N> {
         match self.engine.command_renames.renamed_request(args) {
             None => self.place(args),
             Some(Some(renamed)) => self.place(renamed.as_args()),
+            // `rename-command` has taken this name away, and the dispatcher replies with the error.
             Some(None) => {
                 _ = self.write(|engine, node, session, output| engine.dispatch(session, output, args, node));
                 Ok(())
@@ -97,6 +106,7 @@ impl<N: Surroundings> Request<'_, N> {
         }
     }
 
+    /// Checks a request, and runs or forwards it as the placement of its command says.
     fn place(&mut self, args: Args<'_>) -> Taken {
         let Some(row) = self.engine.table.row_of(args) else { return self.run_here(args) };
         if !self.write(|engine, _, session, output| engine.screen(session, output, row, args)) {
@@ -105,12 +115,15 @@ impl<N: Surroundings> Request<'_, N> {
         if self.engine.data.write_holds.pause.is_some() && is_paused(self.engine, self.session, row, args) {
             return Err(Wait::Hold(Hold::Pause));
         }
-        let (is_cluster, db) = (self.engine.config.cluster_enabled, self.session.db);
+        let is_cluster = self.engine.config.cluster_enabled;
+        let db = self.session.db;
         let to_primary = |lane| Route::to(Target::NearestPrimary, lane);
         match row.placement {
             Placement::Keys | Placement::Split(_) | Placement::Combine | Placement::Streams => {
                 self.by_keys(row, args)
             }
+            // A listener's PING goes by way of the primaries, so that its reply follows their earlier
+            // messages.
             Placement::Here if row.command.name == "ping" && self.has_listening_links() => {
                 self.listen(row, args)
             }
@@ -129,7 +142,8 @@ impl<N: Surroundings> Request<'_, N> {
             Placement::Server | Placement::Connection | Placement::Session | Placement::Unwatch => {
                 self.change_connection(row, args)
             }
-            // The bus would carry no message to or from this node, and its clients could not tell.
+            // A node that knows no shard, for example after the loss of its disk, exchanges no messages over
+            // the bus. Its clients would hear only each other, and could not tell.
             Placement::Subscribe | Placement::Publish
                 if is_cluster && self.node.proxy().0.routes.primaries.is_empty() =>
             {
@@ -149,6 +163,7 @@ impl<N: Surroundings> Request<'_, N> {
                 self.ask_shards(row, args, Merge::First)
             }
             Placement::Primary | Placement::Shards(_) => self.forward(row, args, to_primary(Lane::Blocking)),
+            // A query's cursor is kept at one primary, so all queries go to the owner of the same slot.
             Placement::Query => self.forward(row, args, Route::to(Target::Slot(Slot::at(0)), Lane::Blocking)),
             Placement::Primaries(_) | Placement::Servers(_) if !is_cluster => {
                 self.forward(row, args, to_primary(Lane::Blocking))
@@ -159,6 +174,7 @@ impl<N: Surroundings> Request<'_, N> {
                 self.forward(row, args, Route::guarded(slot))
             }
             Placement::Database(merge) => {
+                // A whole database lies in one slot, whose owner can answer alone.
                 let slot = self.engine.data.slot_of_database(db);
                 match slot.filter(|_| !row.command.flags.has(Flag::AllDatabases)) {
                     Some(slot) => self.forward(row, args, Route::guarded(slot)),
@@ -206,7 +222,7 @@ impl<N: Surroundings> Request<'_, N> {
         (result, reply)
     }
 
-    /// Runs a request in the client's own session. False if its keys are not here.
+    /// Runs a request in the client's own session. Returns false if its keys are not here.
     #[inline]
     pub fn try_here(&mut self, args: Args<'_>) -> Result<bool, Wait> {
         match self.write(|engine, node, session, output| {
@@ -225,6 +241,7 @@ impl<N: Surroundings> Request<'_, N> {
 
     /// Runs a part of a request in the client's own session, and returns its reply.
     pub fn answer_here(&mut self, args: Args<'_>) -> (Dispatched, Bytes) {
+        // The reply is needed even after CLIENT REPLY OFF, which is applied to the whole request later.
         let mode = std::mem::replace(&mut self.session.reply_mode, ReplyMode::On);
         let answer = self.capture(|engine, node, session, output| {
             engine.dispatch_by_original_name(session, output, args, node)
@@ -233,17 +250,18 @@ impl<N: Surroundings> Request<'_, N> {
         answer
     }
 
+    /// Answers the request with an error. Unlike a refusal on a link, this is final.
     pub fn refuse(&mut self, row: &'static Row, error: CommandError) -> Taken {
         self.write(|engine, _, session, output| engine.refuse_at_proxy(session, output, row, error));
         Ok(())
     }
 
-    /// The request has to wait for the replies to all earlier ones.
+    /// Makes the request wait unless all earlier ones have their replies.
     pub fn drain(&self) -> Taken {
         if self.client.queue.entries.is_empty() { Ok(()) } else { Err(Wait::Replies) }
     }
 
-    /// Whether a request with this route may run in the client's own session.
+    /// Whether a request with this route may run in the client's own session, without a link.
     #[inline]
     pub fn is_local(&mut self, route: Route) -> bool {
         self.node.proxy().0.server_of(route.target) == Some(THIS_SERVER)
@@ -254,12 +272,16 @@ impl<N: Surroundings> Request<'_, N> {
                 if route.is_guarded && !routing.has_all_of(slot, &self.engine.config))
     }
 
+    /// Runs a whole request at one server, which may be this one.
     #[inline]
     pub fn forward(&mut self, row: &'static Row, args: Args<'_>, route: Route) -> Taken {
+        // On the client's own link, the request could overtake earlier ones on the shared link.
         if route.lane != Lane::Shared {
             self.drain()?;
         }
-        // A long script answers in a later turn. A blocked request may have to move to another server.
+        // Two kinds of requests take a link even to this server. A long script answers in a later turn, too
+        // late for `write` to put its reply behind those in the queue. And a blocked request may have to move
+        // to another server.
         let may_answer_late =
             row.command.flags.has(Flag::NoMandatoryKeys) && !self.client.queue.entries.is_empty();
         if !may_answer_late && !blocks(row, args) && self.is_local(route) && self.try_here(args)? {
@@ -271,6 +293,7 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
+    /// Remembers for a later WAIT that the client may have written at this server.
     #[inline]
     pub fn note_local_write(&mut self, row: &Row) {
         if !row.command.flags.has(Flag::ReadOnly) {
@@ -278,13 +301,16 @@ impl<N: Surroundings> Request<'_, N> {
         }
     }
 
-    /// Encodes a request for a link, behind `directives` without arguments.
+    /// Encodes a request for a link. `directives` are further directives without arguments that precede it.
     #[inline]
     pub fn part(&mut self, row: &'static Row, args: Args<'_>, route: Route, directives: &[&[u8]]) -> Part {
-        let (engine, session) = (&*self.engine, &*self.session);
+        let engine = &*self.engine;
+        let session = &*self.session;
         let request = self.client.queue.allocate(args.span_bytes() + 16 * args.len() + 64, |out| {
             put_directives(out, engine, session, route, [args].into_iter());
-            directives.iter().for_each(|name| put(out, &[name]));
+            for name in directives {
+                put(out, &[name]);
+            }
             encode_command(out, args.iter());
         });
         let mut part = Part::of(route.target, route.lane, repeat_of(row, args), request);
@@ -294,7 +320,8 @@ impl<N: Surroundings> Request<'_, N> {
         part
     }
 
-    /// Puts a request into the queue, and sends it. Behind an exclusive one, later requests wait.
+    /// Counts a request as forwarded, puts it into the queue, and sends it. If it is exclusive, later
+    /// requests wait until it has its reply.
     #[inline]
     pub fn enqueue(&mut self, kind: Kind, is_exclusive: bool) {
         let wants_reply = self.engine.note_forwarded(self.session);
@@ -302,9 +329,11 @@ impl<N: Surroundings> Request<'_, N> {
         self.send(kind, wants_reply, is_exclusive);
     }
 
+    /// Puts an entry into the queue, and sends its parts.
     #[inline]
     pub fn send(&mut self, kind: Kind, wants_reply: bool, is_exclusive: bool) {
         let client = &mut *self.client;
+        // A gather that this server has answered completely needs no entry, unless it has to wait for others.
         if client.queue.entries.is_empty()
             && wants_reply
             && kind.is_done()
@@ -324,18 +353,21 @@ impl<N: Surroundings> Request<'_, N> {
         proxy.send_entries(self.engine, effects, client, client.queue.entries.len() - 1);
     }
 
-    /// The slot of a request's keys in a database. Outside a cluster there is one.
+    /// The slot of a request's keys in a database, or `None` if it has no keys. Outside a cluster, everything
+    /// counts as slot 0.
     #[inline]
     pub fn slot_of_keys(&self, row: &Row, args: Args<'_>, db: usize) -> Result<Option<Slot>, CrossSlot> {
         if !self.engine.config.cluster_enabled {
             return Ok(Some(Slot::at(0)));
         }
+        // All keys of a whole database share a slot. Shard channels belong to no database.
         if let Some(slot) =
             self.engine.data.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::PubSub))
         {
             return Ok(Some(slot));
         }
         let mut slots = match (row.placement, row.command.key_specs, row.command.key_finder) {
+            // A command with one key at a fixed position needs no list of its keys.
             (
                 _,
                 [
@@ -360,6 +392,8 @@ impl<N: Surroundings> Request<'_, N> {
         if slots.all(|slot| Some(slot) == first) { Ok(first) } else { Err(CrossSlot) }
     }
 
+    /// Sends a request to the owner of its keys. With keys in several slots it is split, runs on copies, or
+    /// fails.
     #[inline]
     fn by_keys(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         let may_block = blocks(row, args);
@@ -386,7 +420,7 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
-    /// Fetches copies of the keys.
+    /// Fetches copies of a request's keys, on which the request then runs here.
     pub fn combine(&mut self, row: &'static Row, args: Args<'_>) {
         let mut keys: Vec<_> =
             key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
@@ -394,6 +428,7 @@ impl<N: Surroundings> Request<'_, N> {
         keys.dedup();
         let parts = keys.iter().map(|key| {
             let route = Route::to(Target::Slot(slot_of(key)), Lane::Shared);
+            // The user's rights were checked for the request itself, and need not include DUMP.
             self.part(row, OwnedArgs::from_slices(&[b"DUMP", key]).as_args(), route, &[TRUSTED])
         });
         let parts = parts.collect();
@@ -410,10 +445,8 @@ impl<N: Surroundings> Request<'_, N> {
 
     /// This server, and the other nodes of the cluster.
     fn all_servers(&mut self) -> Vec<ServerId> {
-        let (routes, others) = (
-            &mut self.node.proxy().0.routes,
-            self.engine.routing.iter().flat_map(|routing| &routing.other_nodes),
-        );
+        let routes = &mut self.node.proxy().0.routes;
+        let others = self.engine.routing.iter().flat_map(|routing| &routing.other_nodes);
         [THIS_SERVER].into_iter().chain(others.map(|address| routes.id_of(address))).collect()
     }
 
@@ -427,17 +460,21 @@ impl<N: Surroundings> Request<'_, N> {
         }))
     }
 
+    /// Sends a request once to every primary or to every server, and merges the replies that come in time.
     fn ask_servers(&mut self, row: &'static Row, args: Args<'_>, merge: Merge) -> Taken {
         self.drain()?;
+        // An order such as SAVE may take long, and its outcome matters at each server. A question such as
+        // SLOWLOG GET is still of use without a server that is down.
         let is_order = matches!(merge, Merge::First | Merge::AnyOk | Merge::Min);
-        let (wait, lane) = match is_order {
-            true => (Nanos::from_millis(self.engine.config.proxy_timeout_ms), Lane::Blocking),
-            false => (OPTIONAL_WAIT, Lane::Shared),
-        };
+        let wait =
+            if is_order { Nanos::from_millis(self.engine.config.proxy_timeout_ms) } else { OPTIONAL_WAIT };
+        let lane = if is_order { Lane::Blocking } else { Lane::Shared };
         let servers = match row.placement {
             Placement::Servers(_) => self.all_servers(),
             _ => self.node.proxy().0.routes.primaries.keys().copied().collect(),
         };
+        // PUBSUB NUMPAT needs the patterns themselves, or one with subscribers at two servers would count
+        // twice.
         let patterns = OwnedArgs::from_slices(&[PATTERNS]);
         let request = if merge == Merge::CountUnion { patterns.as_args() } else { args };
         let parts = servers.into_iter().map(|server| optional_part(server, lane, request)).collect();
@@ -445,6 +482,7 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
+    /// Sends a request that may take any time to the primary of every shard.
     fn ask_shards(&mut self, row: &'static Row, args: Args<'_>, merge: Merge) -> Taken {
         self.drain()?;
         let template = self.part(row, args, Route::to(Target::NearestPrimary, Lane::Blocking), &[]);
@@ -452,12 +490,14 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
-    /// Clients send INFO when they connect, so it does not wait for a shard that is down.
+    /// Gathers INFO from the primaries. Clients send INFO when they connect, so it does not wait for a shard
+    /// that is down.
     fn info(&mut self, args: Args<'_>) -> Taken {
         self.drain()?;
         let routes = &self.node.proxy().0.routes;
         let mut servers: Vec<_> =
             routes.primaries.keys().copied().filter(|server| *server != THIS_SERVER).collect();
+        // The nearest primary comes first, since the first text supplies the fields that are not summed.
         servers.sort_by_key(|server| Some(*server) != routes.nearest_primary());
         let finish = Finish::Info(routes.primaries.contains_key(&THIS_SERVER));
         let parts = [THIS_SERVER]
@@ -469,8 +509,12 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
-    /// The cluster bus carries the message. The other nodes are only asked how many receive it.
+    /// PUBLISH in a cluster. The cluster bus carries the message, so the other nodes are only asked how many
+    /// clients receive it.
     fn publish(&mut self, args: Args<'_>) -> Taken {
+        // The message leaves at once, so it has to wait for earlier requests:
+        // 1. The client pipelines a SET, which is forwarded, and a PUBLISH that announces it.
+        // 2. A subscriber gets the message before the SET has run, and reads the old value.
         if self.client.has_data_requests {
             self.drain()?;
         }
@@ -478,7 +522,8 @@ impl<N: Surroundings> Request<'_, N> {
         if let Dispatched::Postponed(hold) = dispatched {
             return Err(Wait::Hold(hold));
         }
-        // The client's own subscriptions get the message behind the reply.
+        // If the client subscribes to the channel itself, the output has its message after the reply. Only
+        // the reply may go into the sum, or the message would be lost.
         let own = Part::answered(messages.split_to(frames::first_len(&messages)));
         let question = OwnedArgs::from_slices(&[RECEIVERS, args.at(1)]);
         let others = self
@@ -494,11 +539,16 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(())
     }
 
-    /// WAIT and WAITAOF. A primary that has lost its role since the client's write counts no replica.
+    /// Sends WAIT or WAITAOF to each primary that the client has written to, and replies with the least
+    /// count.
     fn wait_for_replicas(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         self.drain()?;
         let none: &'static [u8] = if row.command.name == "wait" { b":0\r\n" } else { b"*2\r\n:0\r\n:0\r\n" };
         let primaries = &self.node.proxy().0.routes.primaries;
+        // A server counts no replicas unless it has been a primary ever since the client's write:
+        // 1. A takes the write, and fails before its replicas have it.
+        // 2. A becomes a primary again, without the write.
+        // 3. Its replicas are in sync, so WAIT reports a lost write as replicated.
         let has_lost = |(server, version): &mut (ServerId, u64)| {
             primaries.get(server).is_none_or(|primary| primary.since > *version)
         };
@@ -510,7 +560,9 @@ impl<N: Surroundings> Request<'_, N> {
             .collect();
         let mut targets: Vec<_> =
             self.client.written.iter().map(|(server, _)| Target::Server(*server)).collect();
-        targets.extend((parts.is_empty() && targets.is_empty()).then_some(Target::NearestPrimary));
+        if parts.is_empty() && targets.is_empty() {
+            targets.push(Target::NearestPrimary);
+        }
         parts.extend(
             targets.into_iter().map(|target| self.part(row, args, Route::to(target, Lane::Blocking), &[])),
         );
@@ -531,6 +583,7 @@ pub(super) fn finish_of(merge: Merge, args: Args<'_>) -> Finish {
     if merge == Merge::Log { Finish::Log(count) } else { Finish::Merge(merge) }
 }
 
+/// A part for one particular server, which runs it whether or not it is a primary.
 pub(super) fn optional_part(server: ServerId, lane: Lane, args: Args<'_>) -> Part {
     let mut request = BytesMut::new();
     put(&mut request, &[ANYWHERE]);
@@ -538,7 +591,7 @@ pub(super) fn optional_part(server: ServerId, lane: Lane, args: Args<'_>) -> Par
     Part::of(Target::Server(server), lane, Repeat::Always, request.freeze())
 }
 
-/// The directives for one request, or for the commands of a transaction.
+/// Writes the directives that precede one request, or the commands of a transaction.
 #[inline]
 pub(super) fn put_directives<'r>(
     out: &mut BytesMut,
@@ -547,7 +600,9 @@ pub(super) fn put_directives<'r>(
     route: Route,
     mut commands: impl Iterator<Item = Args<'r>>,
 ) {
-    if let (Target::Slot(slot), true) = (route.target, route.is_guarded) {
+    if let Target::Slot(slot) = route.target
+        && route.is_guarded
+    {
         put_number(out, SLOT, slot.number().into());
     }
     if session.is_tracking
@@ -555,6 +610,8 @@ pub(super) fn put_directives<'r>(
     {
         put(out, &[DO, b"CLIENT", b"CACHING", b"YES"]);
     }
+    // HIMPORT uses field sets that were prepared in the client's session. The link may have none, or those of
+    // another client.
     if commands.any(|args| args.at(0).eq_ignore_ascii_case(b"himport")) {
         put(out, &[DO, b"HIMPORT", b"DISCARDALL"]);
         for (name, fields) in session.field_sets.iter() {
@@ -571,6 +628,7 @@ fn blocks(row: &Row, args: Args<'_>) -> bool {
         && (!is_stream_read() || StreamRead::parse(args).is_some_and(|read| read.blocks))
 }
 
+/// When it is safe to send this request again.
 #[inline]
 pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
     match row.placement {

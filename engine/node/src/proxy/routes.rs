@@ -1,4 +1,5 @@
-//! Which server has which slot, as the proxy sees it. Outside a cluster there is one primary, which has them all.
+//! Which server has which slot, as the proxy sees it. Outside a cluster there is one primary, which has them
+//! all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +17,16 @@ pub(super) const THIS_SERVER: ServerId = ServerId(0);
 /// A server that has slots.
 #[derive(Clone, Copy)]
 pub(super) struct Primary {
-    /// The version of the routes in which it has become one.
+    /// The version of the routes in which the server became a primary, or in which a link to it last broke.
+    /// It may have lost writes from before that.
     pub since: u64,
-    /// The digest of its slots.
+    /// The digest of the server's slots, by which it can check that these routes are right about it.
     pub slots: i64,
 }
 
 #[derive(Default)]
 pub(super) struct Routes {
-    /// Counts the changes of owners.
+    /// Counts the changes of owners, and the broken links to primaries.
     pub version: u64,
     /// The version in which the set of primaries has last changed.
     pub primaries_since: u64,
@@ -37,7 +39,8 @@ pub(super) struct Routes {
     addresses: BTreeMap<ServerId, NodeAddress>,
     last_id: u32,
     source: Source,
-    /// The primary of this replica's primary, which is a replica itself.
+    /// In a chain of replicas, the server further up that a refusal has named. Requests go there instead of
+    /// to the replica that this server follows.
     upstream: Option<NodeAddress>,
 }
 
@@ -46,13 +49,14 @@ pub(super) struct Routes {
 enum Source {
     #[default]
     Nothing,
+    /// The cluster's routing table, in this version.
     Cluster(u64),
     Primary,
     ReplicaOf(NodeAddress),
 }
 
 impl Routes {
-    /// Follows the engine.
+    /// Rebuilds the routes if the server's role, its primary or the cluster's routing table has changed.
     #[inline]
     pub fn refresh(&mut self, engine: &Engine) {
         let is_current = match &self.source {
@@ -82,7 +86,8 @@ impl Routes {
         }
     }
 
-    /// Another replica has named its primary, or the server that it had named has failed.
+    /// Moves up a chain of replicas to the server that a refusal has named. With `None`, that server has
+    /// failed, and the search starts again at this server's own primary.
     pub fn follow_chain(&mut self, upstream: Option<NodeAddress>) {
         if matches!(self.source, Source::ReplicaOf(_)) && upstream != self.upstream {
             self.upstream = upstream;
@@ -90,7 +95,8 @@ impl Routes {
         }
     }
 
-    /// A link to the server has broken. It may have restarted, and lost writes.
+    /// Notes that a link to the server has broken. The server may have restarted and lost writes, so WAIT
+    /// must not vouch for earlier ones.
     pub fn note_break(&mut self, server: ServerId) {
         if let Some(primary) = self.primaries.get_mut(&server) {
             self.version += 1;
@@ -98,6 +104,7 @@ impl Routes {
         }
     }
 
+    /// Builds the routes outside a cluster, where one range has all slots.
     fn follow_primary(&mut self) {
         let address = match &self.source {
             Source::ReplicaOf(primary) => Some(self.upstream.clone().unwrap_or_else(|| primary.clone())),
@@ -125,6 +132,7 @@ impl Routes {
     }
 
     fn set_ranges(&mut self, ranges: Vec<(u16, Option<ServerId>)>) {
+        // A new version makes clients drain their queues and drop their caches, so it needs a real change.
         if ranges == self.ranges {
             return;
         }
@@ -148,6 +156,7 @@ impl Routes {
         self.addresses.retain(|_, address| is_known(address));
     }
 
+    /// The id of the server at an address. An unknown address gets a new id.
     pub fn id_of(&mut self, address: &NodeAddress) -> ServerId {
         if let Some(id) = self.ids.get(address) {
             return *id;
@@ -172,7 +181,8 @@ impl Routes {
         !self.ranges.is_empty() && self.ranges.iter().all(|(_, owner)| owner.is_some())
     }
 
-    /// This server, else its own primary, else any.
+    /// The primary for a request that any primary can answer: this server, or else its own primary, or else
+    /// any other.
     pub fn nearest_primary(&self) -> Option<ServerId> {
         let near = [THIS_SERVER]
             .into_iter()

@@ -18,31 +18,34 @@ const BACKOFF_MAX: Nanos = Nanos::from_millis(64);
 const OUTAGE_GAP: Nanos = Nanos::from_secs(1);
 /// A server that has been silent for this long gets no request that others could answer without it.
 pub(super) const OPTIONAL_WAIT: Nanos = Nanos::from_millis(250);
-/// The scripts that a link remembers to have sent.
+/// The most scripts that a link remembers having sent. Beyond that it forgets them, and sends them again.
 const SCRIPTS_MAX: usize = 256;
 
 const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
 
+/// Appends a command or a directive to `out`.
 pub(super) fn put(out: &mut BytesMut, words: &[&[u8]]) {
     encode_command(out, words.iter().copied());
 }
 
-/// A directive with a number.
+/// Appends a directive whose only argument is a number.
 pub(super) fn put_number(out: &mut BytesMut, name: &[u8], number: i64) {
     put(out, &[name, itoa::Buffer::new().format(number).as_bytes()]);
 }
 
 impl ProxyClient {
-    /// Notes what a server has to know about the session, unless that is up to date.
+    /// Encodes the client's context, unless it is up to date.
     #[inline]
     pub fn describe(&mut self, engine: &Engine, session: &Session) {
         if !self.context.is_empty() {
             return;
         }
-        let (mut context, db) = (BytesMut::new(), session.db.to_string());
+        let mut context = BytesMut::new();
+        let db = session.db.to_string();
         let protocol = if session.protocol == Protocol::Resp3 { b"3" } else { b"2" };
         let no_touch = if session.no_touch { b"1" } else { b"0" };
         let address = session.peer_address.as_bytes();
+        // A server that does not have a shared user yet refuses the request, instead of failing it for good.
         let is_shared = if engine.shared.has_user(&session.user) { b"1" } else { b"0" };
         put(
             &mut context,
@@ -50,11 +53,13 @@ impl ProxyClient {
         );
         let options = engine.data.tracking.options(session.id);
         if let Some(options) = options.filter(|options| options.prefixes.is_none()) {
-            // This server decides for each request whether it is tracked.
+            // The link uses OPTIN whatever the client's mode is, because this server decides for each request
+            // whether it is tracked.
             let words: [&[u8]; 6] = [DO, b"CLIENT", b"TRACKING", b"ON", b"OPTIN", b"NOLOOP"];
             put(&mut context, &words[..5 + usize::from(options.no_loop)]);
         }
-        (self.context, self.is_tracking) = (context.freeze(), options.is_some());
+        self.context = context.freeze();
+        self.is_tracking = options.is_some();
         self.context_version += 1;
         self.short_context = (engine.config.has_fixed_slots() && !self.is_tracking).then(|| {
             let mut out = BytesMut::new();
@@ -65,7 +70,8 @@ impl ProxyClient {
         });
     }
 
-    /// WAIT has to know of the first write since a server's role has last changed: that one may be lost.
+    /// Remembers for WAIT that the client has written to a server. The version of the earliest write is kept,
+    /// because a later write must not hide that a failover may have lost that one.
     #[inline]
     pub fn note_write(&mut self, server: ServerId, routes_version: u64) {
         if !self.written.iter().any(|(written, _)| *written == server) {
@@ -73,24 +79,27 @@ impl ProxyClient {
         }
     }
 
-    /// Whether the client has failed to reach a primary for longer than `proxy-timeout`. Counts another attempt.
+    /// Counts a failed attempt. Returns whether the client has failed to reach a primary for `proxy-timeout`,
+    /// and has to give up.
     pub fn note_failure(&mut self, engine: &Engine) -> bool {
         self.note_failure_since(engine, engine.data.now.mono)
     }
 
-    /// The same for an attempt that has begun earlier.
+    /// Like `note_failure`, for an attempt that was made at `began`.
     pub fn note_failure_since(&mut self, engine: &Engine, began: Mono) -> bool {
         let now = engine.data.now.mono;
         let outage = self.failing.filter(|(_, last)| began < *last + OUTAGE_GAP);
         let since = outage.map_or(began, |(since, _)| since);
-        (self.failing, self.failures) = (Some((since, now)), outage.map_or(0, |_| self.failures) + 1);
+        self.failing = Some((since, now));
+        self.failures = outage.map_or(0, |_| self.failures) + 1;
         now.since(since) >= Nanos::from_millis(engine.config.proxy_timeout_ms)
             && !engine.config.has_fixed_slots()
     }
 }
 
 impl Proxy {
-    /// Sends the unsent parts of the entries from `from` on, in order. Those that cannot be sent are tried again later.
+    /// Sends the unsent parts of the entries from index `from` on, in order. Those that cannot be sent are
+    /// tried again later.
     #[inline]
     pub(super) fn send_entries(
         &mut self,
@@ -112,11 +121,13 @@ impl Proxy {
                 };
                 self.send_part(engine, effects, client, index, part);
                 if is_asked {
-                    // It takes another way than the later requests for its slot, which must not overtake it.
+                    // The redirected part goes to the importing node, and later parts for its slot go to the
+                    // owner. They wait for its reply, or they could overtake it.
                     break 'entries;
                 }
             }
         }
+        // With nothing in flight, no reply will come to move the queue on, so a timer has to.
         if client.queue.in_flight == 0 && !client.queue.entries.is_empty() {
             if client.queue.unsent > 0 && client.note_failure(engine) {
                 time_out(engine, client);
@@ -125,7 +136,8 @@ impl Proxy {
         }
     }
 
-    /// Makes one part for each primary, if every slot has one.
+    /// Makes one part for each primary. A round that has to cover all slots does not begin while a slot has
+    /// no owner.
     fn begin_round(&self, kind: &mut Kind) {
         let Kind::Gather(gather) = kind else { return };
         let Some(Round { template, covers_slots, version }) = &mut gather.round else { return };
@@ -153,6 +165,8 @@ impl Proxy {
         }
     }
 
+    /// Writes part `number` of the entry at `index` to a link. If no link can take it, the part stays unsent
+    /// or is missing.
     #[inline]
     fn send_part(
         &mut self,
@@ -162,7 +176,8 @@ impl Proxy {
         index: usize,
         number: usize,
     ) {
-        let (now, entry) = (engine.data.now.mono, client.queue.first + index as u64);
+        let now = engine.data.now.mono;
+        let entry = client.queue.first + index as u64;
         let kind = &mut client.queue.entries[index].kind;
         let is_gather = matches!(kind, Kind::Gather(_));
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
@@ -171,14 +186,18 @@ impl Proxy {
         if part.lane == Lane::Blocking {
             part.began.get_or_insert(now);
         }
-        let (asked, target, lane) =
-            (if let State::Asked(to) = part.state { Some(to) } else { None }, part.target, part.lane);
+        let asked = if let State::Asked(to) = part.state { Some(to) } else { None };
+        let target = part.target;
+        let lane = part.lane;
         let server = asked.or(self.server_of(target));
         let id = server.and_then(|server| self.link_to(engine, effects, client, server, lane));
         let link = id.and_then(|id| self.links.get_mut(id));
+        // A server that is already silent would only make each optional part wait for its deadline.
         let link = link.filter(|link| !is_optional || link.silence(now) < OPTIONAL_WAIT);
         let is_reachable = link.is_some();
         let (Some(link), Some(server)) = (link.filter(|link| link.has_room(effects)), server) else {
+            // A full link will have room again, and a slot may get another owner. But a part for one
+            // unreachable server has nowhere else to go.
             let is_final = matches!(target, Target::Server(_)) && !is_reachable;
             return client.queue.set_state(
                 entry,
@@ -191,6 +210,7 @@ impl Proxy {
             link.scripts.clear();
         }
         link.peer.write(effects, |out| {
+            // Resuming is safe here: a refusing link has room only after all its refusals have arrived.
             if std::mem::take(&mut link.is_refusing) {
                 put(out, &[RESUME]);
             }
@@ -209,12 +229,13 @@ impl Proxy {
                 link.settings = None;
             }
             let unsent = part.scripts.iter().filter(|digest| link.scripts.insert(**digest));
-            unsent
-                .filter_map(|digest| engine.scripts.text_of(*digest))
-                .for_each(|text| put(out, &[SCRIPT, text]));
+            for text in unsent.filter_map(|digest| engine.scripts.text_of(*digest)) {
+                put(out, &[SCRIPT, text]);
+            }
             if asked.is_some() {
                 put(out, &[DO, b"ASKING"]);
             }
+            // A blocking request that is sent again must not get its whole timeout anew.
             if let Some(waited) = waited {
                 put_number(out, WAITED, waited.0 as i64);
             }
@@ -232,7 +253,10 @@ impl Proxy {
         client.queue.set_state(entry, number, State::InFlight);
     }
 
-    /// Invalidations have to follow the replies that they are about, so a tracking client has its own link for everything.
+    /// The link that a part takes to a server, or `None` if that server cannot be reached now.
+    ///
+    /// A tracking client uses its own link for everything. On another link, an invalidation could overtake
+    /// the reply that it is about, and the client would cache an outdated value.
     #[inline]
     fn link_to(
         &mut self,
@@ -259,6 +283,8 @@ impl Proxy {
         Some(id)
     }
 
+    /// Sets the client's timer: after an exponential backoff if it has parts to send, and at once if it only
+    /// has replies to collect.
     pub(super) fn schedule_retry(&mut self, engine: &Engine, client: &mut ProxyClient) {
         let backoff = Nanos::from_millis((1 << client.failures.min(10)) / 4).min(BACKOFF_MAX);
         let at = engine.data.now.mono + if client.queue.unsent > 0 { backoff } else { Nanos::ZERO };
@@ -268,6 +294,7 @@ impl Proxy {
         self.retries.insert((at, client.id));
     }
 
+    /// Serves the clients whose timers have run out.
     pub fn retry_due(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.follow_routes(engine, effects);
         let due: Vec<_> =
@@ -275,6 +302,7 @@ impl Proxy {
         for (_, id) in due {
             let Some(mut client) = self.take(id) else { continue };
             client.retry_at = None;
+            // Parts in flight may yet be refused. Waiting for them lets all be sent again in their order.
             if client.queue.in_flight == 0 && client.queue.unsent > 0 {
                 self.send_entries(engine, effects, &mut client, 0);
             }
@@ -286,7 +314,8 @@ impl Proxy {
         }
     }
 
-    /// CLIENT UNBLOCK, and the first step of CLIENT KILL. False if the client has no blocking request at another server.
+    /// Releases a client that is blocked on a link, for CLIENT UNBLOCK and as the first step of CLIENT KILL.
+    /// Returns false if the client has no such request.
     pub fn unblock(
         &mut self,
         engine: &mut Engine,
@@ -294,20 +323,23 @@ impl Proxy {
         id: ClientId,
         with_error: bool,
     ) -> bool {
-        let (Some(Some(client)), Some(connection)) = (self.clients.get(&id), engine.clients.get(id)) else {
+        let Some(Some(client)) = self.clients.get(&id) else { return false };
+        let Some(connection) = engine.clients.get(id) else {
             return false;
         };
         let is_blocked = |link: &LinkId| self.links.get(*link).is_some_and(ShardLink::may_block);
         let servers: Vec<_> =
             client.own_links.iter().filter(|(_, link)| is_blocked(link)).map(|(server, _)| *server).collect();
-        let (number, address) = (id.0.to_string(), connection.session.peer_address.clone());
+        let number = id.0.to_string();
+        let address = connection.session.peer_address.clone();
         let request = [UNBLOCK, address.as_bytes(), if with_error { b"1" } else { b"0" }, number.as_bytes()];
         let request = &request[..3 + usize::from(engine.config.shard.is_some())];
         for server in &servers {
+            // On the client's own link, the directive would wait behind the blocked request.
             let shared = self.links.shared(engine, effects, &self.routes, *server);
             if let Some(link) = shared.and_then(|id| self.links.get_mut(id)) {
                 link.peer.write(effects, |out| put(out, request));
-                // The order has no reply of its own.
+                // A directive has no reply, so a heartbeat behind it tells when it has been carried out.
                 link.send_heartbeat(effects, Awaited::Release(engine.releases.begin()), engine.data.now.mono);
             }
         }
@@ -315,6 +347,7 @@ impl Proxy {
     }
 }
 
+/// Counts a timeout, and returns the state of a part that is answered with that error.
 pub(super) fn timed_out(engine: &mut Engine) -> State {
     engine.stats.proxy.timed_out += 1;
     engine.stats.count_error(&TIMED_OUT[1..]);
@@ -328,7 +361,9 @@ fn time_out(engine: &mut Engine, client: &mut ProxyClient) {
             (true, Kind::Gather(gather)) => gather.give_up(timed_out(engine)),
             (_, kind) => {
                 let unsent = kind.parts_mut().iter_mut().filter(|part| part.state.unsent() > 0);
-                unsent.for_each(|part| part.state = timed_out(engine));
+                for part in unsent {
+                    part.state = timed_out(engine);
+                }
             }
         });
     }

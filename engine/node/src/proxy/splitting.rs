@@ -1,7 +1,8 @@
 //! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
 //! `proxy-split-transactions` a transaction of plain writes.
 //!
-//! Each part of a read has a budget of its own. So a read that repeats its keys is not split, but runs here on copies.
+//! Each part of a read has its own budget for the size of its reply. So a read that repeats its keys many
+//! times is not split. It runs here on copies, where one budget limits the whole reply.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use super::queue::{Finish, Gather, Kind, Lane, Part, Target};
 use super::requests::{Request, Route};
 use super::streams::StreamRead;
 
-/// The requests that one has become, and how their replies become one.
+/// The requests into which one request has been split, and how their replies are merged.
 type Pieces = (Vec<(Slot, OwnedArgs)>, Finish);
 
 impl<N: Surroundings> Request<'_, N> {
@@ -29,7 +30,7 @@ impl<N: Surroundings> Request<'_, N> {
         self.send_pieces(row, pieces);
     }
 
-    /// One XREAD for each stream.
+    /// Splits an XREAD into one XREAD for each stream.
     pub fn split_streams(&mut self, row: &'static Row, args: Args<'_>, read: StreamRead<'_>) {
         if repeats_arguments(read.keys) {
             return self.combine(row, args);
@@ -47,6 +48,8 @@ impl<N: Surroundings> Request<'_, N> {
         self.enqueue(Kind::Gather(gather), false);
     }
 
+    /// Makes the part for one piece. If the slot is here, the piece runs at once and the part is already
+    /// answered.
     fn part_for_slot(&mut self, row: &'static Row, args: Args<'_>, slot: Slot) -> Part {
         let route = Route::to(Target::Slot(slot), Lane::Shared);
         if self.is_local(route)
@@ -58,9 +61,10 @@ impl<N: Surroundings> Request<'_, N> {
         self.part(row, args, route, &[])
     }
 
-    /// One transaction for each slot. `None` unless the client's transaction has only plain writes.
+    /// Splits the client's transaction into one for each slot. `None` unless it has only plain writes.
     pub fn split_transaction(&mut self) -> Option<Box<Gather>> {
-        let (mut slots, mut commands) = (Groups::default(), Vec::new());
+        let mut slots = Groups::default();
+        let mut commands = Vec::new();
         for request in &self.session.transaction.as_ref()?.queued {
             let (pieces, finish) = self.pieces_of_write(request.as_args())?;
             let parts = pieces.into_iter().map(|(slot, piece)| slots.add(slot, [piece]));
@@ -72,7 +76,8 @@ impl<N: Surroundings> Request<'_, N> {
         Some(Gather::of(parts.collect(), Finish::Transactions(commands)))
     }
 
-    /// Scripts and reads are no plain writes: whoever puts them into a transaction relies on what they see.
+    /// Splits one command of a transaction, or returns `None` if it is not a plain write. Scripts and reads
+    /// are excluded, because whoever puts them into a transaction relies on a consistent view.
     fn pieces_of_write(&self, args: Args<'_>) -> Option<Pieces> {
         let row = self.engine.table.row_of(args).filter(|row| row.command.flags.has(Flag::Write))?;
         match (self.slot_of_keys(row, args, self.session.db), row.placement) {
@@ -92,7 +97,7 @@ struct Groups<T> {
 }
 
 impl<T> Groups<T> {
-    /// Returns the number of the slot's group.
+    /// Adds items to the slot's group, and returns the number of that group.
     fn add(&mut self, slot: Slot, items: impl IntoIterator<Item = T>) -> usize {
         let number = *self.numbers.entry(slot).or_insert(self.groups.len());
         if number == self.groups.len() {
@@ -109,6 +114,8 @@ impl<T> Default for Groups<T> {
     }
 }
 
+/// Makes one request for each slot, from the head of `args`, that slot's keys with their arguments, and the
+/// tail.
 fn pieces_of(split: Split, args: Args<'_>) -> Pieces {
     let mut slots = Groups::default();
     let add = |index| slots.add(slot_of(args.at(index)), args.skip(index).first(split.step));
@@ -127,6 +134,7 @@ pub(super) fn is_well_formed(split: Split, args: Args<'_>) -> bool {
     (args.len() - split.head - split.tail).is_multiple_of(split.step)
 }
 
+/// The indexes of the keys among the arguments.
 pub(super) fn keys_of(split: Split, args: Args<'_>) -> impl Iterator<Item = usize> + use<> {
     (split.head..args.len().saturating_sub(split.tail)).step_by(split.step)
 }

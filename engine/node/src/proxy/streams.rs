@@ -22,11 +22,12 @@ pub(super) struct ReplyLimits {
 }
 
 impl<'a> StreamRead<'a> {
-    /// `None` if the request is malformed. The server that runs it checks the values.
+    /// Parses a request, or returns `None` if it is malformed. The server that runs it checks the values.
     pub fn parse(args: Args<'a>) -> Option<StreamRead<'a>> {
         let mut limits = ReplyLimits { entries_max: usize::MAX, bytes_max: usize::MAX };
         let limit = |text| parse_i64(text).and_then(|number| number.try_into().ok()).unwrap_or(usize::MAX);
-        let (mut options, mut blocks) = (args.reader_at(1), false);
+        let mut options = args.reader_at(1);
+        let mut blocks = false;
         while !options.take_before("STREAMS", 1) {
             if let Some(value) = options.take_value("MAXCOUNT") {
                 limits.entries_max = limit(value);
@@ -41,26 +42,30 @@ impl<'a> StreamRead<'a> {
             }
         }
         let streams = options.rest();
-        let (head, half) = (args.first(args.len() - streams.len()), streams.len() / 2);
+        let head = args.first(args.len() - streams.len());
+        let half = streams.len() / 2;
         let read = StreamRead { head, keys: streams.first(half), ids: streams.skip(half), blocks, limits };
         streams.len().is_multiple_of(2).then_some(read)
     }
 
-    /// Whether it waits behind what is the last entry when it arrives.
+    /// Whether the request blocks with an id that depends on where the stream ends when the request arrives.
     pub fn blocks_from_the_end(&self) -> bool {
         self.blocks && self.ids.iter().any(|id| matches!(id, b"$" | b"+"))
     }
 }
 
-/// Writes the streams of `replies`, each of which has one or none, as far as the limits allow. Like XREAD itself, it
-/// counts a length only when its array is complete, and always takes the first entry.
+/// Writes the streams of `replies`, each of which has one stream or none, as far as the limits allow. Like
+/// XREAD itself, this counts the header of an array only when the array is complete, and always takes the
+/// first entry.
 pub(super) fn merge(limits: ReplyLimits, replies: &[&[u8]], reply: &mut Reply<'_>) {
-    let (start, is_resp3) = (reply.output().len(), reply.is_resp3());
+    let start = reply.output().len();
+    let is_resp3 = reply.is_resp3();
     let has_room = |reply: &mut Reply<'_>, taken: usize| {
         taken == 0 || taken < limits.entries_max && reply.output().len() - start < limits.bytes_max
     };
     let all = if is_resp3 { reply.deferred_map() } else { reply.deferred_array() };
-    let (mut streams, mut taken) = (0, 0);
+    let mut streams = 0;
+    let mut taken = 0;
     for one in replies {
         let mut pair = elements(if is_resp3 { one } else { elements(one).next().unwrap_or_default() });
         let (Some(key), Some(entries), true) = (pair.next(), pair.next(), has_room(reply, taken)) else {
@@ -70,7 +75,8 @@ pub(super) fn merge(limits: ReplyLimits, replies: &[&[u8]], reply: &mut Reply<'_
             reply.array(2);
         }
         reply.raw(key);
-        let (length, before) = (reply.deferred_array(), taken);
+        let length = reply.deferred_array();
+        let before = taken;
         for entry in elements(entries) {
             if has_room(reply, taken) {
                 reply.raw(entry);

@@ -1,5 +1,6 @@
-//! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request. Keys are watched
-//! on the client's own link. If that link or its server is lost, EXEC fails as it does after a change of these keys.
+//! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request. Keys
+//! are watched on the client's own link. If that link or its server is lost, EXEC fails as it does after a
+//! change of these keys.
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
@@ -22,18 +23,21 @@ const MIXED_WITH_SHARDS: &str =
 
 /// What the commands of a transaction need.
 struct Needs {
+    /// The one slot of all their keys, including the watched ones.
     slot: Option<Slot>,
     has_keys: bool,
+    /// Whether a command has to run at a primary.
     primary: bool,
+    /// Whether a command such as AUTH is among them, which must not run on a link.
     changes_session: bool,
-    /// The commands that change the connection.
+    /// The commands such as SELECT that change the connection. They run on the link, and then again here.
     changes: Vec<OwnedArgs>,
 }
 
 impl<N: Surroundings> Request<'_, N> {
     pub fn watch(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         if self.session.transaction.is_some() {
-            // An error, which leaves the transaction intact.
+            // WATCH within MULTI gets an error, which leaves the transaction intact.
             return self.run_here(args);
         }
         self.drain()?;
@@ -52,9 +56,10 @@ impl<N: Surroundings> Request<'_, N> {
         if let Some(transaction) =
             self.session.transaction.as_mut().filter(|transaction| transaction.is_aborted)
         {
-            // They would be routed, although none runs.
+            // The queued commands would be routed by their keys, although none of them runs.
             transaction.queued.clear();
         }
+        // A changed key could abort only the part for its own slot, so a transaction with WATCH is not split.
         let may_split = self.engine.config.proxy_split_transactions && !has_watch;
         let transaction = self.session.transaction.as_ref().filter(|transaction| !transaction.is_aborted);
         let needs = match transaction.map(|transaction| self.needs_of(&transaction.queued)) {
@@ -68,8 +73,11 @@ impl<N: Surroundings> Request<'_, N> {
                 return Ok(());
             }
             Some(Err(CrossSlot)) => Err(CROSS_SLOT),
+            // No other server is needed: there is no transaction, or it is aborted, or it uses no data.
             _ => return self.change_connection(row, args),
         };
+        // Watched keys are on the client's own link. A command such as SELECT needs that link too, and later
+        // requests have to wait until it is known whether the command has run.
         let is_exclusive = has_watch || needs.as_ref().is_ok_and(|needs| !needs.changes.is_empty());
         if is_exclusive {
             self.drain()?;
@@ -81,12 +89,11 @@ impl<N: Surroundings> Request<'_, N> {
                 return self.refuse(row, CommandError::line(error));
             }
         };
-        let (target, lane) = (
-            needs.slot.map_or(Target::NearestPrimary, Target::Slot),
-            if is_exclusive { Lane::Own } else { Lane::Shared },
-        );
+        let target = needs.slot.map_or(Target::NearestPrimary, Target::Slot);
+        let lane = if is_exclusive { Lane::Own } else { Lane::Shared };
         let route = Route { target, lane, is_guarded: !needs.has_keys };
-        // A script among its commands may answer in a later turn.
+        // The queue has to be empty, because a script in the transaction may answer in a later turn, too late
+        // for its reply to be put behind the others.
         if !is_exclusive
             && self.client.queue.entries.is_empty()
             && self.is_local(route)
@@ -98,6 +105,10 @@ impl<N: Surroundings> Request<'_, N> {
         let queued =
             self.session.transaction.take().map(|transaction| transaction.queued).unwrap_or_default();
         let mut part = self.transaction_part(route, &queued, 1);
+        // The transaction may run only where its keys are watched:
+        // 1. The client watches a key at A, and another client changes it.
+        // 2. The slot moves to B.
+        // 3. EXEC follows the slot, and succeeds because B knows of no watch.
         if let Some(watch) = &self.client.watch {
             let server = watch.link.and_then(|link| self.node.proxy().0.links.get(link)?.server);
             match server {
@@ -125,7 +136,8 @@ impl<N: Surroundings> Request<'_, N> {
             changes_session: false,
             changes: Vec::new(),
         };
-        let (mut db, mut is_for_first) = (self.session.db, false);
+        let mut db = self.session.db;
+        let mut is_for_first = false;
         for args in queued.iter().map(OwnedArgs::as_args) {
             let row = self.engine.table.row_of(args).expect("only known commands are queued");
             let slot = match row.placement {
@@ -143,6 +155,8 @@ impl<N: Surroundings> Request<'_, N> {
                     needs.has_keys = true;
                     self.slot_of_keys(row, args, db)?
                 }
+                // Within a transaction, SCAN or DBSIZE cannot reach other shards. Its reply is complete only
+                // in a whole database.
                 Placement::Scan | Placement::Database(_) if self.engine.config.cluster_enabled => Some(
                     self.engine
                         .data
@@ -170,9 +184,12 @@ impl<N: Surroundings> Request<'_, N> {
         Ok(needs)
     }
 
-    /// One of the `parts` that the client's transaction has become.
+    /// Encodes a transaction for a link. `parts` is the number of parts into which the client's transaction
+    /// has been split.
     pub fn transaction_part(&mut self, route: Route, queued: &[OwnedArgs], parts: usize) -> Part {
-        let (mut request, mut repeat, mut scripts) = (BytesMut::new(), Repeat::Always, Vec::new());
+        let mut request = BytesMut::new();
+        let mut repeat = Repeat::Always;
+        let mut scripts = Vec::new();
         put_directives(&mut request, self.engine, self.session, route, queued.iter().map(OwnedArgs::as_args));
         put(&mut request, &[DO, b"MULTI"]);
         for args in queued.iter().map(OwnedArgs::as_args) {
@@ -183,6 +200,8 @@ impl<N: Surroundings> Request<'_, N> {
                 repeat = Repeat::IfRefused;
             }
         }
+        // The parts share one budget for their replies. Otherwise splitting would multiply the memory that
+        // one transaction may take.
         if parts > 1 {
             put(&mut request, &[PARTS, parts.to_string().as_bytes()]);
         }
@@ -190,7 +209,8 @@ impl<N: Surroundings> Request<'_, N> {
         Part { scripts, ..Part::of(route.target, route.lane, repeat, request.freeze()) }
     }
 
-    /// Changes the connection as the last transaction has changed its link.
+    /// Repeats in the client's session the commands, such as SELECT, with which the last transaction has
+    /// changed its link.
     #[cold]
     pub fn replay(&mut self) -> Taken {
         self.client.context = Bytes::new();
