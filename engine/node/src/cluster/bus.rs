@@ -20,18 +20,19 @@ impl ClusterPart {
         local: &str,
     ) -> LinkId {
         let Some(state) = self.running_mut() else {
-            // The other node will try again.
+            // The bus protocol is not running yet. The other node will try again.
             effects.push(Effect::CloseLink(LinkId::Refused));
             return LinkId::Refused;
         };
-        let (peer, local) = (host_of(peer).to_owned(), host_of(local).to_owned());
+        let peer = host_of(peer).to_owned();
+        let local = host_of(local).to_owned();
         let link = state.cluster.link_accepted(peer, local, engine.data.now);
         effects.links.add(LinkId::Bus(link));
         LinkId::Bus(link)
     }
 }
 
-/// Queues the message. False if more waits on the link than `limit`.
+/// Queues a message. Returns false if more than `limit` bytes then wait on the link, which has to be closed.
 pub(crate) fn send(effects: &mut Effects, link: BusLink, message: Bytes, limit: u64) -> bool {
     let Some(output) = effects.links.output_mut(LinkId::Bus(link)) else { return true };
     output.push_block(message);

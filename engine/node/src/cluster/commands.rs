@@ -9,6 +9,7 @@ use squall_store::parse_i64;
 use super::{ClusterPart, ClusterState, replies};
 use crate::effect::{Effects, LinkId};
 
+/// The subcommands that only the primary of a group may run.
 const CHANGES_SLOTS: [&[u8]; 8] = [
     b"addslots",
     b"addslotsrange",
@@ -21,7 +22,7 @@ const CHANGES_SLOTS: [&[u8]; 8] = [
 ];
 
 impl ClusterPart {
-    /// Subcommands that change nothing. False if `subcommand` is none of them.
+    /// Answers the subcommands that change nothing. Returns false if `subcommand` is none of them.
     pub fn query(
         &self,
         engine: &Engine,
@@ -35,7 +36,8 @@ impl ClusterPart {
             return Ok(false);
         };
         let pending = |link| effects.links.waiting_bytes(LinkId::Bus(link)) as u64;
-        let (config, db) = (&engine.config, session.db);
+        let config = &engine.config;
+        let db = session.db;
         let approach = EndpointKind::of(session, config);
         match subcommand {
             b"info" => reply.verbatim("txt", &replies::info(cluster, *overfull_links)),
@@ -51,7 +53,9 @@ impl ClusterPart {
             b"plan" => {
                 let lines = cluster.plan();
                 reply.array(lines.len());
-                lines.iter().for_each(|line| reply.bulk_str(line));
+                for line in &lines {
+                    reply.bulk_str(line);
+                }
             }
             b"myid" => reply.bulk(&cluster.myself().id.text()),
             b"myshardid" => {
@@ -65,7 +69,9 @@ impl ClusterPart {
                 let line = |node| replies::node_line(cluster, node, config, approach);
                 let lines: Vec<String> = cluster.table().replicas_of(id).map(line).collect();
                 reply.array(lines.len());
-                lines.iter().for_each(|line| reply.bulk_str(line));
+                for line in &lines {
+                    reply.bulk_str(line);
+                }
             }
             b"count-failure-reports" => {
                 let id = known_node(cluster, args.at(2))?;
@@ -89,14 +95,17 @@ impl ClusterPart {
                     .map(|entry| entry.key())
                     .collect();
                 reply.array(keys.len());
-                keys.into_iter().for_each(|key| reply.bulk(key));
+                for key in keys {
+                    reply.bulk(key);
+                }
             }
             _ => return Ok(false),
         }
         Ok(true)
     }
 
-    /// Refuses the CLUSTER subcommands that are not for this member of a group.
+    /// Refuses the CLUSTER subcommands that would bypass this node's group, which decides the roles within
+    /// its shard.
     pub fn check_group_allows(&self, subcommand: &[u8], args: Args<'_>) -> CommandResult {
         let Some(cluster) = self.protocol() else { return Ok(()) };
         let Some(group) = cluster.group() else { return Ok(()) };
@@ -118,20 +127,23 @@ impl ClusterPart {
             b"migration" => !args.get(2).is_some_and(|word| word.eq_ignore_ascii_case(b"status")),
             other => CHANGES_SLOTS.contains(&other),
         };
-        match changes_slots && !group.leads {
-            true => Err(CommandError::line(
+        if changes_slots && !group.leads {
+            return Err(CommandError::line(
                 "ERR Only the primary of this node's group changes slots. GROUP MEMBERS shows it.",
-            )),
-            false => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 
+/// The reply to a subcommand that changes the cluster.
 pub(crate) enum OrderReply {
+    /// OK, once nodes.conf has the change, so that a restart cannot undo what the operator was told.
     WhenSaved,
     Text(String),
 }
 
+/// Runs a subcommand that changes the cluster.
 pub(crate) fn run_order(
     cluster: &mut Cluster,
     engine: &Engine,
@@ -210,8 +222,9 @@ fn failover_kind(args: Args<'_>) -> Result<FailoverKind, CommandError> {
     }
 }
 
+/// The host, the client port and the bus port in the arguments of CLUSTER MEET.
 fn meet_address(args: Args<'_>) -> Result<(String, u16, u16), CommandError> {
-    const ABOVE: u16 = 10_000;
+    const BUS_PORT_OFFSET: u16 = 10_000;
     let text = |index| String::from_utf8_lossy(args.at(index)).into_owned();
     let port = |index, what| {
         let port = parse_i64(args.at(index)).and_then(|port| u16::try_from(port).ok());
@@ -219,7 +232,7 @@ fn meet_address(args: Args<'_>) -> Result<(String, u16, u16), CommandError> {
     };
     let client = port(3, "base port")?;
     let bus = match args.len() {
-        4 => client.checked_add(ABOVE).unwrap_or(0),
+        4 => client.checked_add(BUS_PORT_OFFSET).unwrap_or(0),
         5 => port(4, "bus port")?,
         _ => return Err(CommandError::Syntax),
     };
@@ -231,6 +244,7 @@ pub(crate) fn slot(text: &[u8]) -> Result<Slot, CommandError> {
     number.and_then(Slot::checked).ok_or(CommandError::line("ERR Invalid or out of range slot"))
 }
 
+/// The slots that the arguments name one by one.
 fn listed(args: Args<'_>) -> Result<SlotSet, CommandError> {
     let mut slots = SlotSet::default();
     for text in args.iter().skip(2) {
@@ -239,6 +253,7 @@ fn listed(args: Args<'_>) -> Result<SlotSet, CommandError> {
     Ok(slots)
 }
 
+/// The slots that the arguments name as pairs of a first and a last slot.
 fn ranges(args: Args<'_>) -> Result<SlotSet, CommandError> {
     if !args.len().is_multiple_of(2) {
         return Err(CommandError::Arity {
@@ -247,7 +262,8 @@ fn ranges(args: Args<'_>) -> Result<SlotSet, CommandError> {
     }
     let mut slots = SlotSet::default();
     for index in (2..args.len()).step_by(2) {
-        let (first, last) = (slot(args.at(index))?, slot(args.at(index + 1))?);
+        let first = slot(args.at(index))?;
+        let last = slot(args.at(index + 1))?;
         if first > last {
             return Err(CommandError::line(format!(
                 "ERR start slot number {first} is greater than end slot number {last}"
@@ -261,9 +277,10 @@ fn ranges(args: Args<'_>) -> Result<SlotSet, CommandError> {
 }
 
 fn add(slots: &mut SlotSet, slot: Slot) -> CommandResult {
-    match slots.insert(slot) {
-        true => Ok(()),
-        false => Err(CommandError::line(format!("ERR Slot {slot} specified multiple times"))),
+    if slots.insert(slot) {
+        Ok(())
+    } else {
+        Err(CommandError::line(format!("ERR Slot {slot} specified multiple times")))
     }
 }
 

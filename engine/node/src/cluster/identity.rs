@@ -1,5 +1,9 @@
-//! Identity on the links between the nodes of a cluster, apart from the bus: which node each address should lead to, and
-//! the check at the other end.
+//! Identity on the links between the nodes of a cluster, apart from the bus: which node each address should
+//! lead to, and the check at the other end. An address alone is not enough:
+//!
+//! 1. A primary loses its disk, and returns at the same address with a new id and no keys.
+//! 2. Its replica reconnects, and replaces its own data by the empty dataset.
+//! 3. The replica is elected, and the shard's keys are gone.
 //!
 //! An identity is `<node id>`, or `<node id>@<cluster id>` in a cluster that has founded itself.
 
@@ -20,16 +24,19 @@ pub(crate) fn identity_of(cluster: &Cluster, node: NodeId) -> String {
     }
 }
 
-/// Two members have one address until the bus has shown which of them is gone. Requests are meant for the one with slots.
+/// The identity that a link should find at each member's address.
 pub(crate) fn expected_nodes(cluster: &Cluster) -> BTreeMap<NodeAddress, String> {
     let mut members: Vec<&Member> = cluster.members().filter(|node| node.has_joined()).collect();
+    // Two members can share an address until the bus has shown which of them is gone. Requests are meant for
+    // the one with slots, which is sorted last so that it replaces the other in the map.
     members.sort_by_key(|node| (node.is_voter(), node.is_healthy()));
     let entry = |node: &Member| ((node.host.clone(), node.ports.client), identity_of(cluster, node.id));
     members.into_iter().map(entry).collect()
 }
 
 impl ClusterPart {
-    /// `REPLCONF expect-node`. After a mismatch nothing else of the connection is executed.
+    /// Handles `REPLCONF expect-node`. A mismatch closes the connection, so that the commands that were sent
+    /// behind it are not executed.
     pub fn check_identity(
         &mut self,
         engine: &Engine,
@@ -37,7 +44,8 @@ impl ClusterPart {
         expected: &[u8],
     ) -> CommandResult {
         let mut parts = expected.split(|byte| *byte == b'@');
-        let (node, cluster_id) = (parts.next().and_then(NodeId::parse), parts.next());
+        let node = parts.next().and_then(NodeId::parse);
+        let cluster_id = parts.next();
         let is_meant = |cluster: &Cluster| {
             // A node that is joining may be known to others before it has the cluster's id.
             let ids = cluster.membership().founded_id().zip(cluster_id);
@@ -51,6 +59,7 @@ impl ClusterPart {
                 "{WRONG_NODE} This server is not the node that the link expects"
             )));
         };
+        // Closed connections stay in the list, so it is pruned when they make up most of it.
         if state.peer_clients.len() > 2 * engine.clients.len() {
             state.peer_clients.retain(|id| *id != session.id && engine.clients.get(*id).is_some());
         }
@@ -58,13 +67,15 @@ impl ClusterPart {
         Ok(())
     }
 
-    /// A node that leaves its cluster is no longer the one that other nodes' links have named, and it can serve no client
-    /// of `proxy-port`. These have to connect to another node.
+    /// Closes connections when this node has just left its cluster or been drained. It is then no longer the
+    /// node that other nodes' links have named, and it can serve no client of `proxy-port`. A subscriber, for
+    /// example, would stay connected and get no messages.
     pub fn close_stranded_clients(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Some(ClusterState { cluster, was_outside, peer_clients, .. }) = self.running_mut() else {
             return;
         };
-        let (is_outside, is_drained) = (cluster.is_outside(), cluster.membership().is_drained());
+        let is_outside = cluster.is_outside();
+        let is_drained = cluster.membership().is_drained();
         let (was_outside, was_drained) = std::mem::replace(was_outside, (is_outside, is_drained));
         if is_outside && !was_outside || is_drained && !was_drained {
             let peers: BTreeSet<ClientId> = peer_clients.drain(..).collect();
@@ -72,12 +83,15 @@ impl ClusterPart {
             let stranded =
                 sessions.filter(|session| session.frontend.uses_proxy() || peers.contains(&session.id));
             let stranded: Vec<ClientId> = stranded.map(|session| session.id).collect();
-            stranded.into_iter().for_each(|id| effects.close_client(engine, id));
+            for id in stranded {
+                effects.close_client(engine, id);
+            }
         }
     }
 
-    /// Whether this node has no cluster and no data. A replica that asks it for a sync takes it for the node that had
-    /// its address before. Redis and older releases do not name the node that they expect.
+    /// Whether this node has no cluster and no data, and so has to refuse PSYNC. A replica that asks it for a
+    /// sync takes it for the node that had its address before. `check_identity` does not catch all of those,
+    /// because Redis and older releases do not name the node that they expect.
     pub fn has_nothing_to_replicate(&self, engine: &Engine) -> bool {
         self.protocol().is_some_and(|cluster| cluster.table().is_alone())
             && engine.data.keyspace.is_empty()

@@ -1,8 +1,9 @@
 //! Keys in slots that this node does not own: found after a load, and deleted in slices.
 //!
-//! A migration deletes keys only when their target has secured them. Of all other keys in foreign slots, this node cannot
-//! know whether their owner has them: it may be Redis, an earlier release, or a node that has lost its files. So a node
-//! that keeps files first sets its dataset aside, in `foreign-keys-<time>-<node>.rdb`.
+//! A migration deletes keys only when their target has secured them. For all other keys in foreign slots,
+//! this node cannot know whether their owner has them: it may be Redis, an earlier release, or a node that
+//! has lost its files. So a node that keeps files first sets its dataset aside, in
+//! `foreign-keys-<time>-<node>.rdb`.
 
 use squall_cluster::{Member, SlotSet};
 use squall_commands::{Engine, Role};
@@ -12,7 +13,8 @@ use super::{ClusterPart, ClusterState};
 use crate::effect::Effects;
 
 impl ClusterPart {
-    /// Ends the process if keys would be deleted or hidden because `cluster-whole-databases` has changed.
+    /// Ends the process, and returns false, if keys would be deleted or hidden because
+    /// `cluster-whole-databases` has changed.
     pub fn check_whole_databases(&self, engine: &Engine, effects: &mut Effects) -> bool {
         let Some(cluster) = self.protocol().filter(|_| !engine.data.loading) else { return true };
         let is_foreign = |slot| {
@@ -23,8 +25,9 @@ impl ClusterPart {
         conflict.map(|reason| effects.fatal(reason)).is_none()
     }
 
-    /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated. Slots that have keys and no owner
-    /// are taken, as after a restore from a backup.
+    /// Compares the loaded keys with nodes.conf. Keys in slots of other nodes are outdated, as in a snapshot
+    /// from before a migration. Slots that have keys and no owner are taken, as after a restore from a
+    /// backup.
     pub fn reconcile_slots(&mut self, engine: &Engine, effects: &mut Effects) {
         if !self.check_whole_databases(engine, effects) {
             return;
@@ -34,10 +37,13 @@ impl ClusterPart {
         if !cluster.myself().is_primary() || cluster.is_forgotten() {
             return;
         }
-        let (me, noted) = (cluster.myself().id, cluster.migrations().recorded_slots());
-        let (mut foreign, mut unowned) = (SlotSet::default(), SlotSet::default());
+        let me = cluster.myself().id;
+        let noted = cluster.migrations().recorded_slots();
+        let mut foreign = SlotSet::default();
+        let mut unowned = SlotSet::default();
         for slot in all_slots().filter(|slot| engine.data.keys_in_slot(*slot) > 0) {
             match cluster.owner(slot).map(|node| node.id) {
+                // The slot is moving, and the outcome of that move decides what becomes of its keys.
                 _ if noted.contains(slot) || cluster.importing_from(slot).is_some() => {}
                 Some(owner) if owner == me => {}
                 Some(_) => _ = foreign.insert(slot),
@@ -54,8 +60,8 @@ impl ClusterPart {
         }
         let has_granted_keys =
             cluster.migrations().recorded_grants().any(|slot| engine.data.keys_in_slot(slot) > 0);
-        // The members of a group would each take them.
-        // In a cluster that runs itself, they are left over from a former shard.
+        // Slots without an owner are not taken in two cases. In a group, every member would take them. In a
+        // cluster that runs itself, their keys are left over from a former shard.
         let may_take = !unowned.is_empty()
             && engine.config.group_members.is_empty()
             && cluster.membership().cluster_id().is_none();
@@ -80,6 +86,7 @@ impl ClusterPart {
             if dropped < budget {
                 state.lost_slots.pop_front();
             }
+            // An empty slot costs one unit too, so that a slice ends even if it finds no keys.
             budget -= dropped.max(1);
         }
         if state.lost_slots.is_empty() && std::mem::take(&mut state.saves_after_purge) {
@@ -89,8 +96,16 @@ impl ClusterPart {
 }
 
 impl ClusterState {
-    /// A replica deletes no keys, so one that is promoted after a restart may have loaded some of slots that have moved on.
-    /// Its nodes.conf may be older than those keys, too. So it waits until the owner of each slot has claimed it again.
+    /// Deletes the keys in other shards' slots that this node had when it became a primary. A replica deletes
+    /// no keys itself, so one that is promoted after a restart may have loaded keys of slots that have moved
+    /// away.
+    ///
+    /// The keys of a slot are deleted only when its owner has claimed it again since the promotion:
+    ///
+    /// 1. A replica receives the keys of a slot that its shard imports, and restarts before its nodes.conf
+    ///    has the new owner.
+    /// 2. It is promoted, and takes the slot for that of the former owner.
+    /// 3. It deletes keys that the former owner no longer has.
     pub fn sweep_inherited_keys(&mut self, engine: &Engine, effects: &mut Effects) {
         let cluster = &self.cluster;
         if engine.data.role != Role::Primary || engine.data.loading || !cluster.myself().is_primary() {
@@ -100,8 +115,8 @@ impl ClusterState {
         {
             return;
         }
-        let (moving, deleted) =
-            (cluster.migrations().recorded_slots(), SlotSet::from_iter(self.lost_slots.iter().copied()));
+        let moving = cluster.migrations().recorded_slots();
+        let deleted = SlotSet::from_iter(self.lost_slots.iter().copied());
         let is_stray = |slot: &Slot| {
             let is_settled =
                 moving.contains(*slot) || deleted.contains(*slot) || cluster.importing_from(*slot).is_some();
@@ -122,9 +137,10 @@ impl ClusterState {
         }
     }
 
-    /// No keys are deleted until the dataset is in a file of its own.
+    /// Holds back the deletion of keys until the dataset has been saved in a file of its own.
     pub fn set_aside_before_purge(&mut self, engine: &Engine) {
-        let (seconds, id) = (engine.data.now.unix_seconds(), self.cluster.myself().id.to_string());
+        let seconds = engine.data.now.unix_seconds();
+        let id = self.cluster.myself().id.to_string();
         self.foreign_keys.get_or_insert_with(|| format!("foreign-keys-{seconds}-{}.rdb", &id[..8]));
     }
 }
@@ -133,7 +149,7 @@ fn all_slots() -> impl Iterator<Item = Slot> {
     (0..squall_store::SLOT_COUNT as u64).filter_map(Slot::checked)
 }
 
-/// `3 slots (0-1 7)`, with the first few ranges.
+/// Describes slots for the log, as in `3 slots (0-1 7)`. Only the first few ranges are shown.
 fn shown_slots(slots: &SlotSet) -> String {
     const RANGES_MAX: usize = 10;
     let ranges = slots.ranges();

@@ -1,10 +1,28 @@
-//! What this node keeps for its part in a cluster. The protocol itself is `squall-cluster`; `node::cluster` carries out
-//! what the protocol decides.
+//! What this node keeps for its part in a cluster.
 //!
-//! - `bus`: its links; `identity`: who answers on all other links; `lost_keys`: keys in slots of other nodes;
-//! - `commands`, `replies`: CLUSTER's arguments and replies; `set_slot`: CLUSTER SETSLOT;
-//! - `slot_migration`: atomic slot migration;
-//! - `options`: redis.conf in the protocol's terms; `routes`: the protocol's slots in the engine's terms.
+//! # Terms
+//!
+//! - The **protocol** is [`Cluster`], the state machine of `squall-cluster`. It knows nodes and slots, but
+//!   neither keys nor clients. `node::cluster` carries out what it decides.
+//! - The **bus** is the links over which the nodes speak that protocol. **nodes.conf** is the file that keeps
+//!   its state.
+//! - A **shard** is a primary with its replicas. A slot is **foreign** if it belongs to another shard, and
+//!   **open** while CLUSTER SETSLOT has marked it as migrating or importing.
+//! - The **routes** are the engine's copy of who owns which slot, by which it runs or redirects a request.
+//! - To **purge** a slot is to delete its keys. To **set the dataset aside** is to save it in a separate file
+//!   first.
+//! - To **secure** data is to write it to the disks of a primary and its replicas.
+//!
+//! # The normal course
+//!
+//! 1. The node reads nodes.conf, and starts the protocol with options from its configuration (`options`).
+//!    Until then it serves no slot.
+//! 2. When the dataset is loaded, the node takes the role that the protocol has assigned. A primary compares
+//!    its keys with its slots (`lost_keys`).
+//! 3. The nodes exchange messages (`bus`). Whenever the protocol's view changes, the engine gets new routes
+//!    (`routes`), and learns which node to expect at each address (`identity`).
+//! 4. Operators inspect and change the cluster with CLUSTER (`commands`, `replies`). Slots move either key by
+//!    key (`set_slot`) or atomically (`slot_migration`).
 
 pub(crate) mod bus;
 pub(crate) mod commands;
@@ -34,42 +52,51 @@ use crate::state_file::StateFile;
 /// This node's part in a cluster, which begins when nodes.conf has been read.
 pub(crate) type ClusterPart = Participation<StateFile, ClusterState>;
 
+/// The running protocol, and what the node keeps beside it.
 pub(crate) struct ClusterState {
     pub cluster: Cluster,
+    /// nodes.conf.
     pub file: StateFile,
     /// How many links were closed because too much waited to be sent over them.
     pub overfull_links: u64,
     pub set_slot: SetSlotRequests,
     /// The role that the cluster protocol has assigned. It is applied once the dataset is loaded.
     pub assigned_role: Option<AssignedRole>,
-    /// The dataset is the one of the primary's shard: it was so at start, or the primary's stream has arrived since.
+    /// Whether the dataset is that of this node's shard: either it was at the start, or the primary's stream
+    /// has arrived since.
     pub has_synced: bool,
     /// The primary that nodes.conf named at the start, until this node has another role or primary.
     pub restored_primary: Option<NodeId>,
-    /// This forgotten node has dropped its dataset.
+    /// Whether this node has dropped its dataset after the cluster has forgotten it.
     pub has_dropped_dataset: bool,
-    /// At the last look: whether this node was outside any cluster, and whether it was drained.
+    /// Whether this node was outside any cluster, and whether it was drained, when `close_stranded_clients`
+    /// last looked.
     was_outside: (bool, bool),
     /// The connections of other nodes that have named this one as the node that they expect.
     peer_clients: Vec<ClientId>,
-    /// nodes.conf and the dataset have been read, and the protocol knows.
+    /// Whether the protocol has been told that the dataset is loaded.
     pub is_dataset_reported: bool,
     /// Slots whose keys are to be deleted, in slices.
     pub lost_slots: VecDeque<Slot>,
-    /// At a primary: since when it is one, and the foreign slots of which it had keys then and has yet to hear.
+    /// The time at which this node became a primary, and the foreign slots in which it had keys then and
+    /// whose owners have yet to claim them again. `None` at a replica.
     pub inherited_slots: Option<(Mono, SlotSet)>,
     /// The file in which the dataset has to be set aside before any keys are deleted.
     pub foreign_keys: Option<String>,
-    /// A snapshot is due when they are deleted. Otherwise the next start would find them, and set them aside again.
+    /// Whether a snapshot is due when the keys of `lost_slots` are deleted. Otherwise the next start would
+    /// find them, and set them aside again.
     pub saves_after_purge: bool,
     /// The request to secure the shard's copies that the management waits for.
     pub securing_copies: Option<u64>,
-    /// Clients that wait until the nodes.conf of that generation is durable.
+    /// Clients that wait until nodes.conf is durable, each with the generation of the file that it needs.
     pub waiting_for_save: Vec<(u64, ClientId)>,
+    /// What the engine's routes were made from: the protocol's version, whether the cluster was up, and
+    /// whether this node awaited a successor.
     pub routes_version: Option<(u64, bool, bool)>,
     /// How often the engine has got new routes.
     pub routes_changes: u64,
-    /// The group that is this node's shard, whether this node leads it, and its seat, as the protocol was told last.
+    /// What the protocol was last told of the group that is this node's shard: its id, whether this node
+    /// leads it, and this node's place in the list of members with the length of that list.
     pub told_group: Option<(GroupId, bool, (usize, usize))>,
     /// The records of slot migrations that the protocol was told last.
     pub told_notes: BTreeMap<String, String>,
@@ -90,7 +117,8 @@ pub(crate) struct AssignedPrimary {
     pub id: NodeId,
     /// What the link names as the node that it expects.
     pub identity: String,
-    /// It is the primary that nodes.conf named at the start. That is no order to give up a dataset.
+    /// Whether this is the primary that nodes.conf named at the start. A mere restart is no order to accept a
+    /// different dataset, such as the empty one of a primary that has lost its data.
     pub is_from_file: bool,
 }
 
@@ -100,7 +128,7 @@ impl ClusterPart {
         self.running().map(|state| &state.cluster)
     }
 
-    /// `cluster-enabled`: reads nodes.conf beside the dataset. Until then this node serves no slot.
+    /// With `cluster-enabled`, starts reading nodes.conf. Until it has been read, this node serves no slot.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !engine.config.cluster_enabled {
             return;
@@ -137,6 +165,7 @@ impl ClusterPart {
         }
     }
 
+    /// Checks whether the cluster lets this node report that it is ready. The error says why not.
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         match self.protocol() {
             None if engine.config.has_cluster_bus() => Err("the cluster configuration is not loaded yet"),
@@ -148,7 +177,8 @@ impl ClusterPart {
         }
     }
 
-    /// Gives the protocol the records that the stream has brought.
+    /// Gives the protocol the records of slot migrations that the replication stream has brought, if they
+    /// have changed.
     pub fn report_records(&mut self, engine: &Engine) {
         let Some(state) = self.running_mut() else { return };
         if state.told_notes == engine.slot_migration_notes {
@@ -175,7 +205,8 @@ impl AssignedRole {
 
 impl ClusterState {
     pub fn become_primary(&mut self, role: AssignedRole) {
-        (self.assigned_role, self.restored_primary) = (Some(role), None);
+        self.assigned_role = Some(role);
+        self.restored_primary = None;
     }
 
     pub fn new(engine: &Engine, cluster: Cluster, file: StateFile) -> ClusterState {
@@ -205,8 +236,11 @@ impl ClusterState {
     }
 }
 
-/// Whether the loaded dataset may be that of this node's shard. A replica that moved to another shard shortly before
-/// its restart has the keys of the former one, and must not be elected with them.
+/// Whether the loaded dataset may be that of this node's shard. Having some keys is not enough:
+///
+/// 1. A replica moves to another shard, and restarts before it has saved that shard's data.
+/// 2. It loads the keys of its former shard.
+/// 3. It is elected, and serves the slots of its new shard without their keys.
 pub(crate) fn has_keys_of_shard(engine: &Engine, cluster: &Cluster) -> bool {
     match cluster.myself().primary.and_then(|id| cluster.member(id)).filter(|node| !node.slots.is_empty()) {
         Some(primary) => primary.slots.iter().any(|slot| engine.data.keys_in_slot(slot) > 0),

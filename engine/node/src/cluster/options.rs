@@ -24,7 +24,7 @@ pub(crate) fn options(config: &Config) -> Options {
             .then(|| Nanos::from_millis(u64::from(config.cluster_ping_interval_ms))),
         require_full_coverage: config.cluster_require_full_coverage,
         migration_barrier: config.cluster_migration_barrier as usize,
-        // The manager places the replicas.
+        // In a cluster that runs itself, the manager alone places the replicas.
         allow_replica_migration: config.cluster_allow_replica_migration && management.is_none(),
         replica_validity_factor: u64::from(config.cluster_replica_validity_factor),
         replica_ping_period: Nanos::from_secs(config.repl_ping_replica_period_seconds),
@@ -52,8 +52,10 @@ pub(crate) fn options(config: &Config) -> Options {
     }
 }
 
+/// The options of a cluster that runs itself. `None` without `cluster-seeds`.
 fn management(config: &Config) -> Option<ManagementOptions> {
-    // The bus of a seed lies as far from its port as this server's does. Of several shards, the first is the seed.
+    // `cluster-seeds` has only client ports, so a seed's bus port is taken to lie as far from its client port
+    // as this server's does. If a server has several shards, the first is the seed.
     let bus = config.bus_port_of_shard(0).unwrap_or(0);
     let offset = bus.wrapping_sub(if config.tls_cluster { config.tls_port } else { config.port });
     let seeds = config.cluster_seeds.iter().map(|(host, port)| Address::new(host, port.wrapping_add(offset)));
@@ -70,7 +72,8 @@ fn management(config: &Config) -> Option<ManagementOptions> {
     })
 }
 
-/// A zone may have any name, but the bus and nodes.conf do not take every letter.
+/// The name of a zone as it is announced. A zone may have any name, but the bus and nodes.conf do not take
+/// every character.
 fn zone_label(zone: &str) -> String {
     const LETTERS_MAX: usize = 60;
     let letter =

@@ -46,7 +46,7 @@ pub(crate) fn node_line(cluster: &Cluster, node: &Member, config: &Config, appro
     cluster.cluster_nodes_line(node, (routes::host(node, approach), routes::port(node, config, approach)))
 }
 
-/// Each range of slots with the nodes that serve it, the primary first.
+/// CLUSTER SLOTS: each range of slots with the nodes that serve it, the primary first.
 pub(crate) fn slots(cluster: &Cluster, config: &Config, approach: EndpointKind, reply: &mut Reply<'_>) {
     let mut ranges: Vec<_> = cluster
         .members()
@@ -61,11 +61,13 @@ pub(crate) fn slots(cluster: &Cluster, config: &Config, approach: EndpointKind, 
         reply.array(3 + replicas.len());
         reply.integer(i64::from(first.number()));
         reply.integer(i64::from(last.number()));
-        std::iter::once(primary).chain(replicas).for_each(|node| slot_node(node, config, approach, reply));
+        for node in std::iter::once(primary).chain(replicas) {
+            slot_node(node, config, approach, reply);
+        }
     }
 }
 
-/// A replica reports offset zero until it has its primary's data.
+/// Whether a node has the data of its shard. A replica reports offset zero until it does.
 fn has_data(node: &Member) -> bool {
     node.is_primary() || node.repl_offset > 0
 }

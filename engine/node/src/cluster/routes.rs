@@ -7,6 +7,7 @@ use squall_cluster::{Announced, Cluster, Member, NodeId};
 use squall_commands::cluster::{EndpointKind, Routing, SlotOwner};
 use squall_commands::config::{Config, PreferredEndpoint};
 
+/// Builds the engine's routing table from the protocol's current view.
 pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
     let mut routing = Routing::default();
     routing.cluster_is_up = cluster.is_ok();
@@ -43,7 +44,8 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
     routing
 }
 
-/// The address that clients are told for a node. None means the address at which the client reached this node.
+/// The address that clients are told for a node. `None` means the address at which the client reached this
+/// node.
 pub(crate) fn endpoint<'a>(node: &'a Member, config: &Config, approach: EndpointKind) -> Option<&'a str> {
     let hostname = &node.announced.hostname;
     match config.cluster_preferred_endpoint_type {
@@ -61,14 +63,18 @@ pub(crate) fn host(node: &Member, approach: EndpointKind) -> &str {
     if announced.is_empty() { &node.host } else { announced }
 }
 
+/// The port of a node for this kind of client. `Ports::client` uses TLS exactly if the cluster does, and
+/// `Ports::other_client` is the port of the other kind.
 pub(crate) fn port(node: &Member, config: &Config, approach: EndpointKind) -> u16 {
     let Announced { client_port, client_tls_port, .. } = *node.announced;
     let announced = if approach.uses_tls { client_tls_port } else { client_port };
     let Ports { client, other_client: other, .. } = node.ports;
-    match approach.uses_tls == config.tls_cluster {
-        _ if announced != 0 => announced,
-        false if other != 0 => other,
-        // The node has not announced this port. Its other port is better than none.
-        _ => client,
+    if announced != 0 {
+        announced
+    } else if approach.uses_tls != config.tls_cluster && other != 0 {
+        other
+    } else {
+        // This is also the fallback for a node without a port of the client's kind: it is better than none.
+        client
     }
 }

@@ -1,6 +1,10 @@
-//! CLUSTER SETSLOT. The primary first sends the change to its replicas, in the replication stream. It applies the
-//! change when all replicas that are in sync have acknowledged it, and refuses it after a timeout. After a failover at
-//! any moment the slot is therefore in the state that the operator was told. Valkey 8 documents the same.
+//! CLUSTER SETSLOT. The primary first sends the change to its replicas, in the replication stream. It applies
+//! the change when all replicas that are in sync have acknowledged it, and refuses it after a timeout. Valkey
+//! 8 documents the same. Otherwise a failover could undo what the operator was told:
+//!
+//! 1. A marks a slot as migrating, and some of its keys move to B.
+//! 2. A fails, and is replaced by a replica that does not know that the slot is open.
+//! 3. That replica reports the moved keys as missing, instead of redirecting clients to B.
 
 use squall_clock::{Mono, Nanos};
 use squall_cluster::{Cluster, NodeId, SetSlot, Slot};
@@ -27,28 +31,31 @@ pub(crate) struct WaitingRequest {
     pub client: ClientId,
     /// Position of the change in the replication stream.
     pub offset: u64,
+    /// The time at which the request is refused if the replicas have not acknowledged it.
     pub until: Mono,
 }
 
 pub(crate) struct OpenedSlot {
     pub client: ClientId,
-    /// The request to secure it.
+    /// The number of the request that secures the opening of the slot.
     pub securing: u64,
-    /// The slot is open in any case, so the client gets OK by then. Each key that moves is secured by itself.
+    /// The time at which the client gets OK at the latest. The slot is open in any case, and each key that
+    /// moves is secured by itself.
     pub until: Mono,
 }
 
 impl WaitingRequest {
-    /// The new owner has claimed the slot in the meantime. A primary that loses its last slot in this way becomes a
-    /// replica, and its replicas leave it without an acknowledgement.
+    /// Whether the new owner has claimed the slot in the meantime, so that the request has reached its goal.
+    /// Waiting on could be in vain: a primary that loses its last slot in this way becomes a replica, and its
+    /// replicas leave it without an acknowledgement.
     pub fn is_settled(&self, cluster: &Cluster) -> bool {
         let owner = cluster.owner(self.slot).map(|node| node.id);
         owner != Some(cluster.myself().id) && owner.map(SetSlot::Owner) == Some(self.step)
     }
 }
 
-/// `CLUSTER SETSLOT slot MIGRATING|IMPORTING|NODE node-id | STABLE [TIMEOUT milliseconds]`. The node id is not looked
-/// up: a replica may hear of a node before it has met it.
+/// Parses `CLUSTER SETSLOT slot MIGRATING|IMPORTING|NODE node-id | STABLE [TIMEOUT milliseconds]`. The node
+/// id is not looked up, because a replica may hear of a node before it has met it.
 pub(crate) fn parse(args: Args<'_>) -> Result<(Slot, SetSlot, Option<Nanos>), CommandError> {
     let slot = commands::slot(args.at(2))?;
     let node = || match args.get(4) {

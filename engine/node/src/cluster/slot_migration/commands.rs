@@ -4,7 +4,7 @@ use squall_cluster::{Cluster, JobId, JobState, JobStatus, NodeId, Operation, Slo
 use squall_commands::{CommandError, CommandResult, Engine};
 use squall_resp::{Args, Reply};
 
-/// False if `subcommand` is none of these commands.
+/// Runs a subcommand of CLUSTER that concerns slot migrations. Returns false if `subcommand` is none of them.
 pub(crate) fn run(
     cluster: &mut Cluster,
     engine: &Engine,
@@ -26,7 +26,9 @@ pub(crate) fn run(
         b"getslotmigrations" => {
             let facts = cluster.migrations().status(over_max);
             reply.array(facts.len());
-            facts.iter().for_each(|facts| valkey_reply(facts, reply));
+            for job in &facts {
+                valkey_reply(job, reply);
+            }
         }
         b"migration" => migration(cluster, engine, args, reply)?,
         _ => return Ok(false),
@@ -59,14 +61,16 @@ fn migration(cluster: &mut Cluster, engine: &Engine, args: Args<'_>, reply: &mut
                 SelectedJobs::One(name) => Some(facts.id) == name,
             });
             reply.array(facts.len());
-            facts.iter().for_each(|facts| redis_reply(facts, reply));
+            for job in &facts {
+                redis_reply(job, reply);
+            }
         }
         _ => return Err(CommandError::Syntax),
     }
     Ok(())
 }
 
-/// `SLOTSRANGE first last [first last ...] NODE id`, once or several times.
+/// Parses `SLOTSRANGE first last [first last ...] NODE id`, which may occur several times.
 fn requested_slots(args: Args<'_>) -> Result<Vec<(SlotSet, NodeId)>, CommandError> {
     let is = |index: usize, word: &[u8]| args.get(index).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
     let mut wishes = Vec::new();
@@ -92,11 +96,11 @@ fn slots(args: Args<'_>, from: usize, to: usize) -> Result<SlotSet, CommandError
 #[derive(Clone, Copy)]
 enum SelectedJobs {
     All,
-    /// None if there is no migration with this id.
+    /// One migration. `None` if the id is malformed, so that no migration can have it.
     One(Option<JobId>),
 }
 
-/// `ID name` or `ALL`.
+/// Parses `ID name` or `ALL`.
 fn selected_jobs(args: Args<'_>) -> Result<SelectedJobs, CommandError> {
     match (args.get(3).map(<[u8]>::to_ascii_lowercase).as_deref(), args.len()) {
         (Some(b"all"), 4) => Ok(SelectedJobs::All),
@@ -131,7 +135,8 @@ fn valkey_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
         reply.bulk_str(name);
         reply.bulk_str(value);
     }
-    // There is no child process that could share memory with this one, and no separate snapshot of the slots.
+    // These sizes are always zero: there is no child process that could share memory with this one, and no
+    // separate snapshot of the slots.
     for name in ["cow_size", "remaining_repl_size"] {
         reply.bulk_str(name);
         reply.integer(0);
@@ -173,7 +178,7 @@ fn redis_reply(facts: &JobStatus, reply: &mut Reply<'_>) {
     }
 }
 
-/// `0-9 20-20`
+/// Formats slots as in `0-9 20-20`.
 fn ranges(slots: &SlotSet) -> String {
     let ranges = slots.ranges().iter().map(|(first, last)| format!("{first}-{last}"));
     ranges.collect::<Vec<_>>().join(" ")

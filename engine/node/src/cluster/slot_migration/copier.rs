@@ -1,20 +1,24 @@
 //! The source's copy of slots: one after the other, key by key, while commands go on changing them.
 //!
-//! ```text
-//!   slots:   [ copied ............. ][ being copied ][ not begun ........ ]
-//!   a write: is sent as it is         its keys are    is left out: the copy
-//!            remembered, and sent     will have it
-//!            when the slot is done
-//! ```
-//! The large keys of a slot are sent last, in parts, from clones that are all taken when its other keys are done. Writes to the
-//! slot wait behind them, and then are sent as they are. So a large key that keeps changing is sent once.
+//! What happens to a write depends on how far the copy of its slot has come:
+//!
+//! - If the slot has been copied, the command is forwarded. A command's keys share a slot, so it finds at the
+//!   target all that it reads.
+//! - If the slot is being copied, the target may lack some of the command's keys. So the changed keys are
+//!   remembered, and their values are sent when the scan of the slot is done.
+//! - If the slot has not been begun, the write is left out, since the copy will include it.
+//!
+//! The memory for waiting writes thus depends on the connection, and not on how long the whole copy takes.
+//!
+//! The large keys of a slot are sent last, in parts, from clones that are all taken when its other keys are
+//! done. Writes to the slot wait behind them, and are then forwarded. So a large key is sent only once, even
+//! if it keeps changing.
 //!
 //! The libraries of functions go first, because clients call them for these keys.
-//! A command's keys share a slot, so what is sent as it is finds at the target all that it reads. Nothing else is
-//! kept for long: what waits is bounded by the connection, not by how long the copy takes.
 //!
-//! A site writes batches in place of commands. So its changed keys are sent again as they are: once when all slots are
-//! copied, and once more at the end, with what the site keeps of these slots beside their keys.
+//! A site writes batches in place of commands, so it has no commands to forward. The values of its changed
+//! keys are sent again instead: once when all slots are copied, and once more at the end, together with the
+//! site's log and versions for these slots.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -36,39 +40,48 @@ const KEYS_PER_SCAN: usize = 64;
 /// A batch of this server's writes.
 #[derive(Default)]
 pub(crate) struct Writes<'a> {
-    /// The encoded commands that have keys, each after its database and its slot.
+    /// The encoded commands that have keys, each with its database and its slot.
     pub commands: Vec<(usize, Slot, &'a [u8])>,
-    /// What they have changed. `None` while a request is unfinished: a later batch has these changes, too.
+    /// What the writes have changed. `None` while a request is unfinished, in which case a later batch has
+    /// these changes.
     pub changes: Option<Vec<Change<'a>>>,
 }
 
 pub(crate) struct Copier {
+    /// The slots to copy, in ascending order.
     slots: Vec<Slot>,
-    /// The index in `slots` of the slot that is being copied, and the position within it.
+    /// The index in `slots` of the slot that is being copied. `db` and `cursor` are the position within it.
     at: usize,
     db: usize,
     cursor: Cursor,
+    /// Whether the scan of the current slot has begun.
     begun: bool,
-    /// Keys that the scan has found when the slice was full. After the last slot, those of `stale`.
+    /// Keys that the scan has found when the slice was full. After the last slot, it takes the keys of
+    /// `stale`.
     queue: KeyCopier,
-    /// Keys of that slot that have changed since its copy began, and its large ones.
+    /// The keys that are sent at the end of the current slot: those that have changed since its scan began,
+    /// and the large ones.
     changed: BTreeSet<KeyInDb>,
     /// At a site: keys that have changed since they were sent.
     stale: BTreeSet<KeyInDb>,
-    /// Slots whose commands were sent since the last changes came.
+    /// The slots whose commands have been forwarded since the last batch that had `Writes::changes`.
     forwarded: BTreeSet<Slot>,
     has_sent_functions: bool,
+    /// The database that is selected on the connection to the target.
     target: Selection,
+    /// The form of values that the target reads.
     series: VersionSeries,
-    /// What is left to send of the slot before `at`, each after its database.
+    /// What is left to send of the slot before `at`, each item with its database.
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
     delayed_bytes: usize,
     /// The longest slice so far. A long one has a key that moves in one piece.
     longest_slice_bytes: usize,
+    /// The clones of large keys that have been sent. They are freed in slices, so as not to pause clients.
     sent_clones: LazyFreeQueue,
 }
 
+/// A large key that is being sent in parts, or writes that wait behind one.
 enum Rest {
     Key(Box<LargeKey>),
     Commands(BytesMut),
@@ -86,7 +99,7 @@ impl Copier {
             changed: BTreeSet::new(),
             stale: Default::default(),
             forwarded: BTreeSet::new(),
-            // Valkey moves none.
+            // Valkey moves no functions with its slots.
             has_sent_functions: series != VersionSeries::Redis,
             target: Selection { db: Some(0), whole_databases: engine.config.cluster_whole_databases.clone() },
             series,
@@ -109,7 +122,8 @@ impl Copier {
         self.delayed_bytes
     }
 
-    /// How far the target is behind the changes, if `waiting_bytes` wait for it. One large key is no change.
+    /// How far the target is behind the changes, if `waiting_bytes` wait to be sent to it. The longest slice
+    /// is left out, so that one huge key does not make the target look too slow.
     pub fn lag_bytes(&self, waiting_bytes: usize) -> usize {
         waiting_bytes.saturating_sub(self.longest_slice_bytes) + self.delayed_bytes
     }
@@ -144,11 +158,12 @@ impl Copier {
         self.queue.copy(engine, bytes, None, send);
     }
 
-    /// At a site: whether some of the slots are being replaced by those of another site, so that they cannot move now.
+    /// Whether some of the slots are being replaced by those of another site, so that they cannot move now.
     pub fn awaits_site(&self, engine: &Engine) -> bool {
         self.site_ranges(engine).any(SiteRange::is_being_replaced)
     }
 
+    /// The ranges of this site that contain any of the moving slots.
     fn site_ranges<'a>(&self, engine: &'a Engine) -> impl Iterator<Item = &'a SiteRange> {
         let ranges = engine.site.iter().flat_map(|site| &site.ranges);
         ranges.filter(|range| range.slots.slots().any(|slot| self.place_of(slot).is_some()))
@@ -156,11 +171,14 @@ impl Copier {
 
     /// Sends what is left when the slots take no more writes.
     pub fn finish(mut self, engine: &mut Engine, out: &mut BytesMut) {
+        // A site keeps its log and versions by range. The ranges are split so that each moves either whole or
+        // not at all.
         for run in self.slots.chunk_by(|one, next| one.index() + 1 == next.index()) {
             engine.split_site_around(SlotRange { first: run[0], last: run[run.len() - 1] });
         }
         self.queue.keys.append(&mut self.stale);
         self.send_queued(engine, usize::MAX, out);
+        // The target needs the log and the versions to go on exchanging these slots' writes with other sites.
         for range in self.site_ranges(engine) {
             let (name, content) = Record::Import(range.to_fields().iter().collect()).to_words();
             encode_command(
@@ -175,10 +193,14 @@ impl Copier {
         let Some((db, rest)) = self.rest.pop_front() else { return };
         self.target.select(db, out);
         match rest {
-            Rest::Key(mut key) => match key.put_next(out) {
-                true => self.rest.push_front((db, Rest::Key(key))),
-                false => self.sent_clones.push(key.into_value()),
-            },
+            Rest::Key(mut key) => {
+                let has_more = key.put_next(out);
+                if has_more {
+                    self.rest.push_front((db, Rest::Key(key)));
+                } else {
+                    self.sent_clones.push(key.into_value());
+                }
+            }
             Rest::Commands(commands) => {
                 self.delayed_bytes -= commands.len();
                 out.extend_from_slice(&commands);
@@ -186,7 +208,8 @@ impl Copier {
         }
     }
 
-    /// Sends commands for a slot that has been copied, or lets them wait behind its large keys.
+    /// Sends commands for a slot that has been copied. While its large keys are being sent, the commands
+    /// wait, because they would act on partial values at the target.
     fn send(&mut self, db: usize, slot: Slot, commands: &[u8], out: &mut BytesMut) {
         if self.rest.is_empty() || slot != self.slots[self.at - 1] {
             return self.target.select(db, out).extend_from_slice(commands);
@@ -212,18 +235,21 @@ impl Copier {
                 put_key(engine, db, &key, self.queue.form, self.target.select(db, out));
             }
         }
-        (self.at, self.db, self.cursor, self.begun) = (self.at + 1, 0, Cursor::START, false);
+        self.at += 1;
+        self.db = 0;
+        self.cursor = Cursor::START;
+        self.begun = false;
         if self.at == self.slots.len() {
             self.queue.keys.append(&mut self.stale);
         }
     }
 
-    /// What follows goes over another connection, which has the first database selected.
+    /// Notes that the rest goes over another connection, which has the first database selected.
     pub fn change_connection(&mut self) {
         self.target.db = Some(0);
     }
 
-    /// `end` is the length of `out` at which the slice is full.
+    /// Takes one step of the scan of a slot. `end` is the length of `out` at which the slice is full.
     fn scan(&mut self, engine: &Engine, slot: Slot, end: usize, out: &mut BytesMut) {
         if self.db == engine.data.keyspace.databases() {
             return self.finish_slot(engine, out);
@@ -235,21 +261,23 @@ impl Copier {
         }
         self.cursor = match db.slot_len(slot) {
             0 => Cursor::START,
-            _ => {
-                db.scan_slot(slot, self.cursor, KEYS_PER_SCAN, |entry| match LargeKey::suits(engine, entry) {
-                    true => _ = self.changed.insert((self.db, entry.key().to_vec())),
-                    false if out.len() >= end => _ = self.queue.keys.insert((self.db, entry.key().to_vec())),
-                    false => put_entry(entry, self.queue.form, out),
-                })
-            }
+            _ => db.scan_slot(slot, self.cursor, KEYS_PER_SCAN, |entry| {
+                if LargeKey::suits(engine, entry) {
+                    self.changed.insert((self.db, entry.key().to_vec()));
+                } else if out.len() >= end {
+                    self.queue.keys.insert((self.db, entry.key().to_vec()));
+                } else {
+                    put_entry(entry, self.queue.form, out);
+                }
+            }),
         };
         if self.cursor == Cursor::START {
             self.db += 1;
         }
     }
 
-    /// Sends a batch of this server's writes, as far as they concern slots that have been copied, and remembers the keys
-    /// that it has changed in the slot that is being copied.
+    /// Sends a batch of this server's writes, as far as they concern slots that have been copied, and
+    /// remembers the keys that it has changed in the slot that is being copied.
     pub fn forward(&mut self, engine: &Engine, writes: &Writes<'_>, out: &mut BytesMut) {
         let delayed_before = self.delayed_bytes;
         for (db, slot, command) in &writes.commands {
@@ -258,8 +286,9 @@ impl Copier {
                 self.forwarded.insert(*slot);
             }
         }
-        // Once the keys are sent, more writes leave than come, however many clients there are. The last ones are left to
-        // `copy`, whose caller notices the end.
+        // Once the large keys are sent, as many delayed writes leave here as have just come. Otherwise many
+        // clients could add them faster than the slices send them, and the copy would never end. The last
+        // ones are left to `copy`, whose caller notices the end.
         while self.delayed_bytes > delayed_before.max(slice::BYTES)
             && self.rest.len() > 1
             && matches!(self.rest[0].1, Rest::Commands(_))
@@ -269,14 +298,18 @@ impl Copier {
         let Some(changes) = &writes.changes else { return };
         let mut forwarded = std::mem::take(&mut self.forwarded);
         if changes.contains(&Change::BeyondKeys) {
-            // A command without keys is not forwarded, and may have changed any of them.
+            // A command without keys is not forwarded, and may have changed any key. So the forwarded
+            // commands do not account for all changes of their slots.
             forwarded.clear();
         }
+        // The keys of copied slots that have changed without a forwarded command. Their values are sent
+        // again.
         let mut missed = BTreeSet::new();
         for change in changes {
             let Change::Key(db, key) = *change else { continue };
             let slot = engine.data.slot_of_key(db, key);
             match self.place_of(slot) {
+                // The scan may have passed this key already, and the target would keep the old value.
                 Some(place) if place == self.at && self.begun => {
                     let key = (db, key.to_vec());
                     self.queue.keys.remove(&key);
@@ -296,6 +329,7 @@ impl Copier {
         }
     }
 
+    /// The index of a slot in `slots`, if it is one of those that move.
     fn place_of(&self, slot: Slot) -> Option<usize> {
         self.slots.binary_search(&slot).ok()
     }

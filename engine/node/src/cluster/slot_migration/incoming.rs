@@ -1,5 +1,5 @@
-//! CLUSTER SYNCSLOTS, over which the other node of a migration talks to this one as a client. Each message has one
-//! reply, which may come later. APPLY has none; if it fails, the connection ends.
+//! CLUSTER SYNCSLOTS, over which the other node of a migration talks to this one as a client. Each message
+//! has one reply, which may come later. APPLY has none; if it fails, the connection ends.
 
 use squall_cluster::{MigrationLink, MigrationMessage};
 use squall_commands::session::Peer;
@@ -20,6 +20,7 @@ const OUT_OF_MEMORY: &str = "OOM the slots do not fit into the target's 'maxmemo
 
 /// A client that is the source of a migration, or asks for slots.
 pub(crate) struct Incoming {
+    /// The protocol's name for the connection. `None` once the protocol has closed it.
     pub link: Option<MigrationLink>,
     pub applier: Applier,
 }
@@ -27,13 +28,14 @@ pub(crate) struct Incoming {
 /// Executes the commands that a source sends.
 pub(crate) struct Applier {
     session: Session,
+    /// A buffer for the replies to the commands, which nobody reads.
     unwanted: Output,
     /// A command was left out for lack of memory, so the copy is of no use.
     is_out_of_memory: bool,
 }
 
 impl SlotMigrator {
-    /// Gives the protocol a client's message. The reply is one of the protocol's orders.
+    /// Gives the protocol a client's message. The reply comes later, as a `MigrationOrder::Send`.
     pub fn request(&mut self, cx: &mut Context<'_>, session: &mut Session, message: MigrationMessage) {
         let known = self.incoming.get(&session.id).and_then(|incoming| incoming.link);
         let link = known.unwrap_or_else(|| {
@@ -48,25 +50,26 @@ impl SlotMigrator {
         cx.cluster.migration_message(link, message, cx.now);
     }
 
-    /// A client has disconnected that may have been the other node of a migration.
+    /// Handles the disconnection of a client, which may have been the other node of a migration.
     pub fn client_closed(&mut self, cx: &mut Context<'_>, id: ClientId) {
         self.bridge_end_closed(cx, LinkEnd::Client(id));
         if let Some(Incoming { link: Some(link), applier }) = self.incoming.remove(&id) {
             self.link_ends.remove(&link);
-            match applier.is_out_of_memory {
-                true => cx.cluster.migration_failed(link, OUT_OF_MEMORY, true, cx.now),
-                false => cx.cluster.migration_closed(link, cx.now),
+            if applier.is_out_of_memory {
+                cx.cluster.migration_failed(link, OUT_OF_MEMORY, true, cx.now);
+            } else {
+                cx.cluster.migration_closed(link, cx.now);
             }
         }
     }
 
-    /// Refuses all that a source sends after keys that did not fit. The source closes the connection: if this node did,
-    /// the reset could discard the reason.
+    /// Refuses all that a source sends after keys that did not fit. Closing the connection is left to the
+    /// source: if this node closed it, the TCP reset could discard the reply with the reason.
     pub fn check_memory(&self, source: ClientId) -> CommandResult {
-        match self.incoming.get(&source).is_some_and(|incoming| incoming.applier.is_out_of_memory) {
-            true => Err(CommandError::line(OUT_OF_MEMORY)),
-            false => Ok(()),
+        if self.incoming.get(&source).is_some_and(|incoming| incoming.applier.is_out_of_memory) {
+            return Err(CommandError::line(OUT_OF_MEMORY));
         }
+        Ok(())
     }
 }
 
@@ -77,6 +80,8 @@ impl Applier {
         Applier { session, unwanted: Output::new(), is_out_of_memory: false }
     }
 
+    /// Executes one command of the source. After an error the copy is incomplete, and the attempt has to
+    /// fail.
     pub fn apply_one(
         &mut self,
         engine: &mut Engine,
@@ -88,9 +93,12 @@ impl Applier {
         if self.is_out_of_memory {
             return Err(OUT_OF_MEMORY.to_owned());
         }
+        // Keys that cannot reach the disk here have to stay at the source.
         if let Some(reason) = &engine.node_status.aof_write_error {
             return Err(format!("the target's append-only file cannot be written: {reason}"));
         }
+        // The source selects a whole database with a command of its own. Both nodes have to agree on which
+        // databases are whole, or they would assign the same key to different slots.
         let is_whole = args.at(0) == SELECT_WHOLE && args.len() == 2;
         let select = is_whole.then(|| OwnedArgs::from_slices(&[b"SELECT", args.at(1)]));
         let args = select.as_ref().map_or(args, OwnedArgs::as_args);
@@ -107,7 +115,8 @@ impl Applier {
         {
             return Ok(());
         }
-        // A source asks in this way whether the first parts of a large key are still there.
+        // Before each further part of a large key, the source renames the key to itself. That fails if this
+        // node has evicted the earlier parts.
         if args.at(0) == b"RENAME" && args.get(1) == args.get(2) && engine.config.maxmemory_bytes != 0 {
             self.is_out_of_memory = true;
             return Err(OUT_OF_MEMORY.to_owned());
@@ -117,13 +126,16 @@ impl Applier {
         Err(format!("its command '{}' fails here", words.join(" ")))
     }
 
+    /// Executes the encoded commands of one APPLY.
     pub fn apply(
         &mut self,
         engine: &mut Engine,
         control: &mut dyn NodeControl,
         commands: &[u8],
     ) -> Result<(), String> {
-        let (mut parser, limits, mut rest) = (RequestParser::new(), Limits::OF_SERVERS, commands);
+        let mut parser = RequestParser::new();
+        let limits = Limits::OF_SERVERS;
+        let mut rest = commands;
         while !rest.is_empty() {
             let Ok(Parsed::Command { consumed }) = parser.parse(rest, &limits) else {
                 return Err("this is no sequence of commands".to_owned());

@@ -1,16 +1,29 @@
-//! Atomic slot migration. `squall-cluster` decides when; [`SlotMigrator`] copies, applies and deletes the keys.
-//! `node::cluster::slot_migration` orders its steps with those of replication and of the protocol.
+//! Atomic slot migration. `squall-cluster`, here called the protocol, decides the steps, and [`SlotMigrator`]
+//! copies, applies and deletes the keys. `node::cluster::slot_migration` orders this work with that of
+//! replication.
 //!
-//! - `copier`: the source's copy of its slots, and the later changes to them;
-//! - `outgoing`: connections from this node, and what waits to be sent over them;
-//! - `incoming`: CLUSTER SYNCSLOTS, over which another node sends its slots;
-//! - `records`: what the shard's replicas have to know, as commands of the stream;
-//! - `foreign`: the protocols of Redis and Valkey;
-//! - `commands`: CLUSTER MIGRATESLOTS and the like.
+//! # Terms
 //!
-//! A source sends SET or RESTORE for each key, many commands for a large one, and the commands that change keys which it has already sent, as arguments of
-//! `CLUSTER SYNCSLOTS APPLY`. The target executes them, so that its own replicas and its append-only file get ordinary
-//! commands.
+//! - Slots move from the **source** to the **target**. A **job** is one migration, which may take several
+//!   **attempts**.
+//! - An **order** ([`MigrationOrder`]) is what the protocol asks of the migrator.
+//! - A **record**, or note, is an entry of a shard's replication stream that says how far a job has come, so
+//!   that a replica that takes over can continue it (`records`).
+//! - The **grant** is the message with which the source gives the slots up.
+//! - A **foreign** node runs Redis or Valkey. A **bridge** translates between its protocol and Squall's
+//!   (`foreign`).
+//!
+//! # The normal course
+//!
+//! 1. An operator (`commands`) or the manager starts a job, and the source connects to the target
+//!    (`outgoing`).
+//! 2. In slices, the source sends SET or RESTORE for each key, many commands for a large one, and the writes
+//!    to slots that it has already sent (`copier`). They travel as arguments of `CLUSTER SYNCSLOTS APPLY`.
+//! 3. The target executes them, so that its own replicas and its append-only file get ordinary commands
+//!    (`incoming`).
+//! 4. When the target has nearly everything, the source pauses the requests for the slots and sends the rest.
+//! 5. The target secures its copy, the source grants the slots, and the target claims them.
+//! 6. The source deletes its keys, in slices.
 
 pub(crate) mod commands;
 mod copier;
@@ -41,18 +54,23 @@ use crate::slice;
 
 #[derive(Default)]
 pub(crate) struct SlotMigrator {
+    /// The connections that this node has opened to other Squall nodes.
     outgoing: BTreeMap<LinkId, Outgoing>,
     /// Clients that are sources or ask for slots. An entry is absent while one of its messages is handled.
     pub incoming: BTreeMap<ClientId, Incoming>,
+    /// The connection behind each link of the protocol, except for bridges.
     link_ends: BTreeMap<MigrationLink, LinkEnd>,
     /// Migrations with nodes of Redis and Valkey.
     pub bridges: BTreeMap<MigrationLink, Bridge>,
-    /// Such nodes that `squall-cluster` takes for connected. Its first message says which bridge it needs.
+    /// Foreign nodes that the protocol takes for connected, although they have no bridge yet. The protocol's
+    /// first message decides which kind of bridge is needed.
     foreign_peers: BTreeMap<MigrationLink, NodeId>,
-    /// The last migration whose keys a Redis could not take, with the reason. Redis would try it again for ever.
+    /// The last migration whose keys a Redis target could not take, with the reason. Redis tries again for
+    /// ever, so its further attempts are refused before anything is copied.
     hopeless: Option<(JobId, String)>,
-    /// The most that has waited on one of their connections.
+    /// The most input that has waited on one connection of a bridge.
     input_peak_bytes: u64,
+    /// The jobs that wait for keys to be deleted, each with the slots that are left.
     pub clearing: VecDeque<(JobId, Vec<Slot>)>,
     pub recording: Vec<Recording>,
 }
@@ -65,6 +83,7 @@ pub(crate) struct Context<'a> {
     pub now: Now,
 }
 
+/// This node's end of a connection: a link that it has opened, or a client that it has accepted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LinkEnd {
     Dialed(LinkId),
@@ -74,7 +93,7 @@ pub(crate) enum LinkEnd {
 /// A record that waits until the replicas have it, and the append-only file if that is always synced.
 pub(crate) struct Recording {
     pub job: JobId,
-    /// Its end in both, once it is flushed.
+    /// The end of the record in the replication stream and in the append-only file, once it is flushed.
     pub end: Option<(u64, LogPosition)>,
     /// For a record of an import: the request to secure it, with the keys before it.
     pub securing: Option<u64>,
@@ -137,6 +156,7 @@ impl SlotMigrator {
         }
     }
 
+    /// Starts copying slots over a link, or fails the migration if they cannot move there.
     fn begin_copy(&mut self, cx: &mut Context<'_>, link: MigrationLink, slots: &SlotSet) {
         let engine = &*cx.engine;
         let mut whole =
@@ -149,6 +169,8 @@ impl SlotMigrator {
             self.close_bridge(cx.effects, link);
             return cx.cluster.migration_failed(link, &format!("only Squall takes {what}"), true, cx.now);
         }
+        // At a site, moving slots makes copies of their log. These could make the log overflow, and discard
+        // writes that another site still lacks.
         if engine.has_log_too_long_to_move() {
             let reason = "another site lacks too many writes of this shard: see SITES";
             return cx.cluster.migration_failed(link, reason, true, cx.now);
@@ -175,12 +197,12 @@ impl SlotMigrator {
         None
     }
 
-    /// Whether there is something to copy, or to say about it.
+    /// Whether there are keys to copy, or the end of a copy has to be reported.
     pub fn may_copy(&self, links: &Links) -> bool {
         self.outgoing.iter().any(|(id, outgoing)| outgoing.has_work(links.waiting_bytes(*id)))
     }
 
-    /// What each migration gets of a slice.
+    /// The bytes that each migration may handle in one slice.
     pub fn share_of_slice(&self) -> usize {
         slice::BYTES.div_ceil((self.outgoing.len() + self.bridges.len()).max(1))
     }
@@ -198,7 +220,8 @@ impl SlotMigrator {
         }
     }
 
-    /// This node became a replica: its new primary deletes keys and waits for acknowledgements.
+    /// Drops the work of a primary when this node becomes a replica. Deleting keys and waiting for
+    /// acknowledgements is up to its new primary.
     pub fn leave(&mut self) {
         self.clearing.clear();
         self.recording.clear();

@@ -16,6 +16,7 @@ use crate::peers::{PeerLink, Purpose};
 /// A target that is this far behind the changes is given up.
 pub(crate) const CHANGES_BYTES_MAX: usize = 256 << 20;
 
+/// A connection that this node has opened, and the progress of the copy over it.
 pub(super) struct Outgoing {
     link: MigrationLink,
     peer: PeerLink,
@@ -24,15 +25,19 @@ pub(super) struct Outgoing {
     pub copier: Option<Copier>,
     /// Writes may be paused for the rest once the target lacks no more than this.
     rest_bytes_max: usize,
-    /// Sockets hold megabytes, which the target may take seconds to apply. A PING behind them tells when it has.
+    /// Whether a PING is unanswered. Sockets hold megabytes, which the target may take seconds to apply. A
+    /// PING behind them tells when it has done so.
     awaits_pong: bool,
-    /// The bytes of commands since the last PING, and between the last two.
+    /// The bytes of commands that were sent since the last PING.
     unconfirmed_bytes: usize,
+    /// The bytes of commands that were sent between the last two PINGs.
     last_round_bytes: usize,
+    /// Whether the protocol has been told that the copy is done, and that requests may be paused.
     reported: bool,
 }
 
-/// The replies to PING. No message of the protocol begins like one of them.
+/// The possible replies to PING. An error also shows that the target has come that far, in case PING is
+/// forbidden or renamed there. No message of the protocol begins like one of these.
 const PONGS: [&[u8]; 3] = [b"+PONG", b"-NOPERM", b"-ERR unknown command"];
 
 impl SlotMigrator {
@@ -60,8 +65,10 @@ impl SlotMigrator {
         if let Some(outgoing) = self.outgoing.get_mut(&id) {
             outgoing.peer.opened(cx.effects);
             cx.cluster.migration_opened(outgoing.link, cx.now);
-        } else if let Some((_, channel, bridge)) = self.bridge_at(LinkEnd::Dialed(id)) {
-            bridge.connections[channel as usize].peer.iter_mut().for_each(|peer| peer.opened(cx.effects));
+        } else if let Some((_, channel, bridge)) = self.bridge_at(LinkEnd::Dialed(id))
+            && let Some(peer) = &mut bridge.connections[channel as usize].peer
+        {
+            peer.opened(cx.effects);
         }
     }
 
@@ -73,7 +80,7 @@ impl SlotMigrator {
         }
     }
 
-    /// Gives the protocol the next reply. False if there is none.
+    /// Gives the protocol the next reply in `input`. Returns false if there is none.
     pub fn read_reply(&mut self, cx: &mut Context<'_>, id: LinkId, input: &mut BytesMut) -> bool {
         let Some(outgoing) = self.outgoing.get_mut(&id) else {
             input.clear();
@@ -112,6 +119,10 @@ impl SlotMigrator {
             if !is_done || !outgoing.is_report_due(cx.effects.links.waiting_bytes(*id)) {
                 continue;
             }
+            // Having sent everything is not enough for a short pause:
+            // 1. The last keys leave this node, but megabytes of them are still in the sockets.
+            // 2. The source pauses the requests for the slots.
+            // 3. Its clients wait for as long as the target needs to apply all that.
             if outgoing.is_catching_up() {
                 outgoing.ping(cx.effects);
             } else {
@@ -121,7 +132,8 @@ impl SlotMigrator {
         }
     }
 
-    /// Returns the links that are too slow, and whether a write has replaced a database.
+    /// Passes the writes in `stream` to all copiers. Returns the links whose targets are too far behind, and
+    /// whether a write has flushed or swapped a database.
     pub fn forward_writes(
         &mut self,
         engine: &mut Engine,
@@ -145,7 +157,9 @@ impl SlotMigrator {
                 Subject::Databases => flushed = true,
             }
         }
-        self.bridges.values_mut().for_each(|bridge| bridge.forward(engine, &writes));
+        for bridge in self.bridges.values_mut() {
+            bridge.forward(engine, &writes);
+        }
         let mut slow = Vec::new();
         for (id, outgoing) in &mut self.outgoing {
             if let Some(copier) = &mut outgoing.copier {
@@ -165,7 +179,7 @@ impl SlotMigrator {
 }
 
 impl Outgoing {
-    /// `waiting_bytes`: what waits to be sent.
+    /// Whether `copy_slice` has something to do, given that `waiting_bytes` wait to be sent on this link.
     pub fn has_work(&self, waiting_bytes: usize) -> bool {
         let may_copy = waiting_bytes < WAITING_BYTES_MAX;
         self.copier
@@ -177,16 +191,20 @@ impl Outgoing {
         !self.reported && !self.awaits_pong && waiting_bytes <= self.rest_bytes_max
     }
 
-    /// Whether the target may lack too much for a pause, and gains on the writes. If it does not, waiting is of no use.
+    /// Whether another PING is worth waiting for: the target may lack too much for a pause, and its lag has
+    /// at least halved since the last PING. Without the second condition, steady writes could put the pause
+    /// off for ever.
     fn is_catching_up(&self) -> bool {
         self.unconfirmed_bytes > self.rest_bytes_max && self.unconfirmed_bytes <= self.last_round_bytes / 2
     }
 
     fn ping(&mut self, effects: &mut Effects) {
         self.peer.command(effects, [&b"PING"[..]].into_iter());
-        (self.awaits_pong, self.last_round_bytes) = (true, std::mem::take(&mut self.unconfirmed_bytes));
+        self.awaits_pong = true;
+        self.last_round_bytes = std::mem::take(&mut self.unconfirmed_bytes);
     }
 
+    /// Sends a message of the protocol behind all pending commands, so that COMPLETE follows the whole copy.
     pub fn send_message(&mut self, message: &MigrationMessage, engine: &mut Engine, effects: &mut Effects) {
         if let Some(copier) = self.copier.take_if(|_| *message == MigrationMessage::Complete) {
             copier.finish(engine, &mut self.commands);
@@ -208,6 +226,8 @@ impl Outgoing {
     }
 }
 
+/// What a write of the replication stream concerns: the keys of one slot, or entire databases. `None` for any
+/// other command, which is not forwarded.
 pub(crate) fn subject_of(words: &[&[u8]]) -> Option<Subject> {
     let table = CommandTable::shared();
     let row = table.command(words[0])?;

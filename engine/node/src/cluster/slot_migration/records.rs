@@ -1,5 +1,6 @@
-//! What a shard's replicas have to know of migrations, in their place among the writes: `CLUSTER SYNCSLOTS NOTE`
-//! in the stream and the log, and a field of snapshots.
+//! What a shard's replicas have to know of migrations. A record has its place among the writes, as
+//! `CLUSTER SYNCSLOTS NOTE` in the replication stream and the append-only file. Snapshots keep the records in
+//! a field.
 //!
 //! ```text
 //!   NOTE job IMPORTING|TAKING|GRANTED peer first last [first last ...]
@@ -7,7 +8,7 @@
 //!   NOTE whole-databases [number ...]
 //!   NOTE index:name|alias:name version
 //! ```
-//! A replica that does not know the word answers with an error that nobody reads.
+//! A replica that does not know NOTE answers with an error that nobody reads.
 
 use squall_cluster::{JobId, MigrationRecord, NodeId, RecordKind, parse_slots};
 use squall_commands::cluster::WHOLE_DATABASES_NOTE;
@@ -25,7 +26,7 @@ pub(crate) fn write(engine: &mut Engine, job: JobId, record: Option<&MigrationRe
     engine.propagate_own_command(&note.split(' ').map(str::as_bytes).collect::<Vec<_>>());
 }
 
-/// A record in the primary's stream, or in the append-only file.
+/// Applies a record from the primary's stream or from the append-only file.
 pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> CommandResult {
     if !session.is_primary_link() {
         return Err(CommandError::line("ERR Notes are made by a primary for its replicas"));
@@ -33,9 +34,8 @@ pub(crate) fn replay(engine: &mut Engine, session: &Session, args: Args<'_>) -> 
     engine.data.observer.journal.record_beyond_keys();
     let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
     let words: Vec<String> = args.iter().skip(3).map(text).collect();
-    let (Some(job), rest) = (words.first(), words.get(1..).unwrap_or_default().join(" ")) else {
-        return Err(CommandError::Syntax);
-    };
+    let Some(job) = words.first() else { return Err(CommandError::Syntax) };
+    let rest = words[1..].join(" ");
     match (parse(job, &rest), rest.as_str()) {
         (Some(_), _) => drop(engine.slot_migration_notes.insert(job.clone(), rest)),
         (None, _) if job == WHOLE_DATABASES_NOTE || is_definition_version(job, &rest) => {
@@ -74,8 +74,8 @@ pub(crate) fn parse(job: &str, rest: &str) -> Option<(JobId, MigrationRecord)> {
     Some((JobId::parse(job.as_bytes())?, MigrationRecord { kind, peer, slots }))
 }
 
-/// The record that a primary of Redis or Valkey means by these arguments of CLUSTER SYNCSLOTS: an import begins, or ends
-/// (`None`).
+/// The record that a primary of Redis or Valkey means by these arguments of CLUSTER SYNCSLOTS. The job comes
+/// with a record when its import begins, and with `None` when it ends.
 ///
 /// ```text
 ///   Redis:   CONF ASM-TASK job:source:target:import:state:first-last first-last

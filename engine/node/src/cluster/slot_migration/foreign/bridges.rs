@@ -18,7 +18,8 @@ use crate::effect::{Effect, Effects};
 use crate::peers::{PeerLink, Purpose};
 
 impl SlotMigrator {
-    /// A message of the protocol, for the other server.
+    /// Translates a message of the protocol for the other server. The first message on a link creates its
+    /// bridge.
     pub fn translate(
         &mut self,
         cx: &Context<'_>,
@@ -30,12 +31,14 @@ impl SlotMigrator {
             self.bridges.insert(link, Bridge::new(translator, Some(peer), cx.now.mono));
         }
         let Some(bridge) = self.bridges.get_mut(&link) else { return Ok(()) };
+        // The slots take no more writes after COMPLETE, so the copier has nothing left to forward.
         bridge.copier.take_if(|_| message == MigrationMessage::Complete);
         bridge.outbox.now = cx.now.mono;
         bridge.translator.message(message, &mut bridge.outbox)
     }
 
-    /// A node of Redis logs in. False if no member has told this secret.
+    /// Handles the login of a Redis node, whose connection becomes a bridge. Returns false if no member has
+    /// announced this secret on the bus, or if the connection cannot move slots.
     pub fn accept_redis_target(
         &mut self,
         cx: &mut Context<'_>,
@@ -46,7 +49,7 @@ impl SlotMigrator {
             && self.accept_bridge(cx, session, Box::<ToRedis>::default()).is_ok()
     }
 
-    /// ESTABLISH from a node of Valkey. The bridge replies.
+    /// Handles ESTABLISH from a Valkey node. The bridge sends the reply.
     pub fn accept_valkey_source(
         &mut self,
         cx: &mut Context<'_>,
@@ -59,6 +62,7 @@ impl SlotMigrator {
         Ok(())
     }
 
+    /// Makes a client's connection the main channel of a new bridge.
     fn accept_bridge(
         &mut self,
         cx: &mut Context<'_>,
@@ -68,7 +72,8 @@ impl SlotMigrator {
         if session.peer != Peer::Client || session.deny_blocking || cx.engine.data.loading {
             return Err(CommandError::line("ERR This connection cannot move slots now"));
         }
-        (session.peer, session.no_evict) = (Peer::ForeignNode, true);
+        session.peer = Peer::ForeignNode;
+        session.no_evict = true;
         let mut bridge = Bridge::new(translator, None, cx.now.mono);
         bridge.connections[Channel::Main as usize].end = Some(LinkEnd::Client(session.id));
         Ok(self.bridges.entry(cx.cluster.migration_accepted()).or_insert(bridge))
@@ -78,7 +83,8 @@ impl SlotMigrator {
         self.bridges.iter_mut().find_map(|(link, bridge)| Some((*link, bridge.channel_of(end)?, bridge)))
     }
 
-    /// Takes input, if it is that of a bridge. Returns the bridge, which has to be advanced.
+    /// Buffers input if its connection belongs to a bridge. Returns that bridge's link, which the caller has
+    /// to advance.
     pub fn bridge_data(&mut self, cx: &mut Context<'_>, end: LinkEnd, input: &[u8]) -> Option<MigrationLink> {
         let (link, channel, bridge) = self.bridge_at(end)?;
         bridge.heard = cx.now.mono;
@@ -97,12 +103,13 @@ impl SlotMigrator {
         Some(link)
     }
 
-    /// A connection has ended that may be a bridge's.
+    /// Handles the end of a connection. If a bridge still needs it, the attempt fails.
     pub fn bridge_end_closed(&mut self, cx: &mut Context<'_>, end: LinkEnd) {
         let Some((link, channel, bridge)) = self.bridge_at(end) else { return };
         let connection = &mut bridge.connections[channel as usize];
         connection.end = None;
-        // The rest of the keys may have arrived, and wait for their turn.
+        // The end of the snapshot channel need not be a failure: the rest of the keys may have arrived, and
+        // wait to be applied.
         let is_awaited = bridge.translator.expects(channel) != Expected::Nothing && !connection.has_news;
         if channel == Channel::Main || channel == bridge.translator.data_channel() || is_awaited {
             self.fail_bridge(
@@ -113,7 +120,8 @@ impl SlotMigrator {
         }
     }
 
-    /// Carries out the translator's next action. If there is none, sends a slice and returns false.
+    /// Carries out the translator's next action, or sends the outbox if there is none. Returns whether an
+    /// action or a failure may have caused further work.
     pub fn step_bridge(&mut self, cx: &mut Context<'_>, link: MigrationLink) -> bool {
         let Some(bridge) = self.bridges.get_mut(&link) else { return false };
         let (has_acted, result) = match bridge.outbox.actions.pop_front() {
@@ -150,6 +158,7 @@ impl SlotMigrator {
         Ok(())
     }
 
+    /// Opens a connection for a channel, in place of any earlier one. `None` if the other node is unknown.
     fn dial_for_bridge(&mut self, cx: &mut Context<'_>, link: MigrationLink, channel: Channel) -> Option<()> {
         let bridge = self.bridges.get_mut(&link)?;
         let node = cx.cluster.member(bridge.peer?)?;
@@ -157,10 +166,12 @@ impl SlotMigrator {
         let peer = PeerLink::connect(cx.engine, cx.effects, Purpose::ForeignSlotMigration(node.secret), to);
         let connection = &mut bridge.connections[channel as usize];
         close(cx.effects, &std::mem::take(connection));
-        (connection.end, connection.peer) = (Some(LinkEnd::Dialed(peer.id)), Some(peer));
+        connection.end = Some(LinkEnd::Dialed(peer.id));
+        connection.peer = Some(peer);
         Some(())
     }
 
+    /// Starts the export that a Redis target has asked for, and tells the translator whether it was accepted.
     fn export_to_redis(
         &mut self,
         cx: &mut Context<'_>,
@@ -185,7 +196,8 @@ impl SlotMigrator {
         self.translate(cx, link, answer)
     }
 
-    /// Gives the connection of `link` to the bridge that waits for it.
+    /// Gives the connection of `link` to the bridge that waits for it. The second connection of a Redis
+    /// target first gets a bridge of its own, because it names its job only after the login.
     fn join_bridge(&mut self, link: MigrationLink, job: JobId) -> Option<()> {
         let owner = self.bridges.iter_mut().find_map(|(link, bridge)| {
             bridge.translator.adopts_connection(job, &mut bridge.outbox).then_some(*link)
@@ -203,11 +215,14 @@ impl SlotMigrator {
     pub fn close_bridge(&mut self, effects: &mut Effects, link: MigrationLink) {
         self.foreign_peers.remove(&link);
         if let Some(bridge) = self.bridges.remove(&link) {
-            bridge.connections.iter().for_each(|connection| close(effects, connection));
+            for connection in &bridge.connections {
+                close(effects, connection);
+            }
         }
     }
 }
 
+/// The translator for a conversation with `peer` that this node begins with the message `first`.
 fn translator_for(cx: &Context<'_>, peer: NodeId, first: &MigrationMessage) -> Option<Box<dyn Translator>> {
     Some(match (cx.cluster.table().migration_protocol(peer), first) {
         (protocol, MigrationMessage::Outcome { slots, .. }) => Box::new(Inquiry {
@@ -226,6 +241,7 @@ fn translator_for(cx: &Context<'_>, peer: NodeId, first: &MigrationMessage) -> O
 
 /// Sends what is in the outbox.
 fn send_outbox(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
+    // The limit leaves room for one huge value, which is no sign of a slow target.
     let bytes_max = (CHANGES_BYTES_MAX as u64).saturating_add(cx.engine.config.proto_bulk_bytes_max);
     let delayed = bridge.copier.as_ref().map_or(0, |copier| copier.delayed_bytes());
     if (bridge.waiting_bytes(cx.engine, &cx.effects.links) + delayed) as u64 > bytes_max {
@@ -238,9 +254,11 @@ fn send_outbox(cx: &mut Context<'_>, bridge: &mut Bridge) -> Translated {
         } else if let Some(LinkEnd::Client(id)) = connection.end
             && let Some(client) = cx.engine.clients.get_mut(id)
         {
-            // `timeout` is for clients. A bridge has its own.
+            // The idle `timeout` of clients must not close this connection. A bridge uses `repl-timeout`.
             client.session.last_interaction = cx.now.mono;
-            cx.effects.extend((!bytes.is_empty()).then_some(Effect::WakeClient(id)));
+            if !bytes.is_empty() {
+                cx.effects.push(Effect::WakeClient(id));
+            }
             client.output.push_bytes(bytes);
         }
     }

@@ -1,12 +1,25 @@
-//! Slots that move between this node and one of Redis or Valkey. A [`Translator`] speaks the other server's protocol, and
-//! stands in for a node of Squall towards `squall-cluster`. A [`Bridge`] holds it together with its connections.
+//! Slots that move between this node and one of Redis or Valkey.
 //!
-//! - `redis`, `valkey`: the two protocols, each in both directions;
-//! - `outcome`: asks either server what has become of granted slots;
-//! - `translator`: what they have in common;
-//! - `bridges`: what the migrator does with its bridges.
+//! # Terms
 //!
-//! Keys and writes travel as plain commands. The steps of a protocol are `CLUSTER SYNCSLOTS` commands between them.
+//! - A **translator** ([`Translator`]) speaks the other server's protocol, and stands in for a Squall node
+//!   towards `squall-cluster`. `redis` and `valkey` each have one for either direction.
+//! - A **bridge** ([`Bridge`]) is a translator together with its connections, for one attempt of a migration.
+//!   A **channel** is the role of one of these connections.
+//! - Keys and writes travel as plain commands. A **step** is a `CLUSTER SYNCSLOTS` command between them,
+//!   which advances the other server's protocol.
+//! - The **outbox** collects a translator's output: bytes for each channel, and **actions** for the node.
+//!
+//! # The normal course
+//!
+//! 1. A bridge is made when the other server connects, or when `squall-cluster` first has a message for it
+//!    (`bridges`).
+//! 2. The translator turns the messages of `squall-cluster` into steps, and the other server's steps and
+//!    replies into messages (`translator`).
+//! 3. Meanwhile the bridge copies or applies the keys in slices, with the same code as between Squall nodes.
+//! 4. The source pauses and grants the slots, and the target claims them and closes the connection.
+//!
+//! If it remains unknown whether granted slots were taken, another bridge asks the other server (`outcome`).
 
 mod bridges;
 mod outcome;
@@ -36,7 +49,7 @@ pub(crate) struct Bridge {
     pub outbox: Outbox,
     /// The node that is dialed for further connections.
     pub peer: Option<NodeId>,
-    /// By [`Channel`].
+    /// The connections, indexed by [`Channel`].
     pub connections: [Connection; 3],
     pub copier: Option<Copier>,
     /// When the other server last sent something, or took keys.
@@ -47,10 +60,10 @@ pub(crate) struct Bridge {
 #[derive(Default)]
 pub(crate) struct Connection {
     pub end: Option<LinkEnd>,
-    /// If this node has dialed.
+    /// The link, if this node has opened the connection.
     pub peer: Option<PeerLink>,
     pub input: BytesMut,
-    /// Whether `input` may begin with something complete.
+    /// Whether `input` may begin with a complete command or reply, so that parsing it is worthwhile.
     pub has_news: bool,
     parser: RequestParser,
     applier: Option<Applier>,
@@ -58,7 +71,8 @@ pub(crate) struct Connection {
 
 impl Bridge {
     pub fn new(translator: Box<dyn Translator>, peer: Option<NodeId>, now: Mono) -> Bridge {
-        let (outbox, connections) = (Outbox::new(now), Default::default());
+        let outbox = Outbox::new(now);
+        let connections = Default::default();
         Bridge {
             translator,
             outbox,
@@ -123,12 +137,14 @@ impl Bridge {
         }
     }
 
+    /// Passes a batch of this server's writes to the copier.
     pub fn forward(&mut self, engine: &Engine, writes: &Writes<'_>) {
         let Some(copier) = &mut self.copier else { return };
         let channel = self.translator.data_channel();
         let out = &mut self.outbox.bytes[channel as usize];
         let before = out.len();
         copier.forward(engine, writes, out);
+        // The offsets that a Redis target acknowledges count only the bytes on the main channel.
         if channel == Channel::Main {
             self.outbox.offset += (out.len() - before) as u64;
         }
@@ -136,9 +152,12 @@ impl Bridge {
 
     /// Handles a slice of the input, up to the first thing that the node has to act on.
     pub fn read(&mut self, engine: &mut Engine, control: &mut dyn NodeControl, bytes: usize) -> Translated {
-        let (now, mut read_bytes) = (engine.data.now.mono, 0);
+        let now = engine.data.now.mono;
+        let mut read_bytes = 0;
         self.outbox.now = now;
         for channel in Channel::ALL {
+            // A pending action may change what the translator expects next, so reading stops until it is
+            // done.
             while read_bytes < bytes && self.outbox.actions.is_empty() && self.may_read(engine, channel) {
                 let before = self.connections[channel as usize].input.len();
                 match self.translator.expects(channel) {
@@ -190,7 +209,8 @@ impl Bridge {
             }
             Parsed::Command { consumed } => consumed,
         };
-        let (args, is_data) = (parser.args(input), self.translator.expects(channel) == Expected::Data);
+        let args = parser.args(input);
+        let is_data = self.translator.expects(channel) == Expected::Data;
         if is_data && channel == Channel::Main {
             self.outbox.offset += consumed as u64;
         }

@@ -1,5 +1,10 @@
-//! OUTCOME for servers that do not know this question. The answer is read from CLUSTER NODES. It is final if no migration
-//! there was about to hand slots over just before.
+//! The question OUTCOME, which asks who owns slots after a grant, for servers that do not know it. The answer
+//! is read from CLUSTER NODES, but only after the server's list of migrations has shown that none is about to
+//! hand slots over. Otherwise the answer would not be final:
+//!
+//! 1. This node's grant is still on its way to the target.
+//! 2. The target's CLUSTER NODES shows this node as the owner, so this node takes writes again.
+//! 3. The grant arrives, the target claims the slots, and these writes are lost.
 
 use squall_clock::Mono;
 use squall_cluster::{Epoch, MigrationMessage, MigrationProtocol, NodeId, SlotSet, parse_slots};
@@ -12,13 +17,14 @@ use super::translator::{Action, Expected, Failure, Outbox, Translated, Translato
 const UNDECIDED: [&str; 5] =
     ["wait-stream-eof", "stream-eof", "takeover", "failover-requested", "failover-granted"];
 
+/// The translator that asks a Redis or Valkey node for the outcome.
 pub(crate) struct Inquiry {
     pub protocol: MigrationProtocol,
     pub slots: SlotSet,
     /// The nodes of the shard that asks.
     pub shard: Vec<NodeId>,
-    /// When the inquiry is given up: requests are paused meanwhile, and another node may have replaced the one that is
-    /// asked.
+    /// The time at which the inquiry is given up. Requests are paused meanwhile, and another node may have
+    /// replaced the one that is asked.
     pub deadline: Mono,
 }
 
@@ -52,21 +58,23 @@ impl Translator for Inquiry {
     }
 
     fn heartbeat(&mut self, out: &mut Outbox) -> Translated {
-        match out.now > self.deadline {
-            true => Err(Failure::passing("the other node does not answer")),
-            false => Ok(()),
+        if out.now > self.deadline {
+            return Err(Failure::passing("the other node does not answer"));
         }
+        Ok(())
     }
 }
 
 impl Inquiry {
-    /// What a node of Squall with this view would answer.
+    /// What a Squall node would answer if `nodes` were its CLUSTER NODES. `None` if the text is malformed, or
+    /// comes from a replica, which does not decide for its shard.
     fn answer(&self, nodes: &str) -> Option<MigrationMessage> {
         let mut answer = MigrationMessage::NotMine;
         for line in nodes.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             let [id, _, flags, _, _, _, epoch, _, ranges @ ..] = &words[..] else { return None };
-            let (owner, is_asked) = (NodeId::parse(id.as_bytes())?, flags.contains("myself"));
+            let owner = NodeId::parse(id.as_bytes())?;
+            let is_asked = flags.contains("myself");
             if is_asked && !flags.contains("master") {
                 return None;
             }

@@ -1,5 +1,5 @@
-//! The protocol of Redis 8.4, as two of its nodes speak it. The target connects twice, and logs in with the secret of the
-//! cluster bus.
+//! The protocol of Redis 8.4, as two of its nodes speak it. The target connects twice, and logs in with the
+//! secret of the cluster bus.
 //!
 //! ```text
 //!              target                              source
@@ -10,8 +10,9 @@
 //!              ACK wait-stream-eof offset    ->    pauses if the target lacks little
 //!              claims the slots, and closes  <-    STREAM-EOF
 //! ```
-//! A target on which a command fails goes on without that key, and only counts the error in INFO. So this node reads that
-//! count before and after its copy, and keeps the slots if it has changed.
+//! A target on which a command fails goes on without that key, and only counts the error in INFO. The key
+//! would be lost when the source deletes its copy. So this node reads that count before and after the copy,
+//! and keeps the slots if it has changed.
 
 use squall_clock::Mono;
 use squall_cluster::{JobId, MigrationMessage, NodeId, SlotSet, parse_slots};
@@ -24,7 +25,7 @@ use super::translator::{Action, Expected, Failure, Outbox, Translated, Translato
 /// Requests are paused when the target lacks no more than this.
 const LAG_BYTES_MAX: u64 = 1 << 20;
 
-/// This node is the source.
+/// The translator for a migration from this node to Redis.
 #[derive(Default)]
 pub(crate) struct ToRedis {
     state: SourceState,
@@ -32,6 +33,7 @@ pub(crate) struct ToRedis {
     job: Option<JobId>,
     /// How many commands had failed at the target before the copy.
     errors: u64,
+    /// The offset up to which the target has applied the writes on the main channel.
     acknowledged: u64,
 }
 
@@ -39,17 +41,23 @@ pub(crate) struct ToRedis {
 enum SourceState {
     #[default]
     Greeting,
+    /// The target has been asked for its count of errors before the copy.
     CountingErrors,
+    /// The target has yet to open the snapshot channel.
     AwaitingConnection,
     Copying,
+    /// All keys are sent, and writes follow on the main channel.
     Streaming,
     /// Requests are paused, and the target applies the last writes.
     Paused,
+    /// The target has been asked for its count of errors after the copy.
     Checking,
     Ready,
 }
 
 impl ToRedis {
+    /// Asks for the final count of errors once the target has applied every write. An earlier count could
+    /// miss a failure among the last ones.
     fn check_if_complete(&mut self, out: &mut Outbox) {
         if self.state == SourceState::Paused && self.acknowledged >= out.offset {
             request_error_count(out);
@@ -92,7 +100,8 @@ impl Translator for ToRedis {
         let errors =
             String::from_utf8_lossy(&info).lines().find_map(count).ok_or_else(Failure::unexpected)?;
         if self.state == SourceState::CountingErrors {
-            (self.errors, self.state) = (errors, SourceState::AwaitingConnection);
+            self.errors = errors;
+            self.state = SourceState::AwaitingConnection;
             out.line(Main, "+RDBCHANNELSYNCSLOTS");
         } else if errors == self.errors {
             self.state = SourceState::Ready;
@@ -161,7 +170,7 @@ impl Translator for ToRedis {
     }
 }
 
-/// This node is the target.
+/// The translator for a migration from Redis to this node.
 pub(crate) struct FromRedis {
     state: TargetState,
     job: JobId,
@@ -178,8 +187,10 @@ enum TargetState {
     ReceivingKeys,
     /// The writes that have arrived meanwhile are applied.
     CatchingUp,
-    /// The source may have paused since then.
+    /// This node has been acknowledging writes since the given time, so the source may have paused since
+    /// then.
     Streaming(Mono),
+    /// The source has sent its last write. The time is that of `Streaming`.
     Complete(Mono),
 }
 
@@ -202,6 +213,8 @@ impl Translator for FromRedis {
 
     fn message(&mut self, message: MigrationMessage, out: &mut Outbox) -> Translated {
         match (self.state, message) {
+            // A Squall source would answer the request with ESTABLISH, so the translator does that in its
+            // name.
             (_, MigrationMessage::Request { job, slots, .. }) => {
                 out.tell(MigrationMessage::Establish { job, source: self.source, slots });
             }
@@ -248,6 +261,8 @@ impl Translator for FromRedis {
     }
 
     fn drained(&mut self, out: &mut Outbox) {
+        // An acknowledgement lets the source pause, so the first one waits until the buffered writes are
+        // applied.
         if self.state == TargetState::CatchingUp {
             self.state = TargetState::Streaming(out.now);
             acknowledge(out);

@@ -1,4 +1,5 @@
-//! What the protocols of other servers have in common. A translator is a state machine without connections or keys.
+//! What the protocols of other servers have in common. A translator is a state machine without connections or
+//! keys.
 
 use std::collections::VecDeque;
 
@@ -8,35 +9,40 @@ use squall_cluster::{JobId, MigrationMessage, NodeId, SlotSet};
 use squall_resp::{Value, encode_command};
 use squall_store::rdb::VersionSeries;
 
-/// Redis and Valkey take writes again after a pause of ten seconds, whoever owns the slots. This node takes no slots
-/// later than half of that, since such writes would be lost.
+/// How long after the source may have paused this node still takes the slots. It is half of the ten seconds
+/// after which Redis and Valkey end their pause by default, whoever owns the slots. Without this limit:
+///
+/// 1. The source pauses and grants the slots, but this node is slow to get the grant.
+/// 2. The pause runs out, and the source takes writes again.
+/// 3. This node claims the slots, and these writes are lost.
 const HANDOVER_MAX: Nanos = Nanos::from_secs(5);
 
 pub(crate) trait Translator: Send {
     /// What the next input of a connection has to be.
     fn expects(&self, channel: Channel) -> Expected;
 
-    /// A message that `squall-cluster` has for the other node.
+    /// Handles a message that `squall-cluster` has for the other node.
     fn message(&mut self, message: MigrationMessage, out: &mut Outbox) -> Translated;
 
-    /// A reply that is no error.
+    /// Handles a reply of the other node. Errors do not come here, since they end the attempt.
     fn reply(&mut self, _reply: Value, _out: &mut Outbox) -> Translated {
         Err(Failure::unexpected())
     }
 
-    /// The arguments of a CLUSTER SYNCSLOTS from the other node.
+    /// Handles the arguments of a CLUSTER SYNCSLOTS from the other node.
     fn step(&mut self, _args: &[&[u8]], _out: &mut Outbox) -> Translated {
         Err(Failure::unexpected())
     }
 
+    /// Does the periodic work, such as telling the other node that this one is alive.
     fn heartbeat(&mut self, _out: &mut Outbox) -> Translated {
         Ok(())
     }
 
-    /// All that has arrived on the main connection has been handled.
+    /// Notes that all input on the main channel has been handled.
     fn drained(&mut self, _out: &mut Outbox) {}
 
-    /// All keys are in the outbox. Only writes follow.
+    /// Notes that all keys are in the outbox, so that only writes follow.
     fn copied(&mut self, _out: &mut Outbox) {}
 
     /// Takes a second connection of the other node, if this migration waits for it.
@@ -58,10 +64,10 @@ pub(crate) trait Translator: Send {
 /// The connections of one migration. Valkey needs only the main one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Channel {
-    /// For the keys.
+    /// The connection that carries the keys to or from Redis.
     Snapshot,
     Main,
-    /// For this node's questions to its target.
+    /// The connection over which this node asks a Redis target for its count of errors.
     Inspection,
 }
 
@@ -69,14 +75,15 @@ impl Channel {
     pub const ALL: [Channel; 3] = [Channel::Snapshot, Channel::Main, Channel::Inspection];
 }
 
+/// The kind of input that a translator accepts on a channel.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Expected {
     /// Input has to wait.
     Nothing,
     Reply,
-    /// CLUSTER SYNCSLOTS.
+    /// CLUSTER SYNCSLOTS commands only.
     Steps,
-    /// The same, and commands to apply.
+    /// CLUSTER SYNCSLOTS commands, and keys and writes to apply.
     Data,
 }
 
@@ -101,7 +108,7 @@ pub(crate) enum Action {
 
 /// What a translator has to say, and what it knows of its surroundings.
 pub(crate) struct Outbox {
-    /// By [`Channel`].
+    /// The bytes to send, indexed by [`Channel`].
     pub bytes: [BytesMut; 3],
     pub actions: VecDeque<Action>,
     pub now: Mono,
@@ -122,7 +129,8 @@ impl Outbox {
         self.act(Action::Tell(message));
     }
 
-    /// Grants the slots to this node in the source's name. `since`: the source had not paused before.
+    /// Grants the slots to this node in the source's name, unless it is too late. `since` is the earliest
+    /// time at which the source may have paused.
     pub fn grant(&mut self, since: Mono) -> Translated {
         if self.now.since(since) > HANDOVER_MAX {
             return Err(Failure::passing("the handover took so long that the source may take writes again"));
@@ -147,7 +155,7 @@ impl Outbox {
     }
 }
 
-/// `0 9 20 20`
+/// Formats slots as the first and the last slot of each range, as in `0 9 20 20`.
 pub(super) fn bounds(slots: &SlotSet) -> String {
     slots.ranges().iter().map(|(first, last)| format!("{first} {last}")).collect::<Vec<_>>().join(" ")
 }
@@ -163,10 +171,12 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// A failure after which another attempt may succeed.
     pub fn passing(reason: impl Into<String>) -> Failure {
         Failure { reason: reason.into(), is_final: false }
     }
 
+    /// A failure that ends the migration for good.
     pub fn lasting(reason: impl Into<String>) -> Failure {
         Failure { reason: reason.into(), is_final: true }
     }
@@ -175,7 +185,7 @@ impl Failure {
         Failure::lasting("the other node does not keep to the protocol")
     }
 
-    /// An error reply. A server that is too old does not know CLUSTER SYNCSLOTS.
+    /// The failure for an error reply. It is final only if the server is too old to know the subcommand.
     pub fn refusal(line: &str) -> Failure {
         Failure {
             reason: format!("the other node says: {line:.200}"),

@@ -1,4 +1,5 @@
-//! The protocol of Valkey 9, as two of its nodes speak it. The source connects. Both sides send ACK now and then.
+//! The protocol of Valkey 9, as two of its nodes speak it. The source connects. Both sides send ACK now and
+//! then.
 //!
 //! ```text
 //!   source                                                        target
@@ -20,12 +21,14 @@ use squall_store::rdb::VersionSeries;
 use super::translator::Channel::{self, Main};
 use super::translator::{Action, Expected, Failure, Outbox, Translated, Translator, bounds};
 
-/// The source does not say how many writes wait there. They are few if no more than this arrives between two heartbeats.
+/// The target counts as caught up if no more than this arrives between two heartbeats. That is an estimate,
+/// because the source does not say how many writes wait there.
 const CAUGHT_UP_BYTES_MAX: u64 = 1 << 20;
-/// Clients that keep writing more than that are paused all the same.
+/// The time after which the target asks for the pause even if it has not caught up. Otherwise steady writes
+/// could put the handover off for ever.
 const CATCHING_UP_MAX: Nanos = Nanos::from_secs(10);
 
-/// This node is the source.
+/// The translator for a migration from this node to Valkey.
 pub(crate) enum ToValkey {
     Establishing,
     Copying,
@@ -87,18 +90,20 @@ impl Translator for ToValkey {
     }
 }
 
-/// This node is the target.
+/// The translator for a migration from Valkey to this node.
 #[derive(Clone, Copy)]
 pub(crate) enum FromValkey {
     Establishing,
     Receiving,
-    /// All keys have arrived. The writes that were made meanwhile follow; this is their offset at the last heartbeat.
+    /// All keys have arrived, and the writes that were made meanwhile follow. `offset` is how far they had
+    /// come at the last heartbeat.
     CatchingUp {
         offset: u64,
         since: Mono,
     },
-    /// The source may have paused since then.
+    /// This node has asked for the pause at the given time, so the source may have paused since then.
     Pausing(Mono),
+    /// The source has confirmed the pause. The time is that of `Pausing`.
     Paused(Mono),
 }
 
