@@ -1,6 +1,6 @@
-//! The file of users (`aclfile`). It is loaded before the node listens, so that no client comes in before its rights
-//! are known. `ACL LOAD` loads it again, as a whole or not at all; `ACL SAVE` replaces it. Requests are served one
-//! after the other: each finds what the one before it has left.
+//! The file of users (`aclfile`). It is loaded before the node listens, so that no client comes in before its
+//! rights are known. `ACL LOAD` loads it again, as a whole or not at all; `ACL SAVE` replaces it. Requests
+//! are served one after the other: each finds what the one before it has left.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ pub fn check_users(config: &Config, text: &[u8]) -> Result<(), String> {
 
 #[derive(Default)]
 pub(crate) struct AclFile {
-    /// Without a client, the node waits for the file to go on with its start.
+    /// The work under way, and the client that has asked for it. The load at the node's start has no client.
     current: Option<(Option<ReplyTicket>, FileWork)>,
     waiting: VecDeque<(ReplyTicket, AclRequest)>,
 }
@@ -68,7 +68,8 @@ impl AclFile {
         self.current = Some((Some(client), work));
     }
 
-    /// True if the users have been loaded for the node's start, which can go on now.
+    /// Handles the result of a disk operation. Returns true if the node's start has waited for the users, and
+    /// can go on now.
     pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
         let Some(result) = self.advance(engine, effects, done) else { return false };
         let requester = self.current.take().and_then(|(requester, _)| requester);
@@ -78,6 +79,8 @@ impl AclFile {
                     true => effects.answer(engine, client, |reply| reply.ok()),
                     false => crate::shards::confirm(engine, effects, client),
                 }
+                // Clients that have lost their rights are closed. The one that has sent ACL LOAD gets its
+                // reply first.
                 for &id in dismissed {
                     match engine.clients.get_mut(id).filter(|_| id == client.client) {
                         Some(asker) => asker.session.close_after_reply = true,
@@ -93,7 +96,8 @@ impl AclFile {
         requester.is_none() && result.is_ok()
     }
 
-    /// The result of a request is the clients that have lost their rights, or the error.
+    /// Continues the current request, and returns `None` until it is over. A successful request yields the
+    /// clients that have lost their rights.
     fn advance(
         &mut self,
         engine: &mut Engine,

@@ -1,9 +1,13 @@
-//! Small files, read and replaced as a whole. A replacement is written to a temporary file, synced, and renamed over
-//! the old file; then the directory is synced. The old file is whole until the rename, and the new one is durable after
-//! the last step.
+//! Small files that are read and replaced as a whole. A replacement has four steps:
 //!
-//! A file that is a mount point, as in many containers, cannot be renamed over. [`AtomicWrite::or_in_place`] allows
-//! such a file to be overwritten. The temporary file is then removed only when the overwritten one is durable.
+//! 1. The content is written to a temporary file, so that the old file stays intact.
+//! 2. That file is synced. Otherwise a power failure could keep the rename and lose the content.
+//! 3. The temporary file is renamed over the old one.
+//! 4. The directory is synced. Otherwise a power failure could bring the old file back.
+//!
+//! A file that is a mount point, as in many containers, cannot be renamed over. [`AtomicWrite::or_in_place`]
+//! allows such a file to be overwritten. The temporary file is then removed only when the overwritten one is
+//! durable.
 
 use std::io::ErrorKind;
 
@@ -53,7 +57,8 @@ impl FileRead {
         self.ticket == ticket
     }
 
-    /// A disk operation is done: starts the next one, or gives the content.
+    /// Takes the result of a disk operation and starts the next one. Returns the content at the end of the
+    /// file.
     pub fn advance(&mut self, effects: &mut Effects, done: DiskDone) -> Option<Result<BytesMut, DiskError>> {
         match done.result {
             Ok(DiskResult::Bytes(data)) if data.is_empty() => {
@@ -88,6 +93,7 @@ pub(crate) struct AtomicWrite {
     may_write_over: bool,
 }
 
+/// The disk operation that a replacement waits for. `AtomicWrite::fail` depends on the order of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Stage {
     Opening,
@@ -95,7 +101,7 @@ enum Stage {
     Syncing,
     Renaming,
     SyncingDirectory,
-    /// The old file is overwritten.
+    /// The rename was refused. This stage and the next two overwrite the old file in place.
     OpeningOld,
     WritingOld,
     SyncingOld,
@@ -128,9 +134,11 @@ impl AtomicWrite {
         self.ticket == ticket
     }
 
-    /// A disk operation is done: starts the next one, or ends. After an error the old file is unchanged and the
-    /// temporary file is gone, with two exceptions. If only the directory sync failed, the new file is in place. If
-    /// overwriting failed, the temporary file stays, because the old content is lost.
+    /// Takes the result of a disk operation and starts the next one. Returns the outcome after the last.
+    ///
+    /// After an error the old file is unchanged and the temporary file is gone, with two exceptions. If only
+    /// the directory sync failed, the new file is in place. If overwriting failed, the temporary file stays,
+    /// because the old content is lost.
     pub fn advance(&mut self, effects: &mut Effects, done: DiskDone) -> Option<Result<(), DiskError>> {
         if let Err(error) = done.result {
             if self.stage == Stage::Renaming && error.kind == ErrorKind::ResourceBusy && self.may_write_over {
@@ -174,6 +182,7 @@ impl AtomicWrite {
     }
 
     fn fail(&self, effects: &mut Effects, error: DiskError) -> DiskError {
+        // In the stages between, the temporary file is already closed and the old one is not open yet.
         if self.stage < Stage::Renaming || self.stage > Stage::OpeningOld {
             effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
         }

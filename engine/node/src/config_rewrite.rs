@@ -27,7 +27,8 @@ impl ConfigRewrite {
             return Err(CommandError::line("ERR The server is running without a config file"));
         }
         if engine.config.has_password_files() {
-            // The client may have changed one by CONFIG SET, and may expect that to last.
+            // The client may have changed such a password with CONFIG SET, and may expect the rewrite to keep
+            // it.
             effects.notice(
                 "CONFIG REWRITE leaves out the passwords that have a file. A start reads the files again",
             );
@@ -36,7 +37,8 @@ impl ConfigRewrite {
         Ok(ConfigRewrite { requester, path, work })
     }
 
-    /// True when the rewrite is over, and its client has been answered.
+    /// Handles the result of a disk operation. Returns true when the rewrite is over and its client is
+    /// answered.
     pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
         if !self.work.owns(done.ticket) {
             return false;

@@ -1,5 +1,5 @@
-//! What the node asks its driver to do: plain values, polled in order. The node never waits for them. Results come back
-//! through calls of `Node`.
+//! What the node asks its driver to do: plain values, polled in order. The node never waits for them. Results
+//! come back through calls of `Node`.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -48,7 +48,8 @@ pub struct Restart {
     pub delay: Nanos,
     /// Whether data and the current configuration are kept.
     pub is_orderly: bool,
-    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes on.
+    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes
+    /// on.
     pub reshards: bool,
 }
 
@@ -56,10 +57,11 @@ pub struct Restart {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct FileId(pub u64);
 
+/// An operation that the node asks its driver to carry out.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Effect {
-    /// Listen on exactly these addresses, then report `listened`. Before it, report `listen_failed` for each address
-    /// that cannot be had. Listeners that are not in the list are closed, unless one has failed.
+    /// Listen on exactly these addresses, then report `listened`. Before it, report `listen_failed` for each
+    /// address that cannot be had. Listeners that are not in the list are closed, unless one has failed.
     Listen(Vec<ListenRequest>),
     /// Serve clients with this many threads, one of which calls the node.
     UseThreads(usize),
@@ -72,6 +74,7 @@ pub enum Effect {
     /// Load the certificates that this configuration names, for all TLS connections from now on, then report
     /// `certificates_loaded`.
     LoadCertificates(Box<Config>),
+    /// Open a connection, then report `link_opened`, or `link_closed` if that fails.
     Connect {
         link: LinkId,
         host: String,
@@ -92,9 +95,11 @@ pub enum Effect {
     },
     /// Look up the addresses of this name, then report `resolved`.
     Resolve(String),
+    /// The link has output to send, or the node accepts input again that the driver has buffered.
     WakeLink(LinkId),
     /// Close the link. Nothing more is reported for it.
     CloseLink(LinkId),
+    /// Run a disk operation, then report `disk_done`.
     Disk(DiskRequest),
     Log {
         level: LogLevel,
@@ -115,7 +120,7 @@ pub struct ListenRequest {
     pub backlog: u32,
     /// TCP keepalive: how long a connection may be silent before the kernel probes it.
     pub keepalive: Option<Nanos>,
-    /// The bind address was written as `-addr`: it is no error if it cannot be had.
+    /// Whether a failure to listen is ignored, because the bind address was written as `-addr`.
     pub optional: bool,
     pub purpose: ListenFor,
 }
@@ -149,7 +154,7 @@ pub enum ListenAddress {
     },
 }
 
-/// Operations of one queue run in order; queues run side by side.
+/// A queue of disk operations. Those of one queue run in order, and different queues run concurrently.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum DiskQueue {
     /// Reading the dataset at start.
@@ -174,13 +179,13 @@ pub enum DiskOwner {
     AppendLog,
     /// CONFIG REWRITE.
     ConfigFile,
-    /// `dbfilename`, at start.
+    /// The snapshot `dbfilename`, while it is loaded at the start.
     DatasetLoad,
     /// The dataset on its way to replicas.
     FullSync,
     /// `group.conf`.
     GroupConf,
-    /// The append-only file, at start.
+    /// The append-only file, while it is loaded.
     LogLoad,
     /// The values that reconciliations between sites have lost.
     LostValues,
@@ -191,7 +196,7 @@ pub enum DiskOwner {
     Snapshot,
 }
 
-/// Names an operation. It comes back with the result.
+/// The id of a disk operation, which the driver returns with the result.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct DiskTicket {
     pub owner: DiskOwner,
@@ -205,7 +210,7 @@ pub struct DiskRequest {
     pub op: DiskOp,
 }
 
-/// Paths are relative to the server's directory, or absolute.
+/// An operation on a file or a directory. Paths are relative to the server's directory, or absolute.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskOp {
     Open {
@@ -216,7 +221,7 @@ pub enum DiskOp {
     Len {
         file: FileId,
     },
-    /// Shorter than `len` only at the end of the file.
+    /// Reads `len` bytes. The result is shorter only at the end of the file.
     Read {
         file: FileId,
         offset: u64,
@@ -258,9 +263,9 @@ pub enum DiskOp {
 pub enum OpenFor {
     /// The file must exist.
     Reading,
-    /// Created if it does not exist.
+    /// The file is created if it does not exist.
     Appending,
-    /// Created, or emptied if it exists.
+    /// The file is created, or emptied if it exists.
     Replacing,
 }
 
@@ -272,7 +277,7 @@ pub struct DiskDone {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskResult {
-    /// For all operations except those below.
+    /// The result of every operation other than `Len`, `Read` and `List`.
     Done,
     Len(u64),
     Bytes(Bytes),
@@ -285,7 +290,8 @@ pub struct DiskError {
     pub message: String,
 }
 
-/// The queue of effects, the output that waits, and the names given to files, links and disk requests.
+/// Everything on its way out of the node: the queue of effects, the reply gate and the output of links. This
+/// type also hands out the ids of files, links and disk requests.
 pub(crate) struct Effects {
     queue: VecDeque<Effect>,
     pub gate: ReplyGate,
@@ -317,7 +323,7 @@ impl Effects {
         effects
     }
 
-    /// `loglevel`: lines below it are dropped.
+    /// Sets the `loglevel`, below which lines are dropped.
     pub fn set_log_level(&mut self, level: LogLevel) {
         self.log_level_min = level;
     }
@@ -334,17 +340,17 @@ impl Effects {
         self.queue.extend(effects);
     }
 
-    /// Replies that waited for the append-only file up to `position` may leave.
+    /// Releases the replies that have waited for the append-only file to reach `position`.
     pub fn release_logged(&mut self, position: u64) {
         self.queue.extend(self.gate.log.reach(position).map(Effect::WakeClient));
     }
 
-    /// Replies that waited for the group's commit of `offset` may leave.
+    /// Releases the replies that have waited for the group to commit `offset`.
     pub fn release_committed(&mut self, offset: u64) {
         self.queue.extend(self.gate.committed.reach(offset).map(Effect::WakeClient));
     }
 
-    /// Replies that waited for this request to secure the dataset, or for an earlier one, may leave.
+    /// Releases the replies that have waited for this request to secure the dataset, or for an earlier one.
     pub fn release_secured(&mut self, request: u64) {
         self.queue.extend(self.gate.secured.reach(request).map(Effect::WakeClient));
     }
@@ -372,13 +378,14 @@ impl Effects {
         });
     }
 
-    /// Closes a client without its output. It is not served any more in the time until the driver has done so.
+    /// Closes a client without sending its output. The engine stops serving it at once, although the driver
+    /// closes the connection only later.
     pub fn close_client(&mut self, engine: &mut Engine, id: ClientId) {
         release::dismiss(engine, id);
         self.push(Effect::CloseClient(id));
     }
 
-    /// The driver offers the input again that it has buffered for clients.
+    /// Makes the driver offer again the input that it has buffered for any client.
     pub fn wake_all_clients(&mut self, engine: &Engine) {
         for id in engine.clients.ids() {
             self.push(Effect::WakeClient(id));
@@ -427,7 +434,7 @@ impl Effects {
         FileId(self.last_file)
     }
 
-    /// A new link of the kind `name`.
+    /// Returns a new link id. `name` is the variant of [`LinkId`] to use.
     pub fn next_link(&mut self, name: fn(u64) -> LinkId) -> LinkId {
         self.last_link += 1;
         name(self.last_link)

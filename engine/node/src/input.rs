@@ -4,7 +4,8 @@ use bytes::{Buf, BytesMut};
 use squall_commands::Engine;
 use squall_resp::long_input;
 
-/// `execute` returns how much of the input it has used, which is taken off, and its result.
+/// Calls `execute` on the bytes of `input`, and removes those that it has used. `execute` returns their
+/// number, and a result that is passed on.
 #[inline]
 pub(crate) fn consume<R>(
     engine: &mut Engine,
@@ -17,7 +18,7 @@ pub(crate) fn consume<R>(
     }
     let (consumed, result) = execute(engine, long.as_deref().unwrap_or(input));
     match long {
-        // This keeps the capacity of the buffer in place.
+        // Unlike `advance`, `clear` leaves the buffer its whole capacity.
         None if consumed == input.len() => input.clear(),
         None => input.advance(consumed),
         Some(mut long) => {

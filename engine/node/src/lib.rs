@@ -1,28 +1,59 @@
-//! The whole server as one deterministic state machine. [`Node`] never waits. Input arrives through its `client_*`,
-//! `link_*` and `disk_done` methods, and the time as an argument. What is to be done outside leaves as [`Effect`]s, and
-//! as output that the driver sends straight from the node's buffers.
+//! The whole server as one deterministic state machine. [`Node`] does no I/O, reads no clock and never waits,
+//! so the same code runs in production and in the simulator.
 //!
-//! `node` orders a turn. Commands run in `squall-commands`' [`Engine`](squall_commands::Engine). Each of the other
-//! folders and files is one subsystem:
-//! - `replication`: between the engine and the protocols of `squall-replication`;
-//! - `persistence`: loading at start, snapshots, the append-only file;
-//! - `slice`: the size of long work; `snapshot`, `key_copy`: the dataset and single keys, for a file or another server;
-//! - `cluster`: this node's part in a cluster; `group`: its part in a group that elects its primary;
-//! - `site`: the primary of a site among the other sites;
-//! - `resharding`: the data of a server, divided among another number of shards;
-//! - `participation`: when these parts begin;
-//! - `admission`: which connections are accepted; `listeners`: addresses to listen on; `tls`: certificates;
-//! - `reply_gate`: replies that wait for the disk or for the group; `links`: what waits to be sent to other servers;
-//! - `peers`: the client for other servers; `migrate`: its use by MIGRATE;
-//! - `proxy`: `proxy-port`, and the links over which requests and queries reach other shards;
-//! - `acl_file`: the file of users; `config_rewrite`: CONFIG REWRITE; `atomic_file`: small files, replaced as a whole;
-//!   `state_file`: what a protocol keeps on the disk;
-//! - `metrics`: the page for Prometheus; `memory_usage`, `probes`: what tests and the simulator observe;
-//! - `prefetch`: keys of a pipeline, read ahead.
+//! # Terms
 //!
-//! The calling contract: after any call, poll effects until there are none, then wait for input or for
-//! `poll_timeout`. For a client that is woken, take its output, then call `client_data` again with the input that the
-//! driver still holds.
+//! - The **driver** is the caller of [`Node`]. It owns the sockets, the files and the clocks.
+//! - An **effect** ([`Effect`]) is an operation that the node asks of the driver, such as a write to a file.
+//! - The **engine** ([`Engine`](squall_commands::Engine)) holds the dataset and the sessions, and executes
+//!   commands. The **subsystems** are the rest of the node: replication, persistence, the cluster and so on.
+//! - A **client** is an accepted connection that sends requests. Replicas connect to their primary as
+//!   clients. A **link** ([`LinkId`]) is any other connection, such as a replica's own end of that
+//!   connection.
+//! - A **turn** is one call with one input, together with the follow-up work that the input causes.
+//! - The **stream** is the replication stream, and an **offset** counts its bytes. In names, **log** mostly
+//!   stands for the append-only file.
+//! - A **flush** passes the latest writes to the stream and to the append-only file. It is not an fsync.
+//! - The **reply gate** holds a reply back until the data that the reply shows is safe.
+//! - To **wake** a client or a link is to tell the driver that there is output, or that input is welcome
+//!   again.
+//! - A **job** is long work, such as a snapshot. It runs in short **slices**, with requests between them.
+//!
+//! `docs/architecture.md` has the glossary of the whole project, which includes groups and sites.
+//!
+//! # The normal course
+//!
+//! 1. A new node loads its users and certificates, asks the driver to listen, and loads its dataset.
+//! 2. The driver passes a client's bytes to [`Node::client_data`], and the engine executes the requests.
+//! 3. The node flushes their writes. With an append-only file, it asks for a disk write, and the replies wait
+//!    at the reply gate.
+//! 4. The driver reports [`Node::disk_done`]. The gate releases the replies, in a group only once the writes
+//!    are committed too, and the driver sends them straight from the node's buffers.
+//! 5. Between inputs, [`Node::timeout`] fires the timers that are due and runs one slice of one job.
+//! 6. A shutdown lets the replicas catch up, saves the data, and ends with [`Effect::Exit`].
+//!
+//! # Calling contract
+//!
+//! After any call, poll effects until there are none, then wait for input or for `poll_timeout`. For a client
+//! that is woken, take its output, then call `client_data` again with the input that the driver still holds.
+//!
+//! # Modules
+//!
+//! - `node` runs a turn and coordinates the subsystems. `effect` defines what they can ask of the driver.
+//! - `replication` connects the engine to the protocols of `squall-replication`.
+//! - `persistence` loads the data at the start, and writes snapshots and the append-only file.
+//! - `snapshot` and `key_copy` serve copies of the whole dataset and of single keys. `slice` sizes long work.
+//! - `cluster`, `group` and `site` hold this node's state in those protocols. `participation` tracks whether
+//!   the first two have started.
+//! - `shards` and `resharding` serve a process that divides its data among several nodes.
+//! - `listeners`, `tls` and `admission` decide where and how clients connect, and which are refused.
+//! - `input` and `prefetch` prepare requests for execution. `reply_gate` and `links` deal with pending
+//!   output.
+//! - `peers` is the client for other servers, which `migrate` uses for MIGRATE.
+//! - `proxy` serves `proxy-port`, and forwards requests and queries to other shards.
+//! - `atomic_file` replaces small files safely, for `acl_file`, `config_rewrite` and `state_file` among
+//!   others.
+//! - `metrics` serves the page for Prometheus. `memory_usage` and `probes` inform tests and the simulator.
 #![forbid(unsafe_code)]
 
 mod acl_file;

@@ -1,5 +1,5 @@
-//! What waits to be sent over connections that are no clients'. The subsystem that opens a link reads its input; the
-//! output of all of them is here.
+//! The output buffers of links, which are all connections other than those of clients. The input of a link
+//! goes to the subsystem that owns it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::IoSlice;
@@ -8,26 +8,27 @@ use bytes::{Buf, Bytes, BytesMut};
 use squall_cluster::BusLink;
 use squall_resp::OUTPUT_COPY_BYTES_MAX;
 
-/// A connection that is no client's, named by the subsystem that it belongs to.
+/// The id of a connection that is not a client's. The variant says which subsystem owns it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub enum LinkId {
-    /// The cluster bus, in either direction.
+    /// A link of the cluster bus, in either direction.
     Bus(BusLink),
-    /// To this replica's primary.
+    /// The link to this replica's primary.
     Primary(u64),
-    /// To another server, for queries and forwarded requests.
+    /// A link to another server, for queries and forwarded requests.
     Shard(u64),
-    /// The same to this server. The node serves both ends, and the driver never sees it.
+    /// A link for requests that this server forwards to itself. The node serves both ends, and the driver
+    /// never sees it.
     Loopback(u64),
-    /// To the target of a MIGRATE.
+    /// A link to the target of a MIGRATE.
     Migrate(u64),
-    /// To the other side of a slot migration.
+    /// A link to the other side of a slot migration.
     SlotMigration(u64),
-    /// To another member of this server's group.
+    /// A link to another member of this server's group.
     Member(u64),
-    /// To the primary of another site.
+    /// A link to the primary of another site.
     Site(u64),
-    /// From a reader of `metrics-port`.
+    /// A connection from a reader of `metrics-port`.
     Metrics(u64),
     /// A bus connection that came before nodes.conf was read. It is closed at once.
     Refused,
@@ -44,7 +45,7 @@ pub(crate) struct Links {
 pub(crate) struct LinkOutput {
     blocks: VecDeque<Bytes>,
     blocks_bytes: usize,
-    /// Follows the blocks.
+    /// The bytes that follow the blocks. Small pieces are collected here, so that they need no block each.
     tail: BytesMut,
 }
 
@@ -53,7 +54,7 @@ impl Links {
         self.outputs.insert(id, LinkOutput::default());
     }
 
-    /// False if the link was not there any more.
+    /// Removes a link and its output. Returns false if the link was already gone.
     pub fn remove(&mut self, id: LinkId) -> bool {
         self.outputs.remove(&id).is_some()
     }
@@ -90,7 +91,7 @@ impl Links {
         self.outputs.get(&id).map_or(0, |output| output.slices(slices))
     }
 
-    /// The first `count` bytes were sent. True if there were no more.
+    /// Drops the first `count` bytes, which the driver has sent. Returns true if no output is left.
     pub fn sent(&mut self, id: LinkId, count: usize) -> bool {
         let Some(output) = self.outputs.get_mut(&id) else { return false };
         output.advance(count);

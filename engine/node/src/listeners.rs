@@ -1,6 +1,6 @@
 //! The addresses that the configuration asks for: `bind`, `port`, `tls-port`, `unixsocket`, the cluster bus,
-//! `metrics-bind` and `metrics-port`. A CONFIG SET of them takes effect when the driver listens on all new addresses.
-//! If it cannot, it keeps listening on the old ones.
+//! `metrics-bind` and `metrics-port`. A CONFIG SET of them takes effect when the driver listens on all new
+//! addresses. If it cannot, it keeps listening on the old ones.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -32,11 +32,11 @@ struct PendingChange {
 enum ChangeReason {
     /// The node is starting. If it cannot listen, it exits.
     Start,
-    /// CONFIG SET, which is answered afterwards.
+    /// A client has sent CONFIG SET, and waits for the outcome.
     Client { client: ClientId, change: ConfigChange },
     /// A change that no client waits for.
     Change,
-    /// Back to the addresses before a failed change.
+    /// A change has failed, and the node returns to the previous addresses.
     Return,
 }
 
@@ -44,9 +44,9 @@ enum ChangeReason {
 pub(crate) enum Listened {
     /// The node listens for the first time.
     Started,
-    /// The addresses of a CONFIG SET are listened on: it can be applied.
+    /// The driver listens on the addresses of a CONFIG SET, so the change can be applied.
     Ready { client: ClientId, change: ConfigChange },
-    /// They are not, and the client is to be told.
+    /// The driver cannot listen on an address of a CONFIG SET, so the client gets an error.
     Failed { client: ClientId, change: ConfigChange },
 }
 
@@ -55,7 +55,7 @@ impl Listeners {
         self.push(requests(config), ChangeReason::Start, effects);
     }
 
-    /// The configuration has changed: asks the driver for other addresses if needed.
+    /// Asks the driver for other addresses if a change of the configuration requires them.
     pub fn follow(&mut self, config: &Config, effects: &mut Effects) {
         let requests = requests(config);
         let last = self.pending.back().map_or(&self.in_force, |change| &change.requests);
@@ -79,7 +79,7 @@ impl Listeners {
         self.pending.push_back(PendingChange { requests, purpose, has_failed: false });
     }
 
-    /// An address of the oldest pending change cannot be had.
+    /// Notes that the driver cannot listen on an address of the oldest pending change.
     pub fn failed(&mut self, effects: &mut Effects, request: &ListenRequest, reason: &str) {
         if request.optional {
             return;
@@ -92,10 +92,11 @@ impl Listeners {
         }
     }
 
-    /// The driver is done with the oldest pending change.
+    /// Ends the oldest pending change, and returns its outcome if the start or a client waits for it.
     pub fn listened(&mut self, effects: &mut Effects) -> Option<Listened> {
         let PendingChange { requests, purpose, has_failed } = self.pending.pop_front()?;
         if has_failed {
+            // The driver may have opened some of the new addresses. Asking for the old list closes them.
             if matches!(purpose, ChangeReason::Client { .. } | ChangeReason::Change) {
                 let before = self.in_force.clone();
                 self.push(before, ChangeReason::Return, effects);

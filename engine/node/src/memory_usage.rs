@@ -2,7 +2,7 @@
 
 use squall_commands::Engine;
 
-/// In bytes.
+/// The memory that the parts of a node use, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct MemoryUsage {
     pub dataset: u64,

@@ -23,7 +23,7 @@ struct MigrateJob {
     peer: PeerLink,
     /// For each reply so far, whether it was a confirmation.
     confirmed: Vec<bool>,
-    /// The first error that was replied.
+    /// The first error with which the target has replied.
     refusal: Option<String>,
 }
 
@@ -60,7 +60,8 @@ impl MigrateJobs {
         }
     }
 
-    /// Replies of the other server.
+    /// Handles the target's replies. They come in the order of the commands: AUTH and SELECT, a RESTORE for
+    /// each key, and then the commands that set the flags of Memcached items.
     pub fn data(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId, input: &mut BytesMut) {
         let Some(job) = self.running.get_mut(&id) else { return };
         while !job.is_complete() {
@@ -74,6 +75,7 @@ impl MigrateJobs {
                     job.refusal = Some(error);
                     break;
                 }
+                // Servers other than Squall refuse the commands for flags, which does not fail the MIGRATE.
                 Ok(Value::Error(_))
                     if job.confirmed.len() >= job.request.setup_commands + job.request.keys.len() =>
                 {
@@ -101,13 +103,14 @@ impl MigrateJobs {
         }
     }
 
-    /// Closes the link, deletes the keys that have arrived, and answers the client. A key without a confirmation
-    /// stays. A server that has become a replica meanwhile deletes nothing.
+    /// Closes the link, deletes the keys that have arrived, and answers the client. A key without a
+    /// confirmation stays. A server that has become a replica meanwhile deletes nothing.
     pub fn finish(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId) {
         let Some(job) = self.running.remove(&id) else { return };
         effects.close_link(id);
         let is_complete = job.is_complete();
         let MigrateJob { requester, request, peer, confirmed, refusal } = job;
+        // The flags follow all keys. If the replies break off, a confirmed key may still lack its flags.
         let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
         let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);
         let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
@@ -122,7 +125,8 @@ impl MigrateJobs {
 }
 
 impl MigrateJob {
-    /// Behind an AUTH or SELECT that fails, the keys would be restored as another user or in another database.
+    /// Sends the keys once AUTH and SELECT are confirmed. If the keys were pipelined behind one that fails,
+    /// they would be restored as another user or in another database.
     fn send_keys_after_setup(&mut self, effects: &mut Effects, now: Mono) {
         if self.confirmed.len() == self.request.setup_commands {
             self.peer.send(effects, std::mem::take(&mut self.request.request).freeze());

@@ -2,15 +2,16 @@
 
 #[derive(Default)]
 pub(crate) enum Participation<Files, State> {
-    /// The configuration names none.
+    /// The node is not configured to take part.
     #[default]
     Absent,
+    /// The protocol waits for its files to be read.
     Reading(Files),
     Running(Box<State>),
 }
 
 impl<Files, State> Participation<Files, State> {
-    /// Whether the configuration asks for it.
+    /// Whether the node is configured to take part, even if the protocol is not running yet.
     pub fn is_configured(&self) -> bool {
         !matches!(self, Participation::Absent)
     }
@@ -29,7 +30,7 @@ impl<Files, State> Participation<Files, State> {
         }
     }
 
-    /// Everything has been read.
+    /// Starts the protocol once its files have been read. Does nothing in any other state.
     pub fn begin(&mut self, state: impl FnOnce(Files) -> State) {
         *self = match std::mem::take(self) {
             Participation::Reading(files) => Participation::Running(Box::new(state(files))),

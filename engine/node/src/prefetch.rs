@@ -1,6 +1,6 @@
-//! Reads the memory that the keys of several requests will need, for all of them at once, before the first of them is
-//! executed: the requests of a pipeline, or the first ones of clients that an I/O thread hands over together. It changes
-//! nothing but the time.
+//! Loads the keys of several requests into the CPU cache before the first is executed, so that their cache
+//! misses overlap. The requests are those of a pipeline, or of clients that an I/O thread hands over
+//! together. Prefetching affects only the speed.
 
 use std::hint::black_box;
 
@@ -8,7 +8,7 @@ use squall_commands::{ClientId, Engine};
 use squall_resp::{Limits, Parsed, RequestParser};
 use squall_store::db::PREFETCHED_KEYS_MAX;
 
-/// Batches of a client that are skipped after a prefetch that found nothing to do.
+/// How many batches of a client go without prefetching after a prefetch that found nothing to do.
 const BATCHES_SPARED: u8 = 15;
 
 #[derive(Default)]
@@ -17,9 +17,11 @@ pub(crate) struct Prefetcher {
 }
 
 impl Prefetcher {
-    /// Prefetches for the requests at the start of `input`, at least one, and returns how far it has read. `spared`
-    /// counts the client's batches that are still to be skipped. It expects a key as the first argument, and a member
-    /// of the collection there as the second.
+    /// Prefetches for the requests at the start of `input`, and returns how many bytes it has covered.
+    /// `usize::MAX` means that the rest of the input needs no prefetch. `spared` counts the client's batches
+    /// that are still to be skipped.
+    ///
+    /// No command is looked up. The guess is that the first argument is a key, and the second a member of it.
     pub fn prefetch(
         &mut self,
         engine: &Engine,
@@ -33,7 +35,8 @@ impl Prefetcher {
             return usize::MAX;
         }
         let Some(mut warming) = engine.data.keyspace.db(db).prefetch() else { return usize::MAX };
-        // Most writes have a second argument.
+        // A site also needs the versions of the keys that are written. A request with a second argument is
+        // taken for a write, because most writes have one.
         let (mut seen, mut written) = (0, [None; PREFETCHED_KEYS_MAX]);
         let mut places = written.iter_mut();
         while !warming.is_full()
@@ -59,7 +62,8 @@ impl Prefetcher {
         seen
     }
 
-    /// Prefetches for clients that have sent one request each. A pipeline has its own turn in [`Prefetcher::prefetch`].
+    /// Prefetches for clients that have sent one request each. Pipelines are left to
+    /// [`Prefetcher::prefetch`].
     pub fn prefetch_for_clients<'i>(
         &mut self,
         engine: &Engine,
@@ -67,7 +71,8 @@ impl Prefetcher {
     ) {
         let limits = Limits::default();
         let db_of = |client| engine.clients.get(client).map(|client| client.session.db);
-        // Loads all clients at once.
+        // The sum only serves to touch all sessions in one tight loop, so that their cache misses overlap
+        // too.
         black_box(inputs.clone().filter_map(|(client, _)| db_of(client)).sum::<usize>());
         let mut requests = inputs.filter_map(|(client, input)| Some((db_of(client)?, input))).peekable();
         while let Some((db, _)) = requests.peek().copied() {

@@ -1,8 +1,8 @@
-//! Probes: rare and interesting events of a node, as a set of bits. A simulated hunt reads them to know which behaviour
-//! a seed has covered, and which behaviour no seed ever covers. Nothing else depends on them.
+//! Probes: rare and interesting events of a node, as a set of bits. A simulated hunt reads them to know which
+//! behaviour a seed has covered, and which behaviour no seed ever covers. Nothing else depends on them.
 //!
-//! To add one: a row below, and `effects.probe(Probe::...)` where it happens. Probes of the cluster protocol live in
-//! `squall-cluster`, with a row of the same name in the second part.
+//! To add one: a row below, and `effects.probe(Probe::...)` where it happens. Probes of the cluster protocol
+//! live in `squall-cluster`, with a row of the same name in the second part.
 
 use squall_cluster::{ClusterProbe, ClusterProbes};
 
@@ -104,7 +104,7 @@ marks! {
 const _: () = assert!(Probe::ALL.len() <= u64::BITS as usize, "a set of marks has 64 places");
 
 impl Probe {
-    /// Whether only nodes of a cluster reach it.
+    /// Whether only the nodes of a cluster can reach this probe.
     pub fn is_of_cluster(self) -> bool {
         OF_CLUSTER.iter().any(|(_, mark)| *mark == self)
     }

@@ -1,5 +1,8 @@
-//! The gate behind which replies wait until what they show is safe: written to the append-only file, in a group
-//! committed, and secured if it is a key that has moved here. A session says how far each of these has to come, and the gate knows how far they are.
+//! The gate at which replies wait until the data that they show is safe.
+//!
+//! A reply can wait for three things: the append-only file, the commit in a group, and the securing of a key
+//! that has moved here. Each is measured by a growing number. A session stores the numbers that its output
+//! needs, and the gate stores those that have been reached.
 
 use std::collections::VecDeque;
 use std::iter;
@@ -16,14 +19,14 @@ pub(crate) struct ReplyGate {
     pub secured: Progress,
 }
 
-/// How far one of the things has come that replies wait for, and who waits for it.
+/// The progress of one of the three things that replies wait for, and the clients that wait for it.
 ///
-/// There is no common queue: a reply that waits for the group alone would stand there behind one that also waits for
-/// the disk.
+/// Each has its own queue. In a common one, a reply that waits only for the group could be stuck behind one
+/// that also waits for the disk.
 pub(crate) struct Progress {
-    /// Everything, while nobody has to wait.
+    /// The position that has been reached. `u64::MAX` lets every reply pass, as on a server without a group.
     reached: u64,
-    /// In the order of the positions that they wait for.
+    /// The waiting clients, in the order of the positions that they wait for.
     clients: VecDeque<(u64, ClientId)>,
 }
 
@@ -54,6 +57,7 @@ impl ReplyGate {
 }
 
 impl Progress {
+    /// Whether `position` has not been reached yet.
     #[inline]
     pub fn is_before(&self, position: u64) -> bool {
         position > self.reached
@@ -66,14 +70,14 @@ impl Progress {
         }
     }
 
-    /// This much has been reached: the clients that need not wait for it any more.
+    /// Advances to `position`, and yields the clients whose wait for it is over.
     pub fn reach(&mut self, position: u64) -> impl Iterator<Item = ClientId> {
         self.reached = position;
         iter::from_fn(move || self.clients.pop_front_if(|(awaited, _)| *awaited <= position))
             .map(|(_, client)| client)
     }
 
-    /// All clients that wait. They will not be woken.
+    /// Removes all waiting clients. The gate will not wake them, so the caller has to close them.
     pub fn take_clients(&mut self) -> impl Iterator<Item = ClientId> + use<> {
         std::mem::take(&mut self.clients).into_iter().map(|(_, client)| client)
     }

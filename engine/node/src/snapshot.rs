@@ -16,6 +16,7 @@ pub(crate) fn options(engine: &Engine) -> SnapshotOptions {
     }
 }
 
+/// Releases the snapshot cursor. The old values that it has kept are freed in slices, as there may be many.
 pub(crate) fn abort(engine: &mut Engine) {
     let kept = engine.data.keyspace.abort_snapshot();
     engine.data.free_later(kept);

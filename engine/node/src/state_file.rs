@@ -1,5 +1,5 @@
-//! The file in which a protocol keeps what it must not forget: nodes.conf or group.conf. It is read once, and replaced
-//! as a whole whenever the protocol asks for it.
+//! The file in which a protocol keeps what it must not forget: nodes.conf or group.conf. It is read once, and
+//! replaced as a whole whenever the protocol asks for it.
 
 use std::io::ErrorKind;
 
@@ -12,12 +12,12 @@ pub(crate) struct StateFile {
     owner: DiskOwner,
     path: String,
     work: Option<FileWork>,
-    /// Of the last text that was given to `write`.
+    /// The generation of the last text that was given to `write`. The outcome of the write repeats it.
     generation: u64,
 }
 
 pub(crate) enum FileOutcome {
-    /// None if there is no file yet.
+    /// The text of the file, or `None` if there is no file yet.
     Read(Option<String>),
     Unreadable(String),
     Written(u64),
@@ -45,7 +45,7 @@ impl StateFile {
         (self.work, self.generation) = (Some(FileWork::Replacing(replacement)), generation);
     }
 
-    /// None while the file is still being read or written.
+    /// Handles the result of a disk operation. Returns `None` while the file is still being read or written.
     pub fn advance(&mut self, effects: &mut Effects, done: DiskDone) -> Option<FileOutcome> {
         let outcome = match self.work.as_mut()? {
             FileWork::Reading(file) => {

@@ -1,5 +1,5 @@
-//! TLS, as far as a node is concerned. Certificates are loaded before the node listens, and again when CONFIG SET names
-//! others. The change takes effect once they are loaded. `squall-net` reads and uses them.
+//! TLS, as far as a node is concerned. Certificates are loaded before the node listens, and again when CONFIG
+//! SET names others. The change takes effect once they are loaded. `squall-net` reads and uses them.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::config::Config;
@@ -12,7 +12,7 @@ use crate::effect::{Effect, Effects};
 pub(crate) enum TlsReload {
     /// The node is starting.
     Start,
-    /// `tls-auto-reload-interval`: files may have been renewed.
+    /// `tls-auto-reload-interval` has passed, and the files may have been renewed.
     Renewal,
     Client {
         client: ClientId,
@@ -37,7 +37,8 @@ impl Certificates {
         self.reload = Some(reason);
     }
 
-    /// The client is answered when the certificates of `wanted` are loaded and the rest of the change is applied.
+    /// Loads the certificates of `wanted` for a CONFIG SET. The client is answered when they are loaded and
+    /// the rest of the change is applied.
     pub fn load_for(
         &mut self,
         effects: &mut Effects,
@@ -56,7 +57,7 @@ impl Certificates {
         Ok(())
     }
 
-    /// `tls-auto-reload-interval`.
+    /// Loads the certificates again if `tls-auto-reload-interval` has passed.
     pub fn renew_if_due(&mut self, engine: &Engine, effects: &mut Effects) {
         let period = Nanos::from_secs(engine.config.tls_auto_reload_interval_seconds);
         let is_due = period > Nanos::ZERO && engine.data.now.mono.since(self.loaded_at) >= period;
@@ -65,14 +66,14 @@ impl Certificates {
         }
     }
 
-    /// The load has ended. Returns what it was for.
+    /// Notes that the load has ended, and returns what it was for.
     pub fn loaded(&mut self, now: Mono) -> Option<TlsReload> {
         self.loaded_at = now;
         self.reload.take()
     }
 }
 
-/// Keeps the times for INFO, and warns of a certificate that has expired when it comes into use.
+/// Keeps the expiry times for INFO, and warns if a newly loaded certificate has already expired.
 pub(crate) fn note_expiry(engine: &mut Engine, effects: &mut Effects, expiry: Vec<(&'static str, i64)>) {
     let now = i64::try_from(engine.data.now.unix_seconds()).unwrap_or(i64::MAX);
     let news = expiry.iter().filter(|entry| !engine.certificate_expiry.contains(entry));

@@ -1,5 +1,7 @@
-//! CONFIG SET of parameters that may fail to take effect: certificates are loaded, addresses are listened on, and the
-//! append-only file is started. The client is answered when all of it is done, or has failed.
+//! CONFIG SET of parameters that can fail to take effect.
+//!
+//! Such a change has up to three steps: loading certificates, listening on new addresses, and creating the
+//! append-only file. The client is answered when all steps are done, or when one has failed.
 
 use squall_commands::config::{Config, Parameter};
 use squall_commands::node_control::ConfigChange;
@@ -11,6 +13,7 @@ use crate::listeners::Listened;
 use crate::shards;
 use crate::tls::TlsReload;
 
+/// Begins the first step that `change` needs. `wanted` is the configuration as it will be after the change.
 pub(crate) fn prepare(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -32,6 +35,7 @@ pub(crate) fn prepare(
 }
 
 impl Subsystems {
+    /// Continues the start or the CONFIG SET that has waited for certificates.
     pub fn certificates_loaded(&mut self, engine: &mut Engine, result: Result<(), String>) {
         if let Err(reason) = &result {
             self.effects.warning(format!("Failed to configure TLS: {reason}"));
@@ -53,7 +57,7 @@ impl Subsystems {
         }
     }
 
-    /// The driver is done with a change of addresses.
+    /// Continues the start or the CONFIG SET that has waited for the driver to listen.
     pub fn listened(&mut self, engine: &mut Engine) {
         match self.listeners.listened(&mut self.effects) {
             None => {}
@@ -66,7 +70,7 @@ impl Subsystems {
         }
     }
 
-    /// Everything that the change needed is there.
+    /// Applies a change whose certificates and listeners are in place.
     pub fn apply_change(&mut self, engine: &mut Engine, client: ClientId, change: &ConfigChange) {
         match self.change_config(engine, client, change) {
             Err(error) => self.effects.answer(engine, client, |reply| reply.error_bytes(&error.text())),
@@ -75,7 +79,8 @@ impl Subsystems {
         }
     }
 
-    /// Whether the change has started the append-only file. Then `answer_for_log` answers the client.
+    /// Applies a change, and returns true if it has started the append-only file. In that case
+    /// `answer_for_log` answers the client later.
     fn change_config(
         &mut self,
         engine: &mut Engine,
@@ -92,8 +97,8 @@ impl Subsystems {
         Ok(begins_log)
     }
 
-    /// `appendonly yes` is answered when the append-only file exists; its base may take longer. If it cannot be
-    /// created, the parameter is reset.
+    /// Answers `CONFIG SET appendonly yes` once the append-only file exists. Its base may take longer. If the
+    /// file cannot be created, the parameter is reset.
     pub fn answer_for_log(&mut self, engine: &mut Engine) {
         if self.appendonly_clients.is_empty() {
             return;
@@ -105,7 +110,7 @@ impl Subsystems {
             squall_commands::shards::settings::send_parameters(engine, &before);
             self.persistence.log.set_wanted(false, &mut self.effects);
         } else if self.persistence.log.is_being_prepared() && !self.persistence.is_saving() {
-            // The manifest had to be read first.
+            // The rewrite could not begin with the command, because the manifest had to be read first.
             return self.persistence.start_due_rewrite(engine, &mut self.effects);
         }
         let reason = "CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \

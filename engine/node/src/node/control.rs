@@ -1,4 +1,5 @@
-//! What commands ask of the node. Each request goes to the subsystem that it concerns.
+//! The node's side of the `NodeControl` traits, through which commands reach what lies outside the engine.
+//! Most methods only pass the request to the subsystem that it concerns.
 
 use bytes::Bytes;
 use squall_clock::Nanos;
@@ -83,6 +84,7 @@ impl ReplicationControl for Subsystems {
         args: Args<'_>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        // The members of a group send each other their protocol messages as REPLCONF GROUP.
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
             return self.group_state.receive(engine, session, args, reply);
         }
@@ -94,7 +96,8 @@ impl ReplicationControl for Subsystems {
             reply.ok();
             return Ok(());
         }
-        // Without its capabilities the replica is refused at PSYNC, and keeps its data.
+        // A sync would overwrite the data of a replica that belongs to another site. After this error the
+        // replica has no registered capabilities, so its PSYNC is refused and it keeps its data.
         let own = engine.config.site_id.as_bytes();
         if !own.is_empty()
             && args.iter().filter_map(|word| word.strip_prefix(b"site:")).any(|site| site != own)
@@ -102,7 +105,7 @@ impl ReplicationControl for Subsystems {
             return Err(CommandError::line("ERR This server belongs to another site"));
         }
         if self.securing.is_busy() {
-            // This may be the answer that a round waits for.
+            // This REPLCONF may be the answer that a round of securing waits for. The persist phase checks.
             self.due.mark(Phase::Persist);
         }
         self.replication.replconf(engine, &mut self.effects, session, args, reply)
@@ -119,12 +122,14 @@ impl ReplicationControl for Subsystems {
         if self.group_state.has_left_primary_to_others() {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
+        // The replica takes this empty node for the one that had its address before, and a sync would erase
+        // its data. Redis and older releases do not name the node that they expect.
         if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {
             return Err(CommandError::line(
                 "NOMASTERLINK This node has not joined a cluster, and has no data",
             ));
         }
-        // A server that follows itself finds out here.
+        // PSYNC can cause a change of role: this is where a server finds out that it replicates itself.
         self.due.mark(Phase::Role);
         self.replication.psync(engine, &mut self.effects, session, args, reply)
     }
@@ -229,7 +234,7 @@ impl PersistenceControl for Subsystems {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         if order == BackupOrder::Seal {
-            // Writes that were sent together with this command belong to the backup.
+            // The client's earlier writes in this batch belong to the backup, so they are flushed first.
             self.end_batch(engine, session);
         }
         self.persistence.order_backup(engine, &mut self.effects, session, order, reply)
@@ -289,6 +294,7 @@ impl ConfigControl for Subsystems {
         self.replication.config_changed(engine);
         self.site.iter_mut().for_each(|site| site.config_changed(engine));
         let config = &engine.config;
+        // Shared settings are applied during the start as well, when the node must not listen yet.
         if !self.shared_file.holds_the_start_up() {
             self.listeners.follow(config, &mut self.effects);
         }
@@ -425,6 +431,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_crash(&mut self) {
+        // A shell reports this status for a process that SIGABRT has ended.
         self.effects.push(Effect::Exit { status: 134 });
     }
 

@@ -11,11 +11,11 @@ use super::subsystems::Subsystems;
 use crate::effect::Effect;
 use crate::slice;
 
-/// Interval of the slices that free memory. They take a tenth of the time, so that no client waits longer than one
-/// slice, and free two million entries a second, which is more than clients write.
+/// Interval of the slices that free memory. They take a tenth of the time, so that no client waits longer
+/// than one slice, and free two million entries a second, which is more than clients write.
 ///
-/// A thread would not free memory sooner: the allocator's locks and caches are shared, and the entries would have to be
-/// handed over. Slices also behave the same in the simulator.
+/// A thread would not free memory sooner: the allocator's locks and caches are shared, and the entries would
+/// have to be handed over. Slices also behave the same in the simulator.
 const FREE_PERIOD: Nanos = Nanos::from_millis(10);
 
 pub(crate) struct Cron {
@@ -40,7 +40,7 @@ impl Cron {
         }
     }
 
-    /// Once in a round: deletes expired keys, and evicts what commands have left.
+    /// Deletes a slice of expired keys, and continues an eviction that commands have left unfinished.
     pub fn expire_slice(&mut self, engine: &mut Engine) {
         self.is_expiry_due = false;
         engine.measure_delay(EXPIRE_CYCLE, |engine| engine.active_expire_step(slice::ENTRIES));
@@ -57,7 +57,8 @@ impl Cron {
 }
 
 impl Subsystems {
-    /// One round. The next one is due a period from now, so that a stalled node does not catch up on missed rounds.
+    /// Runs one round of periodic work. The next round is due a period from now, so that a stalled node does
+    /// not try to catch up on missed rounds.
     pub fn cron(&mut self, engine: &mut Engine) {
         self.cron.next_round = engine.data.now.mono + period(engine);
         if engine.config.shard.is_some() {
@@ -78,19 +79,24 @@ impl Subsystems {
         self.proxy.check_deadlines(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
+        // The remaining steps copy the dataset, which must not happen in the middle of a script.
         if engine.scripts.is_suspended() {
             return;
         }
         self.exit_if_promoted(engine);
         self.queue_for_cursor(CursorUser::Save);
+        // A replayed command has read the clock, so the next replay of the append-only file would give
+        // different data. A rewrite replaces the command with its result.
         if engine.data.role == Role::Primary && std::mem::take(&mut engine.data.has_replayed_clock_reading) {
             self.persistence.log.scheduled |= engine.config.appendonly;
         }
         self.persistence.start_due_rewrite(engine, &mut self.effects);
     }
 
-    /// `timeout`: closes clients that have been silent for too long, except replicas and subscribers. The time that
-    /// a client waits for this server does not count. Also applies the soft output limit to clients that send nothing.
+    /// Closes clients that have been silent for longer than `timeout`, except other servers and subscribers.
+    /// Time in which a client waits for this server does not count.
+    ///
+    /// This is also where the soft output limit catches clients that send nothing.
     fn close_idle_clients(&mut self, engine: &mut Engine) {
         let idle_max = Nanos::from_secs(engine.config.timeout_seconds);
         let ids: Vec<_> = engine.clients.ids().collect();
@@ -110,7 +116,7 @@ impl Subsystems {
                 || session.is_subscribed
                 || session.frontend.is_link()
                 || session.is_shard_link()
-                // A request may have arrived that the node has not taken.
+                // The node takes no requests during a script, so the client may only seem to be silent.
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {
                 engine.stats.memcached.idle_kicks += 1;

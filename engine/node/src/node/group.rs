@@ -1,5 +1,5 @@
-//! The group within a turn. `squall-group` decides which member leads and what is committed; this file carries
-//! messages, offsets and roles between the protocol, the engine and replication.
+//! The group within a turn. `squall-group` decides which member leads and what is committed; this file
+//! carries messages, offsets and roles between the protocol, the engine and replication.
 
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
@@ -15,7 +15,7 @@ use crate::group::{self, GroupPart, GroupState};
 use crate::state_file::FileOutcome;
 
 impl Subsystems {
-    /// A disk operation on `group.conf` is done.
+    /// Handles the result of a disk operation on `group.conf`.
     pub fn group_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         match &mut self.group_state {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
@@ -45,7 +45,8 @@ impl Subsystems {
         }
     }
 
-    /// The dataset and `group.conf` have been read: takes part in the group.
+    /// Starts the group's protocol once both the dataset and `group.conf` have been read. They can finish in
+    /// either order, so this is called after each.
     pub fn join_group(&mut self, engine: &mut Engine) {
         let GroupPart::Reading(reading) = &mut self.group_state else { return };
         if !self.is_up {
@@ -71,6 +72,7 @@ impl Subsystems {
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         if group.poll_timeout().is_some_and(|due| due <= now) {
             group.timeout(now);
+            // A primary whose disk takes no writes still sends heartbeats, so no election would replace it.
             if engine.check_disk().is_err() {
                 group.resign(now);
             }
@@ -82,7 +84,8 @@ impl Subsystems {
             let changes_role = group::changes_role(&event);
             self.carry_out(engine, event);
             if changes_role {
-                // This phase continues after the flush.
+                // What the change of role has written must be in the stream before the next event is carried
+                // out. In a group, the flush marks this phase as due again.
                 return self.due.mark(Phase::Flush);
             }
         }
@@ -94,9 +97,12 @@ impl Subsystems {
         self.inform_cluster(engine);
     }
 
+    /// Tells the protocol where this member's stream ends, and how much of it the member may acknowledge.
     fn report_to_group(&mut self, engine: &Engine) {
         let Some(state) = self.group_state.running_mut() else { return };
         let position = self.replication.position().expect("a member counts offsets from its start on");
+        // With an append-only file, a write counts towards a majority only when the file has it as
+        // `appendfsync` promises. Otherwise a restart could lose a write that this member has acknowledged.
         let secured = match engine.config.appendonly {
             true => self.persistence.log.secured_position(engine.config.appendfsync),
             false => Some(position),
@@ -106,6 +112,7 @@ impl Subsystems {
         let end = group::log_end(group.group(), position);
         group.keeps(kept, engine.data.now.mono);
         group.advanced(end, secured.map_or(0, |secured| secured.offset.0), engine.data.now.mono);
+        // A new connection that carries the stream means that this member has synchronised with its primary.
         if link.is_some() && link != state.joined {
             group.stream_joined(engine.data.now.mono);
         }
@@ -142,13 +149,14 @@ impl Subsystems {
         }
     }
 
+    /// Appends a record of the protocol to this primary's replication stream.
     fn write_record(&mut self, engine: &mut Engine, record: Record) {
         let (begin, end) = self.replication.write_record(engine, &mut self.effects, &record.to_string());
         self.persistence.log.note_position(self.replication.position());
         self.record_applied(engine, record, begin, end);
     }
 
-    /// A record of the stream has been applied.
+    /// Tells the protocol of a record that lies between the offsets `begin` and `end` of the stream.
     pub fn record_applied(&mut self, engine: &mut Engine, record: Record, begin: u64, end: u64) {
         let Some(state) = self.group_state.running_mut() else { return };
         self.replication.belong_to_group(group::replication_id(record.group, Term(0)));
@@ -157,7 +165,7 @@ impl Subsystems {
         self.group_state.publish(engine);
     }
 
-    /// The primary's dataset has replaced this member's.
+    /// Tells the protocol that the primary's dataset, with the primary's records, has replaced this member's.
     pub fn group_dataset_replaced(&mut self, engine: &mut Engine) {
         let Some(records) = self.replication.take_group_records() else { return };
         if self.group_state.running().is_none() {
@@ -178,15 +186,18 @@ impl Subsystems {
         self.group_state.keep_records_for_snapshots(engine);
     }
 
-    /// The process ends: what is saved now is all that this member will have.
+    /// Stops following the primary during a shutdown. Otherwise this member could acknowledge writes that its
+    /// final snapshot lacks.
     pub fn end_stream_of_group(&mut self, engine: &mut Engine) {
         if self.group_state.is_configured() && !self.group_state.leads() && self.is_up {
             self.replication.await_primary(engine, &mut self.effects);
         }
     }
 
-    /// The process ends in an orderly way. If all data is kept, `group.conf` says so first. True when nothing is left
-    /// to do.
+    /// Records an orderly shutdown in `group.conf`, and returns true when the process may exit.
+    ///
+    /// The next process can tell from this note that it has lost nothing. The note is therefore written only
+    /// if all data is on disk, which `keeps_all` says.
     pub fn note_end_for_group(&mut self, engine: &Engine, keeps_all: bool) -> bool {
         let Some(position) = self.replication.position().filter(|_| keeps_all) else { return true };
         let Some(state) = self.group_state.running_mut() else { return true };
@@ -200,7 +211,7 @@ impl Subsystems {
 
     // --- Orders ---
 
-    /// `FAILOVER`: another member takes the primary's place, and no request is lost over it.
+    /// Executes FAILOVER in a group: another member becomes the primary, and no request is lost.
     pub fn fail_over_group(
         &mut self,
         engine: &mut Engine,
@@ -213,12 +224,13 @@ impl Subsystems {
         let target = target.map(|(host, port)| Address { host, port: u16::try_from(port).unwrap_or(0) });
         self.give_up_leading(engine, target.as_ref(), timeout)
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
-        // Requests that came together with this one wait, too.
+        // The rest of this batch must wait for the handover too, so the engine learns of it at once.
         self.group_state.update_service(engine);
         reply.ok();
         Ok(())
     }
 
+    /// Begins to hand the primary's role to another member, and returns the deadline of the handover.
     pub fn give_up_leading(
         &mut self,
         engine: &Engine,
@@ -232,16 +244,26 @@ impl Subsystems {
         state.group.give_up(to, timeout, engine.data.now.mono)
     }
 
-    /// The outcome of the requests whose replies wait is unknown, and an error would claim that nothing has happened.
+    /// Closes the clients whose replies wait for a commit that this member can no longer observe.
+    ///
+    /// Their writes may or may not survive, so an error, which says that nothing has happened, could be
+    /// false. Nor can the replies go on waiting:
+    ///
+    /// 1. Primary A executes a write that ends at offset 100, and is replaced before any replica has it.
+    /// 2. A discards the write and follows B, which commits other writes beyond offset 100.
+    /// 3. The reply gate sees that offset 100 is committed, and acknowledges the lost write.
     pub(super) fn close_unanswered_clients(&mut self, engine: &mut Engine) {
         let unanswered = self.effects.gate.committed.take_clients();
         self.close_without_reply(engine, unanswered);
     }
 
-    /// This member has stopped being the primary. Client libraries look for the next one when their connections end. An
-    /// idle one would find out with its next write, and some of them never do. Subscribers stay, and so do clients that
-    /// know what a replica is.
+    /// Disconnects the ordinary clients of a member that has stopped being the primary.
+    ///
+    /// Client libraries look for the new primary when their connection ends. An idle client would otherwise
+    /// find out only with its next write, and some libraries never do. Subscribers stay, and so do clients
+    /// that have declared that they can deal with a replica.
     fn send_clients_away(&mut self, engine: &mut Engine) {
+        // The clients of a cluster find the new primary through redirections.
         if engine.config.cluster_enabled {
             return;
         }
@@ -261,7 +283,8 @@ impl Subsystems {
             }
             session.close_after_reply = true;
             if has_request {
-                // It has not been executed, so the client may send it to the next primary.
+                // The postponed request has not been executed, so the client may safely send it to the next
+                // primary.
                 self.waiters.forget(id);
                 Reply::new(&mut client.output, session.protocol)
                     .error("READONLY This member of the group has become a replica.");
@@ -273,7 +296,11 @@ impl Subsystems {
 
     // --- Replies ---
 
-    /// The offset that has to be committed before the replies of this turn may leave. None if they show no data.
+    /// The offset that has to be committed before the replies of this turn may leave. Returns `None` if they
+    /// show no uncommitted data.
+    ///
+    /// Reads wait too, even at a replica. Otherwise a client could read a value that a failover then
+    /// discards.
     pub fn awaited_commit(&self, engine: &Engine, has_written: bool) -> Option<u64> {
         let state = self.group_state.running().filter(|_| has_written || engine.must_await_commit)?;
         Some(self.replication.shown_offset()).filter(|offset| state.is_uncommitted(*offset))

@@ -1,5 +1,5 @@
-//! What holds for a node between two turns: the invariants of its protocols, and those that span subsystems. The
-//! simulator and the tests check them; a server in production does not.
+//! The invariants of a node between two turns: those of its protocols, and those that span subsystems. The
+//! simulator and the tests check them. A server in production does not.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,7 +18,8 @@ pub struct Observed {
     groups: Rc<RefCell<squall_group::Observed>>,
     member: Option<Member>,
     cluster: squall_cluster::Observed,
-    /// The limit for the output of a bus link, or what a link still held from before that was lowered.
+    /// The most output that a bus link may hold. This exceeds the configured limit while a link still has
+    /// output from before the limit was lowered.
     bus_bytes_max: Option<u64>,
     place: Option<Place>,
     site: site_invariants::Observed,
@@ -47,8 +48,10 @@ struct Place {
 }
 
 impl Observed {
-    /// For another process of the same world, so that the members of a group are compared with each other and with their
-    /// former processes. Its disk must have kept what it has synced, or lost everything.
+    /// Creates the state for checking another process of the same simulated world, so that the members of a
+    /// group are compared with each other and with their former processes.
+    ///
+    /// The disk of that process must either have kept all that was synced, or have lost everything.
     pub fn for_another_process(&self) -> Observed {
         Observed {
             groups: Rc::clone(&self.groups),
@@ -57,15 +60,16 @@ impl Observed {
         }
     }
 
-    /// The names of the keys that the checks have seen a site evict since the last call. A name comes once for each
-    /// primary that learns of the eviction.
+    /// The names of the keys that the checks have seen a site evict since the last call. A name comes once
+    /// for each primary that learns of the eviction.
     pub fn take_evicted_keys(&mut self) -> Vec<Vec<u8>> {
         self.site.take_evicted_keys()
     }
 }
 
 impl Node {
-    /// To call after each turn. The error states the invariant that is violated.
+    /// Checks the invariants, and names the violated one in the error. Some checks compare with the previous
+    /// call, so this has to be called after each turn.
     pub fn check_invariants(&self, observed: &mut Observed) -> Result<(), String> {
         let Node { engine, subsystems } = self;
         check_group(engine, subsystems, observed)?;
@@ -104,6 +108,8 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
         ensure(!waits, "a former primary answers no request that its group has not committed")?;
     }
+    // The check sees no requests, so it infers a read: a command has found a key, and the stream has not
+    // grown.
     let has_read = hits > before.hits
         && after.commands > before.commands
         && offset == before.offset

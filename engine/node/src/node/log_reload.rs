@@ -1,5 +1,5 @@
-//! `DEBUG LOADAOF`: the dataset is dropped and read back from the append-only file, as at a start. Other clients are
-//! told that the server is loading. Replicas keep their dataset, which is the same.
+//! `DEBUG LOADAOF`: the dataset is dropped and read back from the append-only file, as at a start. Other
+//! clients are told that the server is loading. Replicas keep their dataset, which is the same.
 
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 
@@ -36,7 +36,7 @@ impl Subsystems {
         Err(CommandError::line(refusal))
     }
 
-    /// Starts to read when everything has been written. A rewrite that is due comes first.
+    /// Starts to read the append-only file once all writes are durable. A rewrite that is due runs first.
     pub fn advance_log_reload(&mut self, engine: &mut Engine) {
         let Some(reload) = self.log_reload.as_mut().filter(|reload| !reload.is_reading) else { return };
         let log = &mut self.persistence.log;
@@ -57,11 +57,12 @@ impl Subsystems {
         self.persistence.start_loading_log(engine, &mut self.effects);
     }
 
+    /// Ends the reload, and lets the clients continue.
     pub fn log_reloaded(&mut self, engine: &mut Engine) {
         let reload = self.log_reload.take().expect("it was asked for");
         engine.data.loading = false;
         if !engine.config.appendonly {
-            // BGREWRITEAOF has written the files, and nothing is to follow.
+            // The files came from a single BGREWRITEAOF, and later writes must not be appended to them.
             self.persistence.log.set_wanted(false, &mut self.effects);
         }
         engine.data.propagation.force_select();

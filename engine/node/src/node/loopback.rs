@@ -1,6 +1,8 @@
-//! Links over which the proxy forwards requests to this very node: those that block or keep state, and so cannot run
-//! in the client's own session. No socket is involved. The effects for both ends are absorbed here, and a timer moves
-//! the bytes.
+//! Loopback links, over which the proxy forwards requests to its own node.
+//!
+//! They carry the requests that block or keep state, and so cannot run in the client's own session. One end
+//! is a link and the other a client, but there is no socket. This file plays the driver for both: it absorbs
+//! their effects, and a timer moves the bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -28,7 +30,8 @@ struct Loopback {
 }
 
 impl Loopbacks {
-    /// True if the effect is about one end of a loopback link.
+    /// Notes an effect that concerns either end of a loopback link. Returns false if the effect is for the
+    /// driver.
     #[inline]
     pub fn absorb(&mut self, effect: &Effect) -> bool {
         let (set, link) = match effect {
@@ -46,7 +49,7 @@ impl Loopbacks {
         !self.woken.is_empty() || !self.closed.is_empty()
     }
 
-    /// Takes a link out to serve it. Its session begins with its first use.
+    /// Takes a link out of the table to serve it. The first use of a link creates its session.
     fn take(&mut self, engine: &mut Engine, id: LinkId) -> Loopback {
         self.by_link.remove(&id).unwrap_or_else(|| {
             let mut session = match engine.config.shard {
@@ -84,6 +87,7 @@ impl Subsystems {
         }
     }
 
+    /// Executes the requests that the proxy has written to the link, and hands the replies back to the proxy.
     fn serve_loopback(&mut self, engine: &mut Engine, id: LinkId, loopback: &mut Loopback) {
         let Loopback { client, requests: input, replies } = loopback;
         self.effects.links.move_output(id, input);
@@ -104,6 +108,7 @@ impl Subsystems {
             requests::output_written(engine, self, *client, replies.len() - before);
         }
         self.link_data(engine, id, replies);
+        // An idle link should not keep the memory of its largest request or reply.
         for buffer in [input, replies].into_iter().filter(|buffer| buffer.is_empty()) {
             *buffer = BytesMut::new();
         }

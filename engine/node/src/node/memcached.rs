@@ -1,5 +1,5 @@
-//! Requests of the clients of `memcached-port`: `squall-memcached` decodes them, and those on items run as commands,
-//! here or through the proxy.
+//! Requests of the clients of `memcached-port`: `squall-memcached` decodes them, and those on items run as
+//! commands, here or through the proxy.
 
 use squall_commands::{Client, Engine};
 use squall_memcached::{Call, Decoded, Decoder, Limits, Request};
@@ -7,10 +7,11 @@ use squall_memcached::{Call, Decoded, Decoder, Limits, Request};
 use super::requests::{Step, dispatch};
 use super::subsystems::Subsystems;
 
-/// Memory for a command that is kept for the next one.
+/// The buffer of a command is reused for the next one, unless the command was larger than this.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// Takes the request at the start of `input`. `cold_bytes`: the end of the input that has not been prefetched.
+/// Decodes and runs the request at the start of `input`. `cold_bytes` is the number of bytes at the end of
+/// the input whose keys have not been prefetched.
 #[inline(never)]
 pub(super) fn take_request(
     engine: &mut Engine,
@@ -34,19 +35,21 @@ pub(super) fn take_request(
             run(engine, subsystems, client, &call)
         }
         Request::Skipped => true,
+        // An immediate answer would overtake the replies to requests that have been forwarded.
         _ if !is_local && !subsystems.proxy.is_drained(client) => false,
         _ => {
             answer(engine, subsystems, client, &decoded);
             true
         }
     };
+    // The same bytes will be offered again, so the decoder has to return to its state before them.
     if !is_taken {
         client.session.frontend.memcached_mut().decoder = before;
     }
     Step::Next(if is_taken { decoded.consumed } else { 0 })
 }
 
-/// Executes or forwards a call. False if it has to be offered again when the client is woken.
+/// Executes or forwards a call. Returns false if the call has to be offered again when the client is woken.
 #[inline]
 fn run(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client, call: &Call<'_>) -> bool {
     let mut command = std::mem::take(&mut subsystems.memcached_command);
@@ -54,6 +57,7 @@ fn run(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client, ca
     let (Client { session, output, .. }, errors) = (&mut *client, engine.stats.total_errors);
     let is_taken = dispatch(engine, subsystems, session, output, command.as_args());
     let frontend = &mut session.frontend;
+    // An error ends the reply to a request with several keys, so its remaining keys are left out.
     if engine.stats.total_errors != errors {
         frontend.memcached_mut().decoder.skip_keys();
     }

@@ -1,14 +1,38 @@
-//! [`Node`]: the calls of the driver, each of which is one turn.
+//! [`Node`] and the calls that its driver makes. Only this folder knows all subsystems. Each subsystem takes
+//! what it needs as arguments, and returns what has happened.
 //!
-//! - `subsystems`: which of them gets an input; `turn`: the phases that end a turn;
-//! - `timers`: what is due when; `scheduler`: long work, in slices;
-//! - `requests`: the requests of clients; `loopback`: links of this node to itself; `control`: what commands ask of the node;
-//! - `cluster`, `group`, `site`: what these protocols decide, carried out;
-//! - `securing`: keys that move to this shard are made durable before their source deletes them;
-//! - `previews`: which less tested parts are in use;
-//! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shutdown`: work that concerns several subsystems.
+//! # Terms
 //!
-//! Only this folder knows all subsystems. Below it, each takes what it needs and returns what happened.
+//! These terms add to those at the top of the crate.
+//!
+//! - A **phase** is one kind of follow-up work at the end of a turn. A phase is **due** once it is marked.
+//! - A **batch** is the requests of one client that are executed together and share one flush.
+//! - A **hold** is a reason why a request may not start yet, such as CLIENT PAUSE. The request is
+//!   **postponed**: its bytes stay with the driver, which offers them again when the client is woken.
+//! - A client is **blocked** if its request has started and gets its reply in a later turn.
+//! - A script is **suspended** between two of its slices. Its writes so far are in the dataset, but not yet
+//!   in the replication stream, so the dataset corresponds to no offset and must not be copied.
+//! - The **snapshot cursor** yields the dataset as it was at one moment. A node has only one.
+//! - An **observer** is a test or the simulator, which inspects the node between two turns.
+//!
+//! # The normal course
+//!
+//! 1. The driver calls a method of [`Node`] with an input and the time.
+//! 2. `requests` handles the input of a client, and `subsystems` that of a link or the disk. For a timeout,
+//!    `timers` fires what is due, and `scheduler` runs one slice of long work.
+//! 3. A command that needs more than the engine calls back through `control`.
+//! 4. These handlers mark phases as due, and `turn` runs the phases in a fixed order. That is when `cluster`,
+//!    `group` and `site` carry out what their protocols have decided.
+//! 5. The call returns, and the driver polls the effects.
+//!
+//! # Other modules
+//!
+//! - `memcached` and `loopback` feed the request loop from Memcached clients and from this node's own proxy.
+//! - `securing` makes keys that move to this shard durable before their source deletes them.
+//! - `previews` tells which of the less tested features are in use.
+//! - `invariants` and `site_invariants` have the checks that observers run.
+//! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shared_settings`
+//!   and `shutdown` each coordinate one task that concerns several subsystems.
 
 mod cluster;
 mod config_set;
@@ -63,24 +87,25 @@ pub struct NodeOptions {
     pub environment: ProcessInfo,
 }
 
+/// One server, as a state machine without I/O. The crate's documentation has the calling contract.
 pub struct Node {
     engine: Engine,
     subsystems: Subsystems,
 }
 
 impl Node {
-    /// A node that starts to listen and to load its dataset. Poll its effects.
+    /// Creates a node that starts to listen and to load its dataset. The caller has to poll its effects next.
     pub fn new(options: NodeOptions, now: Now) -> Node {
         Node::with_part(options, None, now)
     }
 
-    /// False if `poll_effect` has nothing, as after most turns.
+    /// Whether `poll_effect` is worth calling. Most turns cause no effect.
     #[inline]
     pub fn has_effects(&self) -> bool {
         !self.subsystems.effects.is_empty()
     }
 
-    /// The next effect.
+    /// Takes the next effect for the driver. The node keeps those for loopback links, which have no socket.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         let Subsystems { effects, loopbacks, .. } = &mut self.subsystems;
         std::iter::from_fn(|| effects.pop()).find(|effect| !loopbacks.absorb(effect))
@@ -101,26 +126,28 @@ impl Node {
         outcome
     }
 
+    /// Runs the turn of an input that is neither a request, nor a disk result, nor a timer.
     fn input<R>(&mut self, now: Now, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
         self.turn(now, Due::AFTER_INPUT, act)
     }
 
-    /// Everything that is due: periodic work, deadlines, one slice of background work.
+    /// Fires the timers that are due, and runs one slice of long work.
     pub fn timeout(&mut self, now: Now) {
         self.turn(now, Due::AFTER_DISK_OR_TIMER, timers::timeout);
     }
 
+    /// Reports the result of an `Effect::Disk`.
     pub fn disk_done(&mut self, done: DiskDone, now: Now) {
         self.turn(now, Due::AFTER_DISK_OR_TIMER, |engine, subsystems| subsystems.disk_done(engine, done));
     }
 
-    /// The certificates of `Effect::LoadCertificates` are in use, or could not be loaded. In that case the old ones
-    /// stay.
+    /// Reports the result of `Effect::LoadCertificates`. After an error, the old certificates stay in use.
     pub fn certificates_loaded(&mut self, outcome: Result<(), String>, now: Now) {
         self.input(now, |engine, subsystems| subsystems.certificates_loaded(engine, outcome));
     }
 
-    /// Updates when the certificates in use expire: `server`, `client` or `ca`, each with its seconds since 1970.
+    /// Reports when the certificates in use expire. Each entry is `server`, `client` or `ca`, with a Unix
+    /// time in seconds.
     #[doc(hidden)]
     pub fn report_certificate_expiry(&mut self, expiry: Vec<(&'static str, i64)>, now: Now) {
         self.input(now, |engine, subsystems| {
@@ -128,7 +155,7 @@ impl Node {
         });
     }
 
-    /// The addresses that the name of `Effect::Resolve` stands for; none if it has none.
+    /// Reports the result of `Effect::Resolve`. `hosts` is empty if the name has no address.
     pub fn resolved(&mut self, name: &str, hosts: Vec<String>, now: Now) {
         self.input(now, |engine, subsystems| {
             subsystems.tell_cluster(engine, |cluster, now| cluster.resolved(name, hosts, now))
@@ -154,18 +181,18 @@ impl Node {
         });
     }
 
-    /// An orderly shutdown, as for SIGTERM (`shutdown-on-sigterm`): replicas may catch up, the dataset is saved if
-    /// there are save points, and `Effect::Exit` follows.
+    /// Begins an orderly shutdown for SIGTERM, as `shutdown-on-sigterm` says. The replicas may catch up, the
+    /// dataset is saved if there are save points, and `Effect::Exit` follows.
     pub fn terminate(&mut self, now: Now) {
         self.input(now, |engine, subsystems| subsystems.terminate(engine, engine.config.shutdown_on_sigterm));
     }
 
-    /// The same, as for SIGINT (`shutdown-on-sigint`).
+    /// Begins an orderly shutdown for SIGINT, as `shutdown-on-sigint` says.
     pub fn interrupt(&mut self, now: Now) {
         self.input(now, |engine, subsystems| subsystems.terminate(engine, engine.config.shutdown_on_sigint));
     }
 
-    /// After `Effect::Exit`: whether the process has to start again.
+    /// How the process has to start again after `Effect::Exit`, if at all.
     pub fn restart(&self) -> Option<Restart> {
         self.subsystems.restart
     }
@@ -175,8 +202,8 @@ impl Node {
         self.engine.process_info = environment;
     }
 
-    /// Moves data to less fragmented memory while the slice lasts. True at the end of the pass. This is no turn:
-    /// it changes no reply and causes no effect.
+    /// Moves data to less fragmented memory for one slice, and returns true at the end of the pass. This call
+    /// is not a turn, because it changes no reply and causes no effect.
     pub fn defragment(&mut self, defrag: &mut crate::Defrag) -> bool {
         self.engine.defragment(defrag)
     }
@@ -187,7 +214,8 @@ impl Node {
         self.engine.stats.defrag_nanos += elapsed.0;
     }
 
-    /// Updates the second up to which `--backup --follow` has shipped the log. None if it does not follow this server.
+    /// Updates the second up to which `--backup --follow` has shipped the log. None if it does not follow
+    /// this server.
     pub fn report_followed_until(&mut self, unix_seconds: Option<u64>) {
         self.subsystems.persistence.backup_status.followed_until = unix_seconds;
     }
@@ -197,25 +225,26 @@ impl Node {
         &self.engine.config
     }
 
-    /// Status of replication, for observers. None until the dataset is loaded, because the role is not known before.
+    /// Status of replication, for observers. None until the dataset is loaded, because the role is not known
+    /// before.
     pub fn replication_status(&self) -> Option<ReplicationStatus> {
         self.subsystems.is_up.then(|| self.subsystems.replication.status(&self.engine))
     }
 
-    /// Whether this node is a primary, and its place in the replication stream; cheap enough to read after every turn.
-    /// None while its dataset belongs to no offset.
+    /// Whether this node is a primary, and its place in the replication stream; cheap enough to read after
+    /// every turn. None while its dataset belongs to no offset.
     pub fn replication_history(&self) -> Option<(bool, squall_replication::History)> {
         let history = self.subsystems.replication.counted_history().filter(|_| self.subsystems.is_up)?;
         Some((self.engine.data.role == squall_commands::Role::Primary, history))
     }
 
-    /// For observers: a count that grows with each write, also without replicas. A snapshot lowers it.
+    /// A count for observers that grows with each write, even without replicas. A snapshot lowers it.
     pub fn unsaved_changes(&self) -> u64 {
         self.engine.data.dirty
     }
 
-    /// For observers that charge time for work: a count that grows with each change of a key or an element, also by expiry.
-    /// It falls when the dataset is saved.
+    /// A count that grows with each change of a key or an element, including expiry, and falls when the
+    /// dataset is saved. Observers use it to charge simulated time for work.
     pub fn changes_made(&self) -> u64 {
         let data = &self.engine.data;
         data.dirty + data.stats.expired_keys_active + data.stats.expired_fields_active
@@ -225,8 +254,8 @@ impl Node {
         MemoryUsage::of(&self.engine, self.subsystems.effects.links.waiting_on_bus().max().unwrap_or(0))
     }
 
-    /// Digest of the dataset at the replication offset that `replication_status` reports. None while the dataset belongs to no
-    /// offset: during a load, and in the middle of a script.
+    /// The digest of the dataset at the offset that `replication_status` reports. Returns `None` during a
+    /// load and in the middle of a script, when the dataset corresponds to no offset.
     pub fn dataset_digest(&self) -> Option<squall_store::Digest> {
         let is_whole = !self.engine.data.loading && !self.engine.scripts.is_suspended();
         is_whole.then(|| self.engine.data.keyspace.quick_digest())
@@ -239,8 +268,10 @@ impl Node {
         text
     }
 
-    /// For observers, while appends to the append-only file fail: how far it is written, and a count of bytes that grows with
-    /// all that waits for it, and with all that a primary or another site sends.
+    /// Lets observers see whether the node keeps taking data in while appends to its append-only file fail.
+    ///
+    /// Returns the position up to which the file is written, and the sum of the bytes that wait for the file
+    /// and those received from a primary or another site. Returns `None` while appends succeed.
     pub fn intake_of_stuck_log(&self) -> Option<(u64, u64)> {
         let log = &self.subsystems.persistence.log;
         Some((log.stuck_at()?.0, log.pending_bytes() + self.engine.stats.replication_input_bytes))
@@ -251,7 +282,7 @@ impl Node {
         self.engine.data.indexes.names().map(|name| name.escape_ascii().to_string()).collect()
     }
 
-    /// For observers: where an index differs from one that is built afresh from the keys.
+    /// Describes, for observers, where an index differs from one that is built afresh from the keys.
     pub fn index_difference(&self) -> Option<String> {
         self.engine.data.index_difference()
     }
@@ -278,7 +309,7 @@ impl Node {
         self.engine.data.loading
     }
 
-    /// Whether clients can connect. The dataset may still be loaded.
+    /// Whether clients can connect. The dataset may still be loading.
     pub fn is_listening(&self) -> bool {
         self.subsystems.listeners.has_begun()
     }
@@ -288,7 +319,7 @@ impl Node {
         !self.engine.data.loading && self.subsystems.has_started()
     }
 
-    /// A new connection. If it is refused, its output is the error, and it is closed afterwards.
+    /// Reports a new connection. A refused client gets the error as its output, and is closed afterwards.
     pub fn client_opened(&mut self, peer: String, local: String, now: Now) -> ClientId {
         self.input(now, |engine, subsystems| requests::opened(engine, subsystems, peer, local))
     }
@@ -302,8 +333,8 @@ impl Node {
         self.input(now, |engine, subsystems| subsystems.shard_signal(engine, from, signal));
     }
 
-    /// Takes what can be used of `input`. The rest is an incomplete request, or requests that must wait while
-    /// `wants_input` is false.
+    /// Executes the requests in `input` and removes them from it. What remains is an incomplete request, or
+    /// requests that must wait while `wants_input` is false.
     pub fn client_data(&mut self, id: ClientId, input: &mut BytesMut, now: Now) {
         self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| {
             let closes = crate::input::consume(engine, input, |engine, input| {
@@ -316,9 +347,11 @@ impl Node {
         });
     }
 
-    /// Input and output of a client in one call, for connections that other threads serve. Output that may leave is
-    /// moved to `output`, and counts as sent. If some of it cannot be sent, the driver says so with the next call:
-    /// `unsent` is what it still has, and `None` means no news.
+    /// Handles the input and the output of a client in one call, for connections that other threads serve.
+    ///
+    /// Output that may leave is moved to `output`, and counts as sent. If the driver cannot send all of it,
+    /// it passes the number of remaining bytes as `unsent` in its next call. `None` means that it has no
+    /// news.
     pub fn exchange(
         &mut self,
         id: ClientId,
@@ -334,7 +367,8 @@ impl Node {
         requests::exchange(&mut self.engine, &self.subsystems, id, unsent, (input.len(), taken), output)
     }
 
-    /// The same for input from [`squall_resp::long_input::share`], whose long arguments are kept without a copy.
+    /// Works like [`Node::exchange`] for input from [`squall_resp::long_input::share`], whose long arguments
+    /// are kept without a copy.
     pub fn exchange_long(
         &mut self,
         id: ClientId,
@@ -349,16 +383,17 @@ impl Node {
         exchange
     }
 
-    /// Clients will be served one after the other: reads ahead what their requests need.
+    /// Prefetches the keys of clients that are about to be served, so that their cache misses overlap.
     pub fn look_ahead<'i>(&mut self, inputs: impl Iterator<Item = (ClientId, &'i [u8])> + Clone) {
         self.subsystems.prefetcher.prefetch_for_clients(&self.engine, inputs);
     }
 
-    /// After `Effect::RunSlowReads`: the next read that may begin.
+    /// Takes the next slow read that may begin. The driver calls this after `Effect::RunSlowReads`.
     pub fn take_slow_read(&mut self) -> Option<SlowRead> {
         self.engine.slow_reads.take(&self.engine.config)
     }
 
+    /// Reports the result of a read from `take_slow_read`.
     pub fn slow_read_done(&mut self, finished: FinishedRead, now: Now) {
         self.input(now, |engine, subsystems| {
             if let Some(id) = engine.finish_slow_read(finished) {
@@ -375,14 +410,16 @@ impl Node {
         });
     }
 
-    /// The client's connection is served by the I/O thread with this number; 0 is the thread that calls the node.
+    /// The client's connection is served by the I/O thread with this number; 0 is the thread that calls the
+    /// node.
     pub fn client_moved(&mut self, id: ClientId, io_thread: usize) {
         if let Some(client) = self.engine.clients.get_mut(id) {
             client.session.io_thread = io_thread;
         }
     }
 
-    /// The names in a client's certificate. One of them may be a user (`tls-auth-clients-user`).
+    /// Reports the names in a client's certificate. With `tls-auth-clients-user`, the client is logged in if
+    /// one of them is a user.
     pub fn client_certified(&mut self, id: ClientId, common_name: Option<&str>, uris: &[String], now: Now) {
         self.input(now, |engine, subsystems| {
             let names: Vec<&str> = match engine.config.tls_auth_clients_user {
@@ -415,25 +452,28 @@ impl Node {
         self.input(now, |engine, subsystems| requests::closed(engine, subsystems, id));
     }
 
-    /// False while the client has to wait for a reply. The driver then stops reading from it.
+    /// Whether the client's next request could be executed now. If not, the driver stops reading from it.
     pub fn wants_input(&self, id: ClientId) -> bool {
         requests::wants_input(&self.engine, &self.subsystems, id)
     }
 
-    /// Whether the driver has to go on reading although `wants_input` is false. A blocked client may wait for ever, and
-    /// the end of its connection lies behind its input. The driver offers that input as it grows, so that limits apply.
+    /// Whether the driver has to go on reading although `wants_input` is false.
+    ///
+    /// A blocked client may wait for ever, and the driver notices a disconnect only after it has read all
+    /// input before it. The driver offers that input as it grows, so that the query buffer limit applies.
     pub fn reads_ahead(&self, id: ClientId) -> bool {
         requests::reads_ahead(&self.engine, id)
     }
 
-    /// Whether the connection has to stay although the client's input has ended. If so, the client is woken later.
+    /// Whether the connection has to stay although the client's input has ended. If so, the client is woken
+    /// later.
     pub fn lingering(&self, id: ClientId) -> Lingering {
         let client = self.engine.clients.get(id);
         client.map_or(Lingering::No, |client| requests::lingering(&self.engine, &self.subsystems, client))
     }
 
-    /// How many more bytes the argument needs that the client is sending. The driver can reserve that much in a buffer
-    /// of this client's own. Zero if unknown.
+    /// How many bytes are missing from the argument that the client is sending, or zero if that is unknown.
+    /// The driver can reserve that much in a buffer for this client alone.
     pub fn bytes_wanted(&self, id: ClientId) -> usize {
         requests::bytes_wanted(&self.engine, id)
     }
@@ -449,14 +489,16 @@ impl Node {
         requests::output_slices(&self.engine, &self.subsystems, id, slices)
     }
 
-    /// `count` bytes of output have been written to the socket. True if they were the last of an ordinary client's
-    /// replies. That moves no deadline, unlike the output for another server.
+    /// Reports that `count` bytes of output have been written to the socket.
+    ///
+    /// Returns true if they were the last of an ordinary client's replies. The result of `poll_timeout` is
+    /// then unchanged, whereas output for another server can move a deadline.
     #[inline]
     pub fn output_written(&mut self, id: ClientId, count: usize, now: Now) -> bool {
         self.engine.data.now = now;
         let is_drained = requests::output_written(&mut self.engine, &mut self.subsystems, id, count);
         if !is_drained && !self.subsystems.waiters.is_empty() {
-            // Writes may have waited for a replica to take this output.
+            // Postponed writes may have waited for a replica to take this output. An empty turn wakes them.
             self.input(now, |_, _| ());
         }
         is_drained
@@ -469,7 +511,7 @@ impl Node {
         })
     }
 
-    /// A connection to `metrics-port`.
+    /// Reports a new connection to `metrics-port`.
     pub fn metrics_accepted(&mut self, now: Now) -> LinkId {
         self.input(now, |engine, subsystems| subsystems.metrics.accepted(engine, &mut subsystems.effects))
     }
@@ -484,14 +526,16 @@ impl Node {
         self.input(now, |engine, subsystems| subsystems.link_closed(engine, id, reason));
     }
 
+    /// Handles bytes that have arrived on a link. What cannot be used yet stays in `input`.
     pub fn link_data(&mut self, id: LinkId, input: &mut BytesMut, now: Now) {
         self.input(now, |engine, subsystems| subsystems.link_data(engine, id, input));
     }
 
-    /// As [`Node::bytes_wanted`], for a link of which `input_len` bytes were left over.
+    /// Works like [`Node::bytes_wanted`] for a link that has `input_len` bytes of unused input.
     pub fn link_bytes_wanted(&self, id: LinkId, input_len: usize) -> usize {
         let wanted = self.subsystems.replication.bytes_wanted(id, input_len);
-        // The primary's arguments have no limit, so its word is taken only as far as a client's.
+        // A primary may announce an argument of any length. The driver must not reserve more memory on that
+        // announcement alone than it would for a client. The two extra bytes are the closing CRLF.
         if wanted as u64 <= self.engine.config.proto_bulk_bytes_max + 2 { wanted } else { 0 }
     }
 

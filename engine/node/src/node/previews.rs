@@ -1,5 +1,6 @@
 //! The previews that `docs/stability.md` lists, and whether a node uses them. That is read from its settings,
-//! its statistics and its data. The data counts because a node may only load it, or receive it from another server.
+//! its statistics and its data. The data counts because a node may only load it, or receive it from another
+//! server.
 
 use squall_cluster::needs_partial_mesh;
 use squall_commands::table::{Group, Row};
@@ -9,11 +10,11 @@ use super::Node;
 
 /// A part of the server that no swarm covers in full, or that is known to lose data.
 pub struct Preview {
-    /// How its row in the docs begins.
+    /// The words with which the preview's row in `docs/stability.md` begins.
     pub name: &'static str,
-    /// Whether it is configured, or has been used.
+    /// Whether a node has the feature configured, or has used it.
     pub applies_to: fn(&Node) -> bool,
-    /// The sentence of the log that says why it is a preview.
+    /// The sentence for the server's log that says why the feature is a preview.
     caution: &'static str,
 }
 
@@ -30,7 +31,7 @@ impl Preview {
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
         Preview::new("shards", |node| node.config().shards != Some(1)).known_to_lose_data(),
         Preview::new("reconciliation of sites", |node| {
-            // Another site may take such writes.
+            // This site can also lose keys because another site takes writes at risk.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
         }),
         Preview::new("module types between sites", |node| {
@@ -38,7 +39,7 @@ impl Preview {
         }),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
         Preview::new("the commands of Redis 8.12", |node| {
-            // Those on strings stand for the requests of Memcached's clients.
+            // The new string commands do not count, because Memcached requests are translated into them.
             has_run(node, |row| row.command.since == "8.12.0" && row.command.group != Group::String)
                 || any_database(node, |db| db.held_kinds().expiring_members || db.blessed_len() > 0)
         }),

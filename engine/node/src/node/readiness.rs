@@ -1,5 +1,7 @@
-//! Whether this server is ready, for READY and `--ready-check`: it serves clients, and a rolling update may stop the next
-//! server. So a replica is ready only when it could take over.
+//! Whether this server is ready, for READY and `--ready-check`.
+//!
+//! A rolling update stops the next server as soon as this one is ready. So serving clients is not enough: a
+//! replica is ready only when it could take over.
 
 use squall_clock::Mono;
 use squall_commands::Engine;
@@ -10,7 +12,7 @@ use super::subsystems::Subsystems;
 use crate::cluster::ClusterPart;
 use crate::persistence::NOTE_PERIOD;
 
-/// What the log has told of indexes that are being restored.
+/// When the restoration of indexes was first logged, and when the next line about its progress is due.
 #[derive(Clone, Copy)]
 pub(crate) struct IndexNotes {
     since: Mono,
@@ -26,7 +28,7 @@ impl Subsystems {
             && !matches!(self.cluster_state, ClusterPart::Reading(_))
     }
 
-    /// Ends the start, once nothing is missing.
+    /// Announces that the node has started, if the last of the steps in `has_started` is done.
     pub(super) fn finish_start(&mut self, engine: &mut Engine) {
         if !self.has_started() {
             return;
@@ -49,7 +51,7 @@ impl Subsystems {
         }
     }
 
-    /// The error says what is missing.
+    /// Checks that the server is ready. The error says what is missing.
     pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
         if self.shutdown.is_some() {
             return Err("the server is shutting down");
@@ -64,10 +66,15 @@ impl Subsystems {
         {
             return Err("this site takes no writes yet: SITES says why");
         }
+        // A replica must have finished its sync. Otherwise:
+        // 1. The replica restarts without its disk, and reports that it is ready.
+        // 2. The rolling update replaces the primary, which had the only copy of the data.
         self.replication.check_readiness(engine)?;
+        // Clients that a load balancer sent here now would be checked against outdated users.
         if engine.lacks_shared_settings(self) {
             return Err("the shared settings have not arrived yet");
         }
+        // Settings never travel from a plain replica to its primary, so only a failover can bring them back.
         if engine.may_have_lost_settings(self) {
             return Err(
                 "this primary has no shared settings, and waits to see whether a former replica replaces it",
@@ -85,10 +92,11 @@ impl Subsystems {
         self.log_index_restoration(engine);
     }
 
+    /// Logs the warnings of indexes, and from time to time the progress of their restoration.
     pub(super) fn log_index_restoration(&mut self, engine: &mut Engine) {
         engine.data.indexes.take_warnings().into_iter().for_each(|warning| self.effects.warning(warning));
         let now = engine.data.now.mono;
-        // The progress is a sum over all indexes, which is too much for each slice.
+        // The progress is a sum over all indexes, which is too expensive to compute after every slice.
         let is_noted = self.index_notes.is_some_and(|notes| now < notes.next);
         if is_noted && engine.data.indexes.restoring().next().is_some() {
             return;

@@ -18,14 +18,14 @@ use crate::effect::{Effect, Effects};
 use crate::proxy::{self, Proxy, Surroundings, Wait};
 use crate::slice;
 
-/// Writes of one turn that are sent to the replicas before the turn ends, because later requests may have to wait for
-/// them.
+/// A batch is flushed early when its writes exceed this size. Later requests of the batch may have to wait
+/// for the replicas to take these writes.
 const STREAM_BYTES_PER_TURN: usize = 64 * 1024;
 
-/// Replies that may wait for a client that has not logged in and does not read them.
+/// How many bytes of replies a client that has not logged in may leave unread when it sends more requests.
 const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
 
-/// Replies to one batch of requests of a client that has not logged in.
+/// How many bytes of replies one batch may cause for a client that has not logged in.
 const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 
 const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
@@ -35,8 +35,8 @@ const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one"
 pub struct Exchange {
     /// How much of the input was used.
     pub consumed: usize,
-    /// The rest of the input has to wait until the node wakes the client. If this is false, it is an incomplete
-    /// request.
+    /// The rest of the input has to wait until the node wakes the client. If this is false, it is an
+    /// incomplete request.
     pub has_to_wait: bool,
     /// Whether the node accepts input. If not, it wakes the client when it does.
     pub wants_input: bool,
@@ -51,8 +51,8 @@ pub struct Exchange {
     pub lingering: Lingering,
 }
 
-/// Whether a connection outlasts the end of its input. Requests at `proxy-port` and `memcached-port` often wait for
-/// other servers, and their clients may close as soon as they have sent them.
+/// Whether a connection outlasts the end of its input. Requests at `proxy-port` and `memcached-port` often
+/// wait for other servers, and their clients may close as soon as they have sent them.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Lingering {
     #[default]
@@ -71,16 +71,16 @@ pub(crate) struct Taken {
     pub closes: bool,
 }
 
-/// What a front end has made of the start of the input.
+/// What a front end, RESP or Memcached, has done with the request at the start of the input.
 pub(super) enum Step {
-    /// It has used so many bytes; none if the request has to wait.
+    /// The request took this many bytes. Zero means that the same input has to be offered again.
     Next(usize),
-    /// It has used all of it.
+    /// All input is used up, or is discarded because the client is being closed.
     Last,
     Incomplete,
 }
 
-/// A new connection. It is refused over `maxclients`, and from other machines in protected mode.
+/// Creates the session of a new connection. A refused connection gets one too, to carry the error.
 pub(crate) fn opened(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -108,8 +108,8 @@ pub(crate) fn opened(
     id
 }
 
-/// Executes the complete requests of `input`, until the client has to wait or is closed. `unsent`: earlier output that
-/// the driver has taken and could not send yet.
+/// Executes the complete requests of `input`, until the client has to wait or is closed. `unsent` is the
+/// number of bytes of earlier output that the driver has taken and could not send yet.
 pub(crate) fn data(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -121,6 +121,7 @@ pub(crate) fn data(
         return Taken { consumed: input.len(), ..Taken::default() };
     };
     client.output.set_unsent(unsent);
+    // A Redis or Valkey node that migrates slots speaks its own protocol, which a bridge translates.
     if client.session.peer == Peer::ForeignNode {
         engine.clients.put_back(client);
         subsystems.bridge_data(engine, LinkEnd::Client(id), input);
@@ -150,12 +151,13 @@ pub(crate) fn data(
     if limit.is_some_and(|limit| consumed > limit)
         && engine.clients.get(id).is_some_and(|it| may_be_evicted(&it.session))
     {
-        // The requests alone were too long. They are executed, as in Redis.
+        // The requests alone exceed `maxmemory-clients`. As in Redis, they have been executed all the same.
         evict_client(engine, subsystems, id, consumed);
     } else if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
         evict_clients(engine, subsystems);
     }
-    // What the source of a slot migration sends is not admitted command by command, so room is made afterwards.
+    // The keys of a slot migration bypass the admission of commands, which would evict for them. So the node
+    // makes room afterwards.
     let imports = || subsystems.slot_migrator.incoming.contains_key(&id);
     if engine.buffers_exceed_maxmemory() || imports() && engine.is_over_maxmemory() {
         engine.evict_step(slice::EVICTED_KEYS);
@@ -164,9 +166,10 @@ pub(crate) fn data(
     taken
 }
 
-/// After `input_len` bytes of input, moves the output that may leave to `output`. `unsent`: earlier output that could
-/// not be sent yet, if the driver has news of it. No further output leaves before that is sent, so that the limits on
-/// output see what the client does not read.
+/// Moves the output that may leave to `output`, after the node was offered `input_len` bytes of input.
+///
+/// `unsent` is the number of bytes of earlier output that the driver could not send yet, if it has news. No
+/// further output leaves until those are sent, so that the output limits see what the client does not read.
 pub(crate) fn exchange(
     engine: &mut Engine,
     subsystems: &Subsystems,
@@ -215,6 +218,8 @@ pub(crate) fn exchange(
     }
 }
 
+/// Whether the connection has to stay open after the end of its input. A client in a blocking command never
+/// lingers, because it might do so for ever.
 pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
     let Client { session, output, .. } = client;
     if !session.frontend.uses_proxy() || is_in_blocking_command(engine, session) {
@@ -224,6 +229,7 @@ pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Clien
     if is_done { Lingering::ForWorkers } else { Lingering::Yes }
 }
 
+/// Removes a disconnected client from the engine and from every subsystem.
 pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
     if engine.config.shard.is_some() {
         shards::discount_link(engine, id);
@@ -251,7 +257,7 @@ pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
     engine.clients.get(id).is_some_and(|client| is_in_blocking_command(engine, &client.session))
 }
 
-/// BLPOP, WAIT and the like, which may wait for ever.
+/// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.
 fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
     session.blocked.is_some()
         && session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::Blocking))
@@ -279,6 +285,7 @@ pub(crate) fn output_slices<'a>(
         return 0;
     }
     let filled = client.output.slices(slices);
+    // All replicas share one copy of the stream, which follows whatever is in a replica's own buffer.
     if filled == 0 && client.session.is_replica() {
         return subsystems.replication.output_slices(id, slices);
     }
@@ -288,16 +295,18 @@ pub(crate) fn output_slices<'a>(
 /// Whether the client's output must not leave yet.
 fn holds_output_back(subsystems: &Subsystems, session: &Session) -> bool {
     subsystems.effects.gate.holds(session)
-        // The replies before the script in a transaction are sent together with the rest.
+        // While a script in a transaction is suspended, the reply to EXEC is incomplete. It is sent as a
+        // whole.
         || session.blocked == Some(BlockedOn::Script)
 }
 
-/// Whether there is a limit on the memory of clients, so that output must not count any more once it has been sent.
+/// Whether a limit applies to the memory of clients. If so, a client's figure has to be updated as soon as
+/// its output is sent.
 fn counts_client_memory(engine: &Engine) -> bool {
     engine.config.maxmemory_bytes != 0 || engine.config.maxmemory_clients.bytes_of(0).is_some()
 }
 
-/// True if this is an ordinary client, and it has no more output.
+/// Drops the output that the driver has sent. Returns true if the client is an ordinary one and has no more.
 pub(crate) fn output_written(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -314,6 +323,7 @@ pub(crate) fn output_written(
         let was_behind = client.session.frontend.is_link() && client.is_behind();
         client.output.advance(count);
         is_drained = client.output.is_empty();
+        // The link's requests were stopped until it had read enough of its replies.
         if was_behind && !client.is_behind() {
             subsystems.effects.push(Effect::WakeClient(id));
         }
@@ -333,8 +343,8 @@ pub(crate) fn output_written(
     is_ordinary && is_drained
 }
 
-/// `client-output-buffer-limit`: closes clients that do not read their replies or messages. Output for replicas is
-/// limited by replication.
+/// Closes a client whose unread output exceeds `client-output-buffer-limit`. Replication enforces the limit
+/// for replicas itself.
 pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
     let limit = client.session.output_limit(&engine.config.client_output_buffer_limit);
     let Some(limit) = limit.filter(|_| !client.session.close_after_reply) else { return };
@@ -373,16 +383,19 @@ fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subsystems, cli
 }
 
 impl Subsystems {
-    /// For a command that needs the offset after its client's earlier writes. Those of a proxy's client have come over
-    /// other links, so all writes so far count as its own.
+    /// Flushes in the middle of a batch, for a command such as WAIT that needs the offset after its client's
+    /// earlier writes.
     pub fn end_batch(&mut self, engine: &mut Engine, session: &mut Session) {
         self.flush_writes(engine, Some(session));
+        // A proxy may have forwarded the client's writes over other links. This node cannot tell which writes
+        // they were, so it counts all writes so far as the client's.
         if session.frontend.is_link() {
             session.wrote(self.replication.offset(), self.persistence.log.position().0);
         }
     }
 
-    /// A blocked client has got its reply in a later turn than that of its request.
+    /// Sends on a reply that a blocked client has got in a later turn than that of its request. The flush
+    /// takes it through the reply gate like any other.
     pub fn release_late_reply(&mut self, engine: &mut Engine, id: ClientId) {
         let Some(mut client) = engine.clients.take(id) else { return };
         self.flush_writes(engine, Some(&mut client.session));
@@ -391,8 +404,8 @@ impl Subsystems {
         engine.clients.put_back(client);
     }
 
-    /// Closes clients whose writes cannot be logged. An error would claim that nothing has happened, but the command
-    /// has been executed and may still be logged.
+    /// Closes the clients whose replies wait for an append-only file that keeps failing. An error would claim
+    /// that nothing has happened, but their commands have been executed and may still reach the file.
     pub fn close_unlogged_clients(&mut self, engine: &mut Engine) {
         if self.persistence.log.has_given_up() {
             let unlogged = self.effects.gate.log.take_clients();
@@ -401,8 +414,8 @@ impl Subsystems {
     }
 }
 
-/// `maxmemory-clients`: closes the clients with the largest buffers until the limit is met. Replicas, primaries and
-/// clients with `CLIENT NO-EVICT ON` are exempt.
+/// Closes the clients with the largest buffers until `maxmemory-clients` is met. Replicas, primaries, links
+/// of proxies and clients with `CLIENT NO-EVICT ON` are exempt.
 pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
     let Some(limit) = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes) else { return };
     let mut held: Vec<(u64, ClientId)> = engine
@@ -455,6 +468,7 @@ fn execute_requests(
             }
             _ => take_request(engine, subsystems, client, rest, &mut limits, &mut cold_bytes),
         };
+        // A request that is pipelined behind REPLICAOF or the like must already see the new role.
         if subsystems.due.has(Phase::Role) && client.session.blocked.is_none() {
             subsystems.settle(engine, Some(&mut client.session));
         } else if engine.data.propagation.len() > STREAM_BYTES_PER_TURN {
@@ -466,16 +480,19 @@ fn execute_requests(
             Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
         }
     }
+    // The driver keeps reading from a client in a blocking command, so its input could grow without bound.
     if rest.len() as u64 > limits.query_buffer_bytes_max && is_in_blocking_command(engine, &client.session) {
         close_over_query_limit(engine, subsystems, client, rest.len());
-        // It must not be served while earlier replies wait to be read.
+        // The client is closed at once. If the node waited for it to read its earlier replies, its blocked
+        // command could still be served meanwhile.
         subsystems.effects.push(Effect::CloseClient(client.session.id));
         return whole;
     }
     Taken { consumed: input.len() - rest.len(), has_to_wait: !rest.is_empty(), closes: false }
 }
 
-/// Takes the request in RESP at the start of `input`. `cold_bytes`: the end of the input that has not been prefetched.
+/// Parses and runs the RESP request at the start of `input`. `cold_bytes` is the number of bytes at the end
+/// of the input whose keys have not been prefetched.
 #[inline(always)]
 fn take_request(
     engine: &mut Engine,
@@ -497,6 +514,7 @@ fn take_request(
             if matches!(replica_bytes, Some(before) if output.len() > before) {
                 refuse_reply_to_replica(subsystems, client);
             }
+            // The parser's limits depend on the login, which the request has just changed.
             if client.session.authenticated != limits.authenticated {
                 *limits = limits_of(engine, subsystems, &client.session);
             }
@@ -509,6 +527,7 @@ fn take_request(
             client.parser.reset();
         }
         Ok(Parsed::Empty { consumed }) => {
+            // A replica sends empty lines to show that it is alive.
             subsystems.replication.heard(engine.data.now.mono, client.session.id);
             return Step::Next(consumed);
         }
@@ -517,6 +536,8 @@ fn take_request(
         }
         Ok(Parsed::Incomplete) if refuses_arrival(engine, subsystems, client, input) => return Step::Next(0),
         Ok(Parsed::Incomplete) => return Step::Incomplete,
+        // The error must not overtake the replies to forwarded requests. The input is parsed again after
+        // them.
         Err(_) if !subsystems.proxy.is_drained(client) => return Step::Next(0),
         Err(error) => {
             let Client { session, output, .. } = client;
@@ -529,7 +550,8 @@ fn take_request(
     Step::Last
 }
 
-/// The source of a slot migration sends many keys in one argument, and a collection of any size as one payload.
+/// The parser's limits for a session. Those of clients are too low for the source of a slot migration, which
+/// sends many keys in one argument, and a collection of any size as one payload.
 #[inline(always)]
 fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Limits {
     let imports = &subsystems.slot_migrator.incoming;
@@ -539,7 +561,10 @@ fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Lim
     }
 }
 
-/// Judges the incomplete request `input`. True if it has been refused and is dropped from now on, or has to wait for that.
+/// Decides whether to refuse the incomplete request in `input` before the rest of it takes up memory.
+///
+/// Returns true if the request is refused, in which case the parser discards it as it arrives, or if the
+/// refusal has to wait for a hold.
 #[cold]
 fn refuses_arrival(
     engine: &mut Engine,
@@ -566,7 +591,7 @@ fn refuses_arrival(
     true
 }
 
-/// Executes or forwards one request. False if it has to be offered again when the client is woken.
+/// Executes or forwards one request. Returns false if it has to be offered again when the client is woken.
 #[inline(always)]
 pub(super) fn dispatch(
     engine: &mut Engine,
@@ -601,7 +626,8 @@ impl Surroundings for Subsystems {
     }
 }
 
-/// `client-query-buffer-limit`: closes a client whose request is too long, or that sends too much while it is blocked.
+/// Closes a client that exceeds `client-query-buffer-limit`, with one long request or by sending too much
+/// while it is blocked.
 fn close_over_query_limit(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -616,8 +642,8 @@ fn close_over_query_limit(
     client.session.close_after_reply = true;
 }
 
-/// A replica takes everything that it receives for the dataset or the stream, so it must not get replies. A replica
-/// that sends a command with a reply is disconnected.
+/// Disconnects a replica that has sent a command with a reply. The replica would mistake the reply for a part
+/// of the dataset or of the replication stream.
 fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
     subsystems.effects.warning(format!(
         "Replica id={} addr={} sent a command that has a reply, disconnecting it",
@@ -633,6 +659,7 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> boo
     let session = &client.session;
     session.blocked.is_none()
         && !client.is_behind()
+        // Requests wait for a script at first. Later they are taken, for `-BUSY` and for SCRIPT KILL.
         && (!engine.scripts.is_suspended() || engine.scripts.exceeds_busy_threshold(&engine.data))
         && !session.close_after_reply
         && subsystems
@@ -640,5 +667,7 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> boo
             .as_ref()
             .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
         && !subsystems.waiters.contains(session.id)
+        // The gate holds a client's output as a whole, so further requests could keep delaying earlier
+        // replies.
         && !subsystems.effects.gate.holds(session)
 }

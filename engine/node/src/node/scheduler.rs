@@ -1,5 +1,6 @@
-//! The scheduler of long work. A timer's turn runs one slice of one [`Job`], round robin, so several jobs together
-//! pause clients no longer than one does. Work that needs the one snapshot cursor waits for it in a queue.
+//! The scheduler of long work. A timer's turn runs one slice of one [`Job`], round robin, so several jobs
+//! together pause clients no longer than one does. Work that needs the one snapshot cursor waits for it in a
+//! queue.
 
 use std::collections::VecDeque;
 
@@ -13,14 +14,14 @@ use crate::site::{RangeWriter, SitePrimary};
 
 #[derive(Default)]
 pub(crate) struct Scheduler {
-    /// The place of the job that is asked first.
+    /// The index in `Job::ALL` at which the search for a due job begins.
     next: usize,
-    /// A job has had this turn's slice.
+    /// Whether a job has used this turn's slice. The merge phase of a site then adds no slice of its own.
     pub is_spent: bool,
     cursor_queue: VecDeque<CursorUser>,
 }
 
-/// What waits for the snapshot cursor. Each decides at the head of the queue whether it still needs it.
+/// Work that waits for the snapshot cursor. When its turn comes, it checks whether it still needs the cursor.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CursorUser {
     /// A save point, or `BGSAVE SCHEDULE`.
@@ -63,7 +64,7 @@ deadlines! { Job(engine, node)
         }
     },
     SiteCheck: node.site_job(|it| it.checks.is_paused) => node.site_slice(|it| it.checks.is_paused, |it| it.checks.is_paused = false),
-    /// Puts slots of another site in the place of this one's.
+    /// Replaces the data of slots at this site with that of another site.
     Install: at_once_if(node.site.is_some() && SitePrimary::is_installing(engine) && node.may_change_dataset(engine))
         => node.site.iter_mut().for_each(|site| site.install_slots(engine, &mut node.effects)),
 }
@@ -83,12 +84,14 @@ impl Subsystems {
         }
     }
 
+    /// The deadline of a job that is due as soon as any range of the site `wants` a slice.
     #[inline(always)]
     fn site_job(&self, wants: impl Fn(&RangeWriter) -> bool) -> Option<Mono> {
         at_once_if(self.site.as_ref()?.writers.iter().any(wants))
     }
 
-    /// Gives the slice to the range that has waited longest. It uses it at the end of the turn.
+    /// Gives the slice to the range that has waited longest. The range uses it in the phases that end the
+    /// turn.
     fn site_slice(&mut self, wants: fn(&RangeWriter) -> bool, grant: fn(&mut RangeWriter)) {
         let Some(site) = &mut self.site else { return };
         let newest = site.writers.iter().map(|it| it.last_slice).max().unwrap_or(0);
@@ -105,7 +108,10 @@ impl Subsystems {
         self.due.mark(Phase::Snapshot);
     }
 
-    /// Not in the middle of a script, when the dataset belongs to no replication offset.
+    /// Offers the snapshot cursor to the queued users in order, until one of them begins a snapshot.
+    ///
+    /// No snapshot begins during a suspended script. It would contain the script's first writes, and a
+    /// replica would apply them a second time when they reach the stream.
     pub(super) fn grant_cursor(&mut self, engine: &mut Engine) {
         while !engine.data.keyspace.snapshot_running()
             && !engine.scripts.is_suspended()
@@ -114,7 +120,7 @@ impl Subsystems {
             let Subsystems { persistence, replication, effects, .. } = self;
             let aux = |engine: &Engine| replication.snapshot_aux(engine);
             match user {
-                // A shutdown aborts saves.
+                // The shutdown would only abort this save.
                 CursorUser::Save if self.shutdown.is_some() => {}
                 CursorUser::Save => persistence.start_due_saves(engine, effects, aux),
                 CursorUser::Base => {

@@ -1,6 +1,6 @@
-//! Slow scripts run in slices. Between two slices the node serves links, timers and files, but no requests. After
-//! `busy-reply-threshold` other clients get `-BUSY`. The stream from a primary, snapshots and a shutdown by signal wait
-//! for the end of the script.
+//! Slow scripts run in slices. Between two slices the node serves links, timers and files, but no requests.
+//! After `busy-reply-threshold` other clients get `-BUSY`. The stream from a primary, snapshots and a
+//! shutdown by signal wait for the end of the script.
 
 use squall_commands::config::ShutdownWish;
 use squall_commands::{Client, ClientId, Engine};
@@ -13,11 +13,11 @@ use crate::effect::{Effect, LinkId};
 pub(crate) struct SlowScript {
     /// The script's client after it has disconnected. The script still runs to its end; the reply is dropped.
     orphan: Option<Box<Client>>,
-    /// Other clients have been woken to get `-BUSY`.
+    /// Whether the other clients have been woken to get `-BUSY`.
     told: bool,
-    /// A link with input that has not been handled.
+    /// The link to the primary, if its input has had to wait.
     link: Option<LinkId>,
-    /// The wish of a signal to terminate.
+    /// The shutdown that a signal has asked for during the script.
     terminate: Option<ShutdownWish>,
 }
 
@@ -47,6 +47,7 @@ impl Subsystems {
         }
     }
 
+    /// Resumes everything that has waited for the script.
     fn script_is_over(&mut self, engine: &mut Engine) {
         let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
         squall_commands::shards::apply_changes(engine, self);
@@ -59,7 +60,7 @@ impl Subsystems {
 }
 
 impl SlowScript {
-    /// A client has disconnected. If the running script is its own, the client is kept until the end.
+    /// Keeps the session of a disconnected client if the suspended script still needs it.
     pub fn keep_client(&mut self, engine: &mut Engine, id: ClientId) {
         if engine.scripts.suspended_client() == Some(id) {
             self.orphan = engine.clients.remove(id);
@@ -74,7 +75,7 @@ impl SlowScript {
         engine.scripts.is_suspended()
     }
 
-    /// Whether a shutdown has to wait.
+    /// Whether a shutdown by signal has to wait. If so, it begins when the script ends.
     pub fn holds_end_back(&mut self, engine: &Engine, wish: ShutdownWish) -> bool {
         let holds = engine.scripts.is_suspended();
         self.terminate = self.terminate.or(holds.then_some(wish));

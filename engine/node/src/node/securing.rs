@@ -1,17 +1,22 @@
-//! Securing: a shard makes what it has survive a loss of power of all its nodes, before another shard deletes its own
-//! copy of it.
+//! Securing: a shard makes its data survive a power failure of all its nodes, before another copy is deleted.
 //!
-//! Persistence promises how old a *write* can be that a crash loses. A key that moves between shards is a new write at
-//! its target, however long ago its source has saved it. So without securing, a crash after a move would lose keys of any
-//! age. These wait for it:
+//! The persistence settings limit how old a *write* can be that a crash loses. But a key that moves between
+//! shards is a new write at its target. Without securing, a crash could therefore lose keys of any age:
+//!
+//! 1. The source has had a key on disk for months, and sends it to the target.
+//! 2. The target confirms the key while it has it only in memory, and the source deletes it.
+//! 3. The power fails, and neither shard has the key.
+//!
+//! These steps wait for securing:
 //!
 //! - the target's ACCEPTED and READY in an atomic migration;
 //! - the replies to SETSLOT IMPORTING and MIGRATING, and to the RESTORE that MIGRATE sends;
 //! - the manager's order to take a copy from a shard.
 //!
-//! Requests are numbered. One round runs at a time, and serves all requests that were made before it began. It waits for
-//! this node's dataset (`persistence::securing`), for its nodes.conf, and at a primary for the same of its replicas. They
-//! are included because any of them may be elected after the crash.
+//! Each of them makes a numbered **request**. One **round** runs at a time, and serves all requests that were
+//! made before it began. A round waits until this node's dataset (`persistence::securing`) and its nodes.conf
+//! are on disk. At a primary it also waits for the replicas to secure theirs, because any of them may be
+//! elected after the crash.
 
 use std::task::Poll;
 
@@ -24,18 +29,20 @@ use super::turn::Phase;
 use crate::effect::LinkId;
 use crate::persistence::DiskGoal;
 
-/// A replica that has connected since the last request has not read it, so it is repeated.
+/// How often a primary repeats its request. A replica that has connected since the last one has not read it.
 const ASK_PERIOD: Nanos = Nanos::from_millis(500);
-/// A group needs only a majority, and does not wait for a member that has missed its acknowledgements for so long.
+/// A round stops waiting for a member of a group that has been silent this long, because a majority is
+/// enough.
 const MEMBER_SILENCE_MAX: Nanos = Nanos::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct Securing {
     /// The number of the latest request.
     requested: u64,
-    /// The most that the requests ask for which no round serves yet.
+    /// What the next round has to secure: the most that any request since the start of the last round asks
+    /// for.
     next: Option<ToSecure>,
-    /// At a replica: the connection that has brought the latest of these requests.
+    /// The link over which this replica's primary has sent the latest request for the next round.
     asked_over: Option<LinkId>,
     round: Option<Round>,
     /// When the latest round began.
@@ -43,15 +50,16 @@ pub(crate) struct Securing {
 }
 
 struct Round {
-    /// The number of the latest request that it serves.
+    /// The number of the latest request that this round serves.
     serves: u64,
     what: ToSecure,
-    /// Each of these two is None once it is on disk.
+    /// What the disk has to reach for the dataset. `None` once it has, or if the round needs no keys.
     dataset: Option<DiskGoal>,
+    /// The generation of nodes.conf that has to be saved. `None` once it is.
     nodes_conf: Option<u64>,
-    /// At a primary: the offset after its first request to the replicas, and when it has last sent one.
+    /// The offset that follows this primary's first request to its replicas, and the time of its latest one.
     asked: Option<(u64, Mono)>,
-    /// At a replica: the connection to answer over, and the offset to name.
+    /// The link over which this replica answers its primary, and the offset that it confirms.
     answer: Option<(LinkId, u64)>,
 }
 
@@ -71,12 +79,14 @@ impl Subsystems {
         self.securing.requested
     }
 
-    /// Whether that request is answered. Those who wait for one that fails are told before this is true.
+    /// Whether the request with this number is over. That includes a failed request, so `fail_securing` deals
+    /// with those who depend on it before this becomes true.
     pub fn is_secured(&self, request: u64) -> bool {
         !self.effects.gate.secured.is_before(request)
     }
 
-    /// The batch of this client has brought a key that its source deletes when it gets the reply.
+    /// Holds back the replies to a batch that has brought a moved key. The source deletes its copy as soon as
+    /// it gets the reply.
     #[cold]
     pub(super) fn hold_until_secured(&mut self, engine: &mut Engine, session: &mut Session) {
         engine.has_taken_moved_key = false;
@@ -84,14 +94,14 @@ impl Subsystems {
         self.effects.gate.hold_until_secured(session, request);
     }
 
-    /// This replica's primary has asked over the connection `link`.
+    /// Handles a request to secure that this replica's primary has sent over `link`.
     pub(super) fn secure_for_primary(&mut self, what: ToSecure, link: LinkId) {
         self.securing.asked_over = Some(link);
         self.request_securing(what);
     }
 
-    /// While a copy of slots arrives, a round each second keeps the import logs of the shard going and synced. Little is
-    /// then left to do when requests are paused for the handover.
+    /// Requests a round each second while slots are being imported, which keeps the shard's import logs open
+    /// and synced. Little is then left to do when clients are paused for the handover.
     pub(super) fn keep_imports_secured(&mut self, engine: &Engine) {
         self.persistence.expect_imports(engine);
         let has_rested = engine.data.now.mono.since(self.securing.began) >= Nanos::from_secs(1);
@@ -139,13 +149,16 @@ impl Subsystems {
         }
     }
 
-    /// Asks the replicas if that is due. True when enough of them have answered.
+    /// Sends the replicas the request to secure, if it is due. Returns true when enough of them have
+    /// answered.
     fn poll_replicas(&mut self, engine: &mut Engine, round: &mut Round) -> bool {
         let now = engine.data.now.mono;
+        // No earlier answer of a replica may count before this round has asked.
         let awaited = round.asked.map_or(u64::MAX, |(offset, _)| offset);
         let replicas: Vec<SecuringReplica> = self.replication.securing_replicas(awaited, now).collect();
         let is_done = match self.group_state.running() {
-            // Any majority that elects a primary then includes a member that has the keys.
+            // A group needs a majority of copies, including this node's. Any majority that later elects a
+            // primary then has a member with the keys.
             Some(state) => {
                 let copies = 1 + replicas.iter().filter(|replica| replica.is_done).count();
                 let is_awaited = |it: &SecuringReplica| !it.is_done && it.silent_for < MEMBER_SILENCE_MAX;
@@ -158,14 +171,16 @@ impl Subsystems {
             && may_ask
             && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, round.what)
         {
+            // The first offset stays the goal. If each repetition moved it, a slow replica might never reach
+            // it.
             round.asked = Some((awaited.min(offset), now));
         }
         is_done
     }
 
     fn end_round(&mut self, engine: &mut Engine, round: &Round, result: Result<(), String>) {
-        // A replica answers also if its disk fails. Otherwise one broken disk would stop every move to the shard, and the
-        // drain of that very node.
+        // A replica answers even if its disk has failed. Otherwise one broken disk would stop every move to
+        // the shard, and also the drain of the node with that disk.
         if let Some(answer) = round.answer {
             self.replication.answer_secured(engine, &mut self.persistence, &mut self.effects, answer);
         }
@@ -175,7 +190,7 @@ impl Subsystems {
         }
     }
 
-    /// The role has changed. Whoever leads the shard now may not have the keys that were to be secured.
+    /// Fails the open requests after a change of role, because the shard's new primary may not have the keys.
     pub(super) fn cancel_securing(&mut self, engine: &mut Engine) {
         if self.securing.is_busy() {
             self.fail_securing(engine, "its role has changed");
@@ -186,7 +201,8 @@ impl Subsystems {
     fn fail_securing(&mut self, engine: &mut Engine, cause: &str) {
         let Securing { requested, began, .. } = self.securing;
         self.securing = Securing { requested, began, ..Securing::default() };
-        // The source keeps a key for which it gets no reply. An error would claim that this node has not stored it.
+        // The source keeps a key for which it gets no reply. An error would claim that this node has not
+        // stored it.
         let unanswered = self.effects.gate.secured.take_clients();
         self.close_without_reply(engine, unanswered);
         self.cluster_not_secured(engine, cause);

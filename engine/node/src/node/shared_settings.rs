@@ -1,5 +1,6 @@
-//! The node's part in shared settings: their file, and the servers that get them. At a server with `proxy-port`, the
-//! file is read before the node listens, so that no client comes in before its rights are known.
+//! The node's part in shared settings: their file, and the servers that get them. At a server with
+//! `proxy-port`, the file is read before the node listens, so that no client comes in before its rights are
+//! known.
 
 use std::io::ErrorKind;
 
@@ -17,12 +18,13 @@ pub(crate) enum SharedFile {
     Unread,
     Reading {
         file: FileRead,
-        /// The start goes on afterwards.
+        /// Whether the node's start waits for this read.
         is_awaited: bool,
     },
     Idle,
+    /// The file is being replaced with the settings of this generation.
     Writing(AtomicWrite, u64),
-    /// The next periodic round tries again.
+    /// The last write has failed. The next periodic round tries again.
     Failed,
 }
 
@@ -39,7 +41,8 @@ impl Subsystems {
         self.shared_file = SharedFile::Reading { file, is_awaited };
     }
 
-    /// The periodic work.
+    /// Applies, compares and saves the shared settings, once in each periodic round. The comparison is how a
+    /// server gets the changes that it has missed while it was away.
     pub(super) fn advance_shared_settings(&mut self, engine: &mut Engine) {
         if !engine.shared.is_active(&engine.config) {
             return;
@@ -118,6 +121,8 @@ impl Subsystems {
         self.save_shared_settings(engine);
     }
 
+    /// The servers with which this one exchanges settings. In a cluster or a group they travel both ways, and
+    /// otherwise only from a primary to its replicas.
     pub(super) fn servers_for_settings(&self, engine: &Engine) -> Vec<(NodeAddress, Direction)> {
         if let Some(cluster) = self.cluster_state.protocol() {
             let me = cluster.myself().id;

@@ -1,7 +1,14 @@
-//! Shutdown, in order: no new requests; the primary of a group gives its place to another member; replicas get
-//! `shutdown-timeout` to catch up, and meanwhile only writes wait; with FAILOVER a replica takes over this primary's
-//! slots; the dataset is saved if wanted; the append-only file is synced; the process exits. Without FORCE the shutdown
-//! is cancelled if the save fails, and with SAFE if slots would be left without a server.
+//! The orderly shutdown of a node.
+//!
+//! 1. The node stops taking requests.
+//! 2. The primary of a group hands its role to another member.
+//! 3. The replicas get `shutdown-timeout` to catch up. Meanwhile reads are served, and only writes wait.
+//! 4. With FAILOVER, a replica takes over this primary's slots.
+//! 5. The dataset is saved, if that is wanted.
+//! 6. The append-only file is synced, and the process exits.
+//!
+//! Without FORCE, the shutdown is cancelled if the save fails, or if SAFE was given and slots would be left
+//! without a server.
 //!
 //! Of several shards, each takes these steps, and the first exits when all have. If one cancels, all go on.
 
@@ -36,20 +43,20 @@ pub(crate) struct Shutdown {
 enum Stage {
     /// The request that asked for the shutdown is still running.
     Asked,
-    /// Until another member leads this server's group, or the deadline.
+    /// The node waits until another member leads its group, or until the deadline.
     LeavingPrimaryToOthers {
         deadline: Mono,
     },
-    /// Until the replicas have acknowledged everything, or the deadline.
+    /// The node waits until its replicas have acknowledged everything, or until the deadline.
     WaitingForReplicas {
         deadline: Mono,
     },
-    /// Until a replica has taken over, or none can.
+    /// The node waits until a replica has taken over its slots, or none can.
     FailingOver {
         deadline: Mono,
     },
     Saving,
-    /// Until the append-only file is durable.
+    /// The node waits until the append-only file is durable.
     SyncingLog,
     /// Until it begins this shutdown, exits, or cancels.
     WaitingForFirstShard,
@@ -57,7 +64,7 @@ enum Stage {
 }
 
 impl Shutdown {
-    /// Whether clients are served, but for their writes. So SHUTDOWN ABORT and health checks get through.
+    /// Whether requests other than writes are served, so that SHUTDOWN ABORT and health checks get through.
     pub fn serves_reads(&self) -> bool {
         matches!(self.stage, Stage::WaitingForReplicas { .. })
     }
@@ -116,6 +123,7 @@ pub(crate) fn follow(
     }
 }
 
+/// Puts the node into the first stage. The clients of an earlier attempt now wait for this one.
 fn enter<'s>(
     engine: &mut Engine,
     subsystems: &'s mut Subsystems,
@@ -125,6 +133,7 @@ fn enter<'s>(
     engine.clients.reroute_blocked_requests(&mut engine.data);
     let earlier = subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients);
     let clients = earlier.chain(client).collect();
+    // A client's SHUTDOWN advances in a later turn, so that the replies to its earlier requests can leave.
     if client.is_none() {
         subsystems.due.mark(Phase::Shutdown);
     }
@@ -168,7 +177,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             }
         }
         Stage::Asked if subsystems.group_state.leads() && !options.now => {
-            // Without another member that has the stream, nobody can take over.
+            // The handover is refused if no other member has the stream. Then there is nothing to wait for.
             let deadline = subsystems.give_up_leading(engine, None, None).unwrap_or(now);
             set_stage(subsystems, Stage::LeavingPrimaryToOthers { deadline });
         }
@@ -180,6 +189,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             set_stage(subsystems, Stage::WaitingForReplicas { deadline });
             engine.data.write_holds.by_shutdown = Some(deadline);
             advance(engine, subsystems);
+            // The hold is already gone if the replicas were in sync. Otherwise clients may read again.
             if engine.data.write_holds.by_shutdown.is_some() {
                 subsystems
                     .effects
@@ -207,7 +217,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         Stage::FailingOver { deadline } => {
             match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
                 _ if !subsystems.serves_slots() => save(engine, subsystems, options),
-                // A replica may still take over.
+                // A manual failover is under way, so a replica may still take over.
                 true => {}
                 // The bus may not have known the replica yet, or may have lost the message.
                 false if now < deadline => {
@@ -233,6 +243,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     }
 }
 
+/// Begins the final snapshot if one is wanted, unless the shutdown has to be refused.
 fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptions) {
     if options.failover && subsystems.serves_slots() {
         subsystems.effects.warning("No replica has taken over: this node's slots will be without a server");
@@ -241,15 +252,18 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
         }
     }
     let log = &subsystems.persistence.log;
+    // Until its first base is complete, the append-only file does not contain the dataset.
     if log.is_beginning() && !log.has_failed_to_begin() && !engine.data.loading && !options.force {
         return refuse(engine, subsystems, "the first base of the append-only file is being written");
     }
     subsystems.end_stream_of_group(engine);
     let is_wanted = options.save.unwrap_or(!engine.config.save.is_empty());
     subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
+    // A snapshot of a half-loaded dataset would replace the complete file.
     if !is_wanted || engine.data.loading {
         return sync_log(engine, subsystems);
     }
+    // The final snapshot needs the snapshot cursor, which a full sync may be using.
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
     subsystems.site.iter_mut().for_each(|site| site.abort_full_sync(engine));
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
@@ -262,7 +276,7 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     }
 }
 
-/// The final save has ended.
+/// Continues or cancels the shutdown when the final save has ended.
 pub(crate) fn saved(engine: &mut Engine, subsystems: &mut Subsystems, result: Result<(), String>) {
     let Some(shutdown) = &subsystems.shutdown else { return };
     if let Err(reason) = &result
@@ -281,7 +295,7 @@ fn refuse(engine: &mut Engine, subsystems: &mut Subsystems, reason: &str) {
     cancel(engine, subsystems);
 }
 
-/// `SHUTDOWN ABORT`. False if there was no shutdown.
+/// Executes `SHUTDOWN ABORT`. Returns false if there is no shutdown to abort.
 pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
     if subsystems.shutdown.as_ref().is_none_or(|shutdown| shutdown.stage == Stage::WaitingForFirstShard) {
         return false;
@@ -291,6 +305,7 @@ pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
     true
 }
 
+/// Returns to normal service, and tells the clients that have sent SHUTDOWN.
 fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
     if subsystems.shutdown.as_ref().is_some_and(|shutdown| shutdown.stage == Stage::Saving) {
         subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
@@ -310,7 +325,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
 }
 
 impl Subsystems {
-    /// A signal asks for the shutdown.
+    /// Begins the shutdown that a signal asks for, unless one is under way.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
         let is_ending =
             self.shutdown.as_ref().is_some_and(|it| it.restart.is_none_or(|restart| !restart.reshards));
@@ -333,8 +348,8 @@ impl Subsystems {
         begin(engine, self, options, None, None);
     }
 
-    /// Whether SAFE forbids the exit because slots would be without a server. With FAILOVER that is decided after the
-    /// failover.
+    /// Whether SAFE forbids the exit because slots would be without a server. With FAILOVER that is decided
+    /// after the failover.
     pub fn must_stay(&mut self, options: ShutdownOptions) -> bool {
         let must_stay = options.safe && !options.force && !options.failover && self.serves_slots();
         if must_stay {

@@ -1,4 +1,8 @@
-//! The site within a turn: when this server is its writer, when other sites' writes may be applied, and what is safe.
+//! The phases of a turn at a site: following the server's role, merging the writes of other sites, and
+//! sending this site's own.
+//!
+//! The primary has a **writer** for each range of slots, and does periodic work at each **tick**. A write is
+//! **safe** when no restart or failover can take it from this site.
 
 use squall_clock::Mono;
 use squall_commands::node_control::{ClusterControl as _, SitesRequest};
@@ -14,7 +18,8 @@ use super::turn::Phase;
 use crate::site::{FullSync, Reach, SitePrimary, ledger, reply_lines, status};
 
 impl Subsystems {
-    /// A primary is its site's writer. Without `site-id` it makes the dataset a plain one.
+    /// Starts or ends the site's writers, so that only a primary with a loaded dataset has them. A primary
+    /// that has a site's data but no `site-id` converts the data into an ordinary dataset.
     pub fn follow_role_in_site(&mut self, engine: &mut Engine) {
         let is_primary = self.is_up
             && engine.data.role == Role::Primary
@@ -51,8 +56,9 @@ impl Subsystems {
         }
     }
 
-    /// Applies what has come from other sites.
+    /// Applies the writes and delivers the messages that have come from other sites.
     pub fn merge(&mut self, engine: &mut Engine) {
+        // A client has emptied a database, which invalidates what a slot migration has copied so far.
         if engine.site.as_mut().is_some_and(|site| std::mem::take(&mut site.has_flushed)) {
             self.tell_cluster(engine, |cluster, now| cluster.dataset_replaced(now));
         }
@@ -70,7 +76,7 @@ impl Subsystems {
         let (is_spent, offset) = (std::mem::take(&mut self.scheduler.is_spent), self.replication.offset());
         for writer in &mut site.writers {
             if !writer.begin_slice(is_spent, offset) {
-                // A tick causes records.
+                // A tick can produce records to apply, so the scheduler has to give this writer a slice.
                 writer.has_records |= site.is_tick;
             } else if may_change && writer.apply_records(engine, &mut self.effects, &mut heard) {
                 replaced.push(writer.slots);
@@ -79,6 +85,7 @@ impl Subsystems {
             }
         }
         self.lost_values.keep(engine, &mut self.effects);
+        // A range whose dataset was replaced needs a new writer, which it gets after the flush.
         site.end_writers(engine, &mut self.effects, |_, writer| replaced.contains(&writer.slots));
         heard.iter().for_each(|(channel, message)| self.publish_to_cluster(engine, false, channel, message));
         if !engine.data.propagation.is_empty() || !replaced.is_empty() {
@@ -115,17 +122,19 @@ impl Subsystems {
                     writer.exchange.owner(to).unwrap_or_default()
                 ));
                 let aux = self.replication.snapshot_aux(engine);
+                // There is only one snapshot cursor, so the other ranges have to wait.
                 return writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
             }
         }
     }
 
-    /// Writes of other sites wait whenever those of clients do.
+    /// Whether the writes of other sites may be applied now. They wait whenever those of clients do.
     pub fn may_change_dataset(&self, engine: &Engine) -> bool {
         engine.may_change(Writer::OtherSite).is_ok() && self.shutdown.is_none()
     }
 
-    /// Marks how far the dataset goes, and asks the disk and the replicas to catch up.
+    /// Notes how far the append-only file and the replicas have to come for the writes so far to be safe, and
+    /// asks them to catch up. A group commits its stream without being asked.
     fn secure_writes(&mut self, engine: &mut Engine) {
         let reach = Reach { log: self.persistence.log.position().0, offset: self.replication.shown_offset() };
         let mut is_new = false;
@@ -141,6 +150,12 @@ impl Subsystems {
         }
     }
 
+    /// Tells each writer which writes have become safe. Only those may be reported to other sites as stored.
+    /// Otherwise:
+    ///
+    /// 1. This site reports a write that only its primary has in memory.
+    /// 2. The site that made the write drops it from its log.
+    /// 3. This site fails over, and can no longer get the write from that log.
     fn note_safe_writes(&mut self, engine: &Engine) {
         let (Some(site), now) = (&mut self.site, engine.data.now.mono) else { return };
         let reach = match (self.group_state.running(), self.persistence.log.durable()) {
@@ -174,7 +189,8 @@ impl Subsystems {
                 ));
             }
             (SitesRequest::Link(bytes, slots), Some(site)) => {
-                // What the other site has sent waits for the disk, and is dropped with the connection.
+                // While the disk is full or hangs, the other site's writes would pile up in memory here.
+                // Closing the connection drops what is on its way.
                 engine.node_status.check_log().inspect_err(|_| session.close_after_reply = true)?;
                 if self.persistence.log.is_stalled(engine.data.now.mono) {
                     session.close_after_reply = true;

@@ -1,4 +1,4 @@
-//! What holds for the primary of a site between two turns.
+//! The invariants of a site's primary between two turns.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(super) struct Observed {
     histories: Histories,
     next_tick: Mono,
     writers: Vec<ObservedWriter>,
-    /// How far the log and the stream of a site's primary went.
+    /// Where the primary's append-only file and replication stream ended at the previous check.
     reach: Option<Reach>,
 }
 
@@ -26,8 +26,10 @@ struct ObservedWriter {
     id: Writer,
     keys: Option<ObservedKeys>,
     exchange: squall_site::Observed,
-    /// Batches that are followed until they count as safe, and a place in the log and the stream before the last one.
+    /// The batches that the check follows until the writer reports them as safe.
     seen: Option<VersionVector>,
+    /// A position in the append-only file and the stream before the last of those batches. The disk and the
+    /// replicas must have reached at least this position by the time of that report.
     unsafe_from: Option<Reach>,
 }
 

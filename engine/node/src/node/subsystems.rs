@@ -39,24 +39,29 @@ use crate::shards;
 use crate::site::{LostValues, SitePrimary};
 use crate::tls::{Certificates, TlsReload};
 
+/// All state of a node outside its engine. The two are separate values, so that a command can borrow the
+/// engine and still call the subsystems.
 pub(crate) struct Subsystems {
     pub effects: Effects,
+    /// The phases that have yet to run in this turn.
     pub due: Due,
+    /// The phases that the configuration requires in every turn.
     pub always_due: Due,
     pub scheduler: Scheduler,
-    /// The node's own dataset is loaded, and its append-only file is in use.
+    /// Whether the load at the start is over, and the append-only file, if any, is in use. This stays true
+    /// while a replica loads its primary's dataset.
     pub is_up: bool,
     pub persistence: Persistence,
     pub replication: Replication,
     pub cron: Cron,
     pub index_notes: Option<super::readiness::IndexNotes>,
-    /// With `cluster-enabled`.
+    /// This node's part in a cluster, with `cluster-enabled`.
     pub cluster_state: ClusterPart,
     pub slot_migrator: SlotMigrator,
     pub securing: Securing,
-    /// With `group-members`.
+    /// This node's part in a group, with `group-members`.
     pub group_state: GroupPart,
-    /// With `site-id`, at a primary.
+    /// The exchange with other sites, which only a primary with `site-id` has.
     pub site: Option<Box<SitePrimary>>,
     pub lost_values: LostValues,
     pub migrate_jobs: MigrateJobs,
@@ -74,7 +79,8 @@ pub(crate) struct Subsystems {
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
     pub shared_file: SharedFile,
-    /// The log has told that this file cannot be written.
+    /// Whether a failure to save the shared settings has been logged, so that retries do not repeat the
+    /// warning.
     pub has_told_of_shared_file: bool,
     pub listeners: Listeners,
     pub certificates: Certificates,
@@ -83,11 +89,12 @@ pub(crate) struct Subsystems {
     pub proxy: Proxy,
     pub loopbacks: Loopbacks,
     pub prefetcher: Prefetcher,
-    /// Memory for the command that a request of a Memcached client becomes.
+    /// A reusable buffer for the command into which a Memcached request is translated.
     pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
+    /// The clients whose next request is postponed by a hold.
     pub waiters: Waiters,
-    /// Room for the parts of the writes that are being flushed.
+    /// A reusable buffer for the writes that are being flushed.
     pub stream_parts: Vec<Bytes>,
 }
 
@@ -159,7 +166,8 @@ impl Subsystems {
         self.users_loaded(engine);
     }
 
-    /// The users are known. With TLS, certificates are loaded before the node listens.
+    /// Continues the start once the users are known. The shared settings and the certificates are loaded
+    /// before the node listens, because they too decide who may connect.
     pub fn users_loaded(&mut self, engine: &mut Engine) {
         if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
             return self.read_shared_settings(engine, true);
@@ -176,6 +184,7 @@ impl Subsystems {
         }
         self.listeners.start(&engine.config, &mut self.effects);
         self.cluster_state.start(engine, &mut self.effects);
+        // How the dataset is loaded depends on whether `group.conf` makes this node a member of a group.
         if engine.config.cluster_groups {
             engine.data.loading = true;
             return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
@@ -187,11 +196,12 @@ impl Subsystems {
         }
     }
 
-    /// The dataset is loaded.
+    /// Continues the start once the dataset is loaded.
     pub fn loaded(&mut self, engine: &mut Engine) {
         engine.data.loading = false;
         self.is_up = true;
-        // A replica in a cluster continues the history that it has.
+        // A member of a group waits for an election. A replica in a cluster keeps the history that it has
+        // loaded, and gets its primary from the cluster. Any other server takes its configured role.
         if self.group_state.is_configured() {
             self.replication.await_primary(engine, &mut self.effects);
             self.join_group(engine);
@@ -238,7 +248,8 @@ impl Subsystems {
                     state.links.opened(&mut self.effects, id, engine.data.now.mono);
                 }
             }
-            // What the primary sends would have to wait until the dataset is read. The link is opened again later.
+            // What the primary sends would have to wait until the dataset is read. The link is opened again
+            // later.
             LinkId::Primary(_) if self.log_reload.is_some() => {
                 self.effects.close_link(id);
                 self.link_closed(engine, id, &io::Error::other("the append-only file is being read"));
@@ -314,7 +325,7 @@ impl Subsystems {
         }
     }
 
-    /// Bytes from this server's primary: the handshake, a dataset, or the stream, whose commands are executed.
+    /// Handles bytes from this server's primary: the handshake, a dataset, or the replication stream.
     fn primary_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
         if self.slow_script.holds_link_back(engine, id) {
             return;
@@ -324,13 +335,15 @@ impl Subsystems {
         if !replication.primary_data(engine, persistence, effects, id, input) {
             return input.clear();
         }
+        // A rewind has fetched the keys in which this server differs from its primary.
         if let Some(changes) = replication.take_changes() {
             let db = changes.execute(engine, self);
             let Subsystems { replication, persistence, effects, .. } = self;
             replication.rewound(engine, persistence, effects, changes, db);
         }
         if self.replication.take_new_dataset() {
-            // This replica has missed the SETSLOTs of the stream before the dataset.
+            // The sync has skipped a part of the stream, with any SETSLOT in it, so this replica's open slots
+            // may be outdated. The primary sends the current ones to each new replica.
             self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
             self.group_dataset_replaced(engine);
         }
@@ -341,8 +354,8 @@ impl Subsystems {
         }
     }
 
-    /// Executes commands of the primary's stream. True if there may be more: a record of the group's protocol divides
-    /// the stream.
+    /// Executes commands of the primary's stream, and returns true if it has to be called again. In a group,
+    /// execution stops at each record of the protocol, whose offsets the group has to learn.
     fn apply_stream(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) -> bool {
         let Some(mut applier) = self.replication.take_applier(id) else { return false };
         let (arrived, begin) = (input.len(), self.replication.offset());
@@ -351,6 +364,7 @@ impl Subsystems {
         let progress = applier.execute(engine, self, unapplied.bytes());
         engine.data.share_input(None);
         let record = progress.record().and_then(|text| text.parse::<Record>().ok());
+        // Each term of a group has its own replication id, which applies from the record on.
         if let Some(record) = &record {
             let id = group::replication_id(record.group, record.term);
             self.replication.rename_stream(&mut self.effects, id);
@@ -370,7 +384,7 @@ impl Subsystems {
             && self.replication.has_link(id)
     }
 
-    /// Replies to a request for the page of figures.
+    /// Handles an HTTP request at `metrics-port`.
     fn metrics_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
         let Some(request) = self.metrics.data(id, input, engine.data.now.mono) else { return };
         if !request.wants_page() {
@@ -393,6 +407,7 @@ impl Subsystems {
 
     fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         let mut outcome = self.persistence.disk_done(engine, &mut self.effects, done);
+        // The replay happens here because commands need all subsystems, which persistence does not know.
         if let Some(Outcome::LogCommands(mut load)) = outcome {
             let result = load.execute_commands(engine, self);
             outcome = self.persistence.log_commands_executed(engine, &mut self.effects, load, result);
@@ -404,12 +419,14 @@ impl Subsystems {
         }
     }
 
+    /// Continues whatever has waited for a load or a save.
     pub fn persistence_outcome(&mut self, engine: &mut Engine, outcome: Outcome) {
         match outcome {
             Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
             Outcome::Loaded(loaded) => {
                 self.replication.restore(engine, &mut self.effects, loaded.as_deref());
-                // With `appendonly yes`, the base of a new append-only file is written before clients are served.
+                // With `appendonly yes`, the base of a new append-only file is written before clients are
+                // served.
                 match self.persistence.log.is_beginning() {
                     true => self.persistence.start_due_rewrite(engine, &mut self.effects),
                     false => self.loaded(engine),

@@ -1,6 +1,7 @@
 //! The timer table: when each timer of the node is due, and what happens then.
 //!
-//! A deadline is read from the state that it belongs to, so that no request has to keep a copy of it up to date.
+//! A deadline is read from the state that it belongs to, so that no request has to keep a copy of it up to
+//! date.
 
 use squall_clock::Mono;
 use squall_commands::Engine;
@@ -8,7 +9,8 @@ use squall_commands::Engine;
 use super::scheduler::Job;
 use super::subsystems::Subsystems;
 
-/// An enum from rows of the form `Name: deadline => action`.
+/// Defines an enum of timers or jobs from rows of the form `Name: deadline => action`. The deadline is an
+/// `Option<Mono>`, which is `None` while the row has nothing to do.
 macro_rules! deadlines {
     ($table:ident($engine:ident, $node:ident) $($(#[$doc:meta])* $name:ident: $due:expr => $run:expr,)*) => {
         #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,7 +21,8 @@ macro_rules! deadlines {
         impl $table {
             const ALL: &[$table] = &[$($table::$name),*];
 
-            /// The driver asks after every turn, so this is written out: an idle row costs one branch.
+            /// The earliest of `first` and the deadlines of all rows. The driver asks after every turn, so
+            /// the code is unrolled: an idle row costs one branch.
             #[inline(always)]
             pub(super) fn first_deadline($engine: &Engine, $node: &Subsystems, mut first: Mono) -> Mono {
                 $(if let Some(due) = $due && due.0 < first.0 {
@@ -40,13 +43,13 @@ macro_rules! deadlines {
 }
 pub(super) use deadlines;
 
-/// As soon as the clients that wait have been served.
+/// A deadline in the past if `is_due`, so that the work runs as soon as the waiting clients have been served.
 #[inline(always)]
 pub(super) fn at_once_if(is_due: bool) -> Option<Mono> {
     if is_due { Some(Mono(0)) } else { None }
 }
 
-// In the order in which they fire.
+// Timers that are due together fire in the order of these rows.
 deadlines! { Timer(engine, node)
     /// The end of CLIENT PAUSE.
     Pause: engine.data.write_holds.pause.map(|pause| pause.until) => engine.data.write_holds.pause = None,
@@ -65,7 +68,7 @@ deadlines! { Timer(engine, node)
     },
     Proxy: node.proxy.next_timeout() => node.proxy.retry_due(engine, &mut node.effects),
     Loopback: at_once_if(node.loopbacks.have_work()) => node.serve_loopbacks(engine),
-    // These have their phases at the end of the turn.
+    // The remaining timers only have to cause a turn. Their work is done in the phases at its end.
     Shutdown: node.shutdown.as_ref().and_then(|shutdown| shutdown.deadline(engine.data.now.mono)) => (),
     Group: node.group_state.running().and_then(|_| node.group_state.next_timeout(engine)) => (),
     Site: node.site.as_ref().map(|site| site.next_timeout()) => (),

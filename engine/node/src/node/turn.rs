@@ -1,7 +1,8 @@
-//! The end of a turn. Whatever handles an input only marks a [`Phase`] as due, and this file runs it.
+//! The end of a turn. The code that handles an input only marks a [`Phase`] as due, and this file runs it.
 //!
-//! The first phase that is due runs next. So each one can rely on those before it: no role changes, no snapshot begins
-//! and no decision of a protocol is carried out while a write is missing from the replication stream.
+//! The first due phase always runs next, even if a later phase has just marked it. So each phase can rely on
+//! those before it: no role changes, no snapshot begins and no decision of a protocol is carried out while a
+//! write is missing from the replication stream.
 
 use std::ops::Range;
 
@@ -15,6 +16,7 @@ use super::{requests, shutdown};
 use crate::effect::Effect;
 use crate::persistence::Recorded;
 
+/// The kinds of follow-up work, in the order of their priority.
 #[derive(Clone, Copy)]
 pub(crate) enum Phase {
     /// Writes are sealed, replicated and logged. Their replies go to the reply gate.
@@ -25,8 +27,9 @@ pub(crate) enum Phase {
     Role,
     /// Disk operations begin, and the replies leave whose writes are logged.
     Persist,
-    /// The snapshot cursor goes to the next in its queue.
+    /// The snapshot cursor goes to the next user in its queue.
     Snapshot,
+    /// A pending shutdown advances.
     Shutdown,
     /// The group learns how far the data goes, and the replies leave whose writes are committed.
     Commit,
@@ -40,6 +43,7 @@ pub(crate) enum Phase {
     Shards,
 }
 
+/// The phase for each bit of a [`Due`]. The order must be that of the enum.
 const PHASES: [Phase; 11] = {
     use Phase::*;
     [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send, Shards]
@@ -50,13 +54,14 @@ const PHASES: [Phase; 11] = {
 pub(crate) struct Due(u32);
 
 impl Due {
-    /// The request loop has flushed. A shutdown waits for the next turn, so that earlier replies leave.
+    /// No phase is due after requests, because the request loop flushes by itself. A shutdown waits for a
+    /// later turn, so that the replies before it can leave.
     pub const AFTER_REQUESTS: Due = Due(0);
     pub const AFTER_INPUT: Due = Due(0).and(Phase::Flush);
     pub const AFTER_DISK_OR_TIMER: Due =
         Due::AFTER_INPUT.and(Phase::Persist).and(Phase::Snapshot).and(Phase::Shutdown);
 
-    /// What is due after every turn of a node.
+    /// The phases that a node with this configuration runs in every turn.
     pub fn always(engine: &Engine) -> Due {
         if engine.config.shard.is_some() {
             Due(0).and(Phase::Shards)
@@ -82,6 +87,7 @@ impl Due {
         self.0 & 1 << phase as u32 != 0
     }
 
+    /// Removes and returns the first due phase, unless it comes after `up_to`.
     #[inline(always)]
     fn take_first(&mut self, up_to: Phase) -> Option<Phase> {
         let first = self.0.trailing_zeros() as usize;
@@ -94,6 +100,7 @@ impl Due {
 }
 
 impl Subsystems {
+    /// Runs the phases in `due` and all others that the turn has marked.
     #[inline(always)]
     pub(super) fn end_turn(&mut self, engine: &mut Engine, due: Due) {
         self.due.0 |= due.0 | self.always_due.0;
@@ -112,7 +119,14 @@ impl Subsystems {
         }
     }
 
-    /// Between two requests or timers of one turn: the second sees the role and the routes that the first has caused.
+    /// Runs the phases up to the change of role between two requests or timers of one turn, so that the
+    /// second sees the role and the routes that the first has caused.
+    ///
+    /// The flush has to come first. Otherwise:
+    ///
+    /// 1. A client sends MULTI, a write, REPLICAOF and EXEC to a primary.
+    /// 2. The server becomes a replica, and stops feeding its own writes to the stream.
+    /// 3. The server's replicas never get the transaction that it has executed.
     #[cold]
     pub(super) fn settle(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
         self.due.take_first(Phase::Flush);
@@ -151,8 +165,8 @@ impl Subsystems {
         }
     }
 
-    /// Ends a batch of requests: their writes go to the replicas and the append-only file. `session` is the client that
-    /// has sent them.
+    /// Passes the pending writes to the replicas and the append-only file, and the new replies to the reply
+    /// gate. `session` is the client whose batch of requests ends here, if there is one.
     pub fn flush_writes(&mut self, engine: &mut Engine, session: Option<&mut Session>) {
         engine.notify_clients(self);
         engine.seal_batch();
@@ -165,6 +179,7 @@ impl Subsystems {
         }
     }
 
+    /// Passes the pending writes to the targets of slot migrations, the replicas and the append-only file.
     #[inline(never)]
     fn distribute_writes(&mut self, engine: &mut Engine) {
         let mut stream = std::mem::take(&mut self.stream_parts);
@@ -183,9 +198,11 @@ impl Subsystems {
         self.stream_parts = stream;
     }
 
-    /// Writes of this server's own clients go to the replication stream and the append-only file.
+    /// Appends this server's own writes to the replication stream and the append-only file. The byte ranges
+    /// in `unlogged` are only for the replicas.
     fn record_writes(&mut self, engine: &mut Engine, stream: &[Bytes], unlogged: &[Range<usize>]) {
         let follows = self.replication.is_following();
+        // A writable replica keeps its own writes out of the stream, whose offsets must match its primary's.
         if !follows {
             self.replication.feed(engine, &mut self.effects, stream);
         }
@@ -193,13 +210,16 @@ impl Subsystems {
         let recorded = Recorded { stream, unlogged, begins_in: None, ends_in, position };
         self.persistence.record(engine, &mut self.effects, &recorded);
         if follows {
-            // The primary's stream has another database selected.
+            // The primary's commands go to the same file and may select another database there, so the next
+            // local write needs its own SELECT.
             engine.data.propagation.force_select();
         }
     }
 
-    /// Output leaves at once, or when the append-only file has been written up to a position: after a write, and with
-    /// `appendfsync always` after any request, because its reply may show another client's write.
+    /// Tells the reply gate what the new output of `session` and of all other clients has to wait for.
+    ///
+    /// Output waits for the append-only file after a write. With `appendfsync always` it does so after any
+    /// request, because a reply may show another client's write. In a group it also waits for the commit.
     fn release_output(&mut self, engine: &mut Engine, session: Option<&mut Session>, has_written: bool) {
         let shown = self.persistence.shown_position(engine, has_written).map(|position| position.0);
         let log = shown.filter(|position| self.effects.gate.log.is_before(*position));
@@ -210,7 +230,8 @@ impl Subsystems {
             for id in engine.clients.take_unflushed() {
                 let Some(mut client) = engine.clients.take(id) else { continue };
                 if let Some((offset, position)) = written {
-                    // This batch may have answered a blocked client on whose behalf it wrote.
+                    // The batch may have written on behalf of this client, as when it serves a BLPOP. A later
+                    // WAIT of the client has to cover that write.
                     client.session.wrote(offset, position);
                 }
                 self.effects.gate.hold(&mut client.session, log, commit.filter(|_| has_written));
@@ -221,7 +242,8 @@ impl Subsystems {
                 engine.clients.put_back(client);
             }
         }
-        // The answer to a member of the group shows no data. Behind a slow disk, it would make the link look dead.
+        // An answer to another member of the group shows no data. If it waited for a slow disk, that member
+        // would take the link for dead.
         let may_show_data = |session: &&mut Session| has_written || session.peer != Peer::Member;
         if let Some(session) = session.filter(|session| !session.is_replica()).filter(may_show_data) {
             if let Some((offset, position)) = written {
@@ -234,6 +256,7 @@ impl Subsystems {
         }
     }
 
+    /// Starts the disk operations that are due, and continues whatever has waited for the append-only file.
     fn persist(&mut self, engine: &mut Engine) {
         self.save_shared_settings(engine);
         self.persistence.note_position(self.replication.position());
@@ -244,7 +267,8 @@ impl Subsystems {
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
         if self.is_up {
-            // A load now is that of a primary's dataset.
+            // The branches below end the node's start. A later load, such as that of a primary's dataset,
+            // must not take them.
         } else if self.persistence.log.is_published() {
             self.loaded(engine);
         } else if engine.data.loading && self.persistence.log.has_failed_to_begin() {

@@ -10,6 +10,7 @@ use crate::node::subsystems::Subsystems;
 use crate::node::turn::Phase;
 
 impl Subsystems {
+    /// Executes CLUSTER. From a primary's stream, only SYNCSLOTS, FAILOVER and SETSLOT are accepted.
     pub fn cluster_command(
         &mut self,
         engine: &mut Engine,
@@ -57,6 +58,8 @@ impl Subsystems {
             return self.set_slot(engine, session, args, reply);
         }
         let done = run_order(&mut self.cluster_state.for_command()?.cluster, engine, &subcommand, args)?;
+        // This replica has refused its primary's dataset to protect its own. The operator overrules that by
+        // naming the primary again.
         if subcommand == b"replicate" && self.replication.refuses_dataset() {
             self.replication.accept_any_dataset(engine.data.now.mono);
         }
@@ -69,7 +72,8 @@ impl Subsystems {
         }
     }
 
-    /// Replies OK when nodes.conf is durable.
+    /// Replies OK when nodes.conf is durable, so that a crash cannot undo a confirmed change. A transaction
+    /// or a script cannot wait, and is answered at once.
     pub(super) fn answer_when_saved(
         &mut self,
         session: &mut Session,
@@ -86,8 +90,8 @@ impl Subsystems {
         Ok(())
     }
 
-    /// `CLUSTER FAILOVER FORCE REPLICAID <id>` in the replication stream. A primary of Valkey that is about to exit
-    /// tells one of its replicas in this way to take over. All replicas read it.
+    /// Executes `CLUSTER FAILOVER FORCE REPLICAID <id>` from the replication stream. A Valkey primary sends
+    /// it before it exits. All replicas read the command, and only the named one takes over.
     fn take_over_from_primary(&mut self, engine: &mut Engine, args: Args<'_>) -> CommandResult {
         let is_known = args.len() == 5
             && args.at(2).eq_ignore_ascii_case(b"force")

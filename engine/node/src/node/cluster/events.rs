@@ -1,5 +1,5 @@
-//! What the cluster protocol decides, carried out: messages to links, nodes.conf to the disk, roles to replication,
-//! slots to the engine.
+//! Carries out the events of the cluster protocol. Messages go to links, nodes.conf to the disk, roles to
+//! replication, and the owners of slots to the engine.
 
 use squall_base::Address;
 use squall_cluster::Event;
@@ -13,8 +13,10 @@ use super::shard_group::awaits_successor;
 use crate::node::turn::Phase;
 
 impl Subsystems {
-    /// Handles the protocol's events until there are none. What one of them writes is flushed before the next.
+    /// Handles the protocol's events until there are none. After an event that may write, the phase ends and
+    /// marks itself again, so that the next event sees those writes flushed.
     pub fn poll_cluster(&mut self, engine: &mut Engine) {
+        // The flush has run, so the stream and the append-only file now end behind any new migration record.
         for recording in &mut self.slot_migrator.recording {
             recording.end.get_or_insert((self.replication.offset(), self.persistence.log.position()));
         }
@@ -60,6 +62,9 @@ impl Subsystems {
             Event::Promote => cluster_state.become_primary(AssignedRole::Primary),
             Event::StartEmpty => cluster_state.become_primary(AssignedRole::EmptyPrimary),
             Event::Follow { primary, host, port, same_shard } => {
+                // A sync with another shard does not count. Otherwise:
+                // 1. A replica moves to another shard, whose primary fails before the first sync.
+                // 2. The replica is elected, and serves the shard's slots without any of their keys.
                 cluster_state.has_synced &= same_shard;
                 cluster_state.lost_slots.clear();
                 cluster_state.foreign_keys = None;
@@ -79,6 +84,8 @@ impl Subsystems {
                         .notice(format!("Deleting {keys} keys of slots that now belong to another shard"));
                     let moved = cluster_state.cluster.migrations().recorded_slots();
                     let is_unexplained = |slot| !moved.contains(slot) && engine.data.keys_in_slot(slot) > 0;
+                    // The target of a migration has secured its keys. If a slot was lost in another way, this
+                    // node may have the only copy, so it saves the keys before it deletes them.
                     if self.persistence.keeps_files(engine) && slots.iter().any(is_unexplained) {
                         cluster_state.set_aside_before_purge(engine);
                     }
@@ -109,7 +116,7 @@ impl Subsystems {
         }
     }
 
-    /// Gives the engine the new owners of slots.
+    /// Rebuilds the engine's routing table if the protocol's view of the cluster has changed.
     fn update_routes(&mut self, engine: &mut Engine) {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         let cluster = &cluster_state.cluster;
@@ -135,7 +142,8 @@ impl Subsystems {
         }
     }
 
-    /// A role is not applied before the dataset is loaded.
+    /// Passes the role that the cluster has assigned to replication, once the dataset is loaded. During the
+    /// start the role is only announced, so that nobody takes a loading replica for a primary.
     fn apply_assigned_role(&mut self, engine: &mut Engine) {
         if engine.data.loading {
             let role = self.cluster_state.running().and_then(|state| state.assigned_role.as_ref());

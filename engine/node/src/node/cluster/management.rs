@@ -1,5 +1,5 @@
-//! What the management of a cluster that runs itself needs from the server: facts about its data, names looked up, and
-//! groups joined and left while it runs.
+//! The server's part in a cluster that runs itself (`cluster-seeds`). The server reports facts about its
+//! data, looks names up, and joins and leaves groups on the manager's orders.
 
 use squall_cluster::{GroupFacts, ManagementOrder, ServerFacts, Slot};
 use squall_commands::Engine;
@@ -11,7 +11,7 @@ use crate::effect::{DiskOp, DiskOwner, DiskQueue, Effect};
 use crate::group::{self, GroupPart};
 use crate::node::subsystems::Subsystems;
 
-/// The size of a slot with more keys in a database is estimated from so many.
+/// If a slot has more keys than this in a database, its size is estimated from a sample of this many.
 const MEASURED_KEYS_MAX: usize = 1_024;
 
 impl Subsystems {
@@ -32,6 +32,8 @@ impl Subsystems {
             .filter(|max| *max > 0),
             group: group.or(self.group_state.is_configured().then(GroupFacts::default)),
         };
+        // A node that is still reading its files would seem to have no keys or no group, so it reports
+        // nothing.
         let facts = (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts);
         let is_empty = engine.data.keyspace.is_empty();
         cluster.set_server_facts(facts, |slot| if is_empty { (0, 0) } else { measure_slot(engine, slot) });
@@ -40,7 +42,8 @@ impl Subsystems {
     pub(super) fn carry_out_management(&mut self, engine: &mut Engine, order: ManagementOrder) {
         let now = engine.data.now.mono;
         let group = self.group_state.running_mut().map(|state| &mut state.group);
-        // The manager sees from the next report what has become of its order.
+        // Errors are dropped here, because the manager sees from the next report what has become of its
+        // order.
         match (order, group) {
             (ManagementOrder::Resolve(name), _) => self.effects.push(Effect::Resolve(name)),
             (ManagementOrder::JoinGroup(members), _) => self.enter_group(engine, members),
@@ -54,7 +57,8 @@ impl Subsystems {
         }
     }
 
-    /// A repeated order waits for the request that is under way. If it made a new one, none might ever be answered in time.
+    /// Secures the shard's data for the manager. A repeated order waits for the request that is under way. If
+    /// each repetition replaced that request, a slow disk might never finish the latest one.
     fn secure_copies(&mut self) {
         if self.cluster_state.running().is_some_and(|state| state.securing_copies.is_none()) {
             let request = self.request_securing(ToSecure::Keys);
@@ -65,6 +69,7 @@ impl Subsystems {
         }
     }
 
+    /// Tells the protocol when the request of `secure_copies` is done.
     pub(super) fn report_secured_copies(&mut self, engine: &Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         if state.securing_copies.take_if(|request| !self.effects.gate.secured.is_before(*request)).is_some() {
@@ -72,7 +77,8 @@ impl Subsystems {
         }
     }
 
-    /// `cluster-groups`: group.conf says whether this node belongs to a group, and so how its dataset is loaded.
+    /// Begins to load the dataset of a node with `cluster-groups`. `own` is the node's address in
+    /// `group.conf`, or `None` if it belongs to no group.
     pub fn load_as_member_of(&mut self, engine: &mut Engine, own: Option<Address>) {
         match own {
             Some(own) => {
@@ -105,20 +111,24 @@ impl Subsystems {
         self.group_state.start(engine, &mut self.effects);
     }
 
-    /// Makes this node an empty primary outside any group. False if it cannot be done now.
+    /// Makes this node an empty primary outside any group. Returns false if that cannot be done now.
     fn leave_shard(&mut self, engine: &mut Engine) -> bool {
+        // A write of `group.conf` that is under way could bring the file back after its removal below.
         let is_storing = self.group_state.running().is_some_and(|state| state.file.is_busy());
         if is_storing || engine.scripts.is_suspended() || matches!(self.group_state, GroupPart::Reading(_)) {
             return false;
         }
         self.slot_migrator.leave();
-        // Only a replica drops its dataset.
+        // The node first becomes a replica, because only a replica drops its dataset in the change of role.
         self.replication.await_primary(engine, &mut self.effects);
         if let GroupPart::Running(mut state) = std::mem::take(&mut self.group_state) {
             state.links.close_all(&mut self.effects);
             self.close_unanswered_clients(engine);
             self.effects.release_committed(u64::MAX);
-            // The offsets of the next group begin anew.
+            // The sessions must forget the offsets of this group. Otherwise:
+            // 1. A client's last reply has waited for offset 1000.
+            // 2. The node joins a group that has committed only offset 10.
+            // 3. The reply gate holds the client again, and the client gets no more replies.
             for id in engine.clients.ids().collect::<Vec<_>>() {
                 engine.clients.get_mut(id).into_iter().for_each(|it| it.session.reply_wait.committed = 0);
             }
@@ -135,7 +145,7 @@ impl Subsystems {
         self.replication.set_cluster_role(AssignedRole::EmptyPrimary);
         self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
         self.cancel_securing(engine);
-        // A snapshot would bring the keys back.
+        // The old snapshot would bring the keys back at the next start, so an empty one has to replace it.
         engine.snapshot_requested |= !engine.config.appendonly;
         if let Some(state) = self.cluster_state.running_mut() {
             (state.told_group, state.has_synced, state.assigned_role) = (None, false, None);
@@ -147,14 +157,17 @@ impl Subsystems {
         true
     }
 
-    /// Takes the next step of a forgotten node. It keeps its id until its files are empty: under another one, it would
-    /// take the keys that it finds after a crash for its own.
+    /// Takes the next step of a node that the cluster has forgotten. The node sets its keys aside, drops its
+    /// dataset, waits for the disk, and only then takes a new id.
+    ///
+    /// If it took the new id first and crashed, it would load the old keys and regard them as its own.
     fn retire(&mut self, engine: &mut Engine) {
         let Some(ClusterState { cluster, has_dropped_dataset, .. }) = self.cluster_state.running() else {
             return;
         };
         let (id, has_keys) = (cluster.myself().id, !engine.data.keyspace.is_empty());
-        // Indexes and functions belong to the dataset, also without a key.
+        // Even a dataset without keys is dropped, because it can have indexes and functions. If the node
+        // joined again with those, it would bring back an index that the cluster has dropped meanwhile.
         let has_work = has_keys
             || !has_dropped_dataset
             || !engine.data.indexes.is_empty()
@@ -180,7 +193,7 @@ impl Subsystems {
     }
 }
 
-/// The bytes of a slot's keys, and how many of them were looked at.
+/// Returns the estimated bytes of a slot's keys, and how many keys were measured for the estimate.
 fn measure_slot(engine: &Engine, slot: Slot) -> (u64, usize) {
     let keyspace = &engine.data.keyspace;
     let (mut bytes, mut measured) = (0, 0);

@@ -1,9 +1,29 @@
-//! The cluster within a turn. `squall-cluster` decides; this folder carries bytes, offsets and roles between the
-//! protocol, the engine and replication.
+//! The cluster within a turn. `squall-cluster` makes the decisions, and this folder carries bytes, offsets
+//! and roles between it, the engine and replication.
 //!
-//! - `events`: what the protocol decides, carried out;
-//! - `shard_group`: shards whose nodes elect their primary among themselves; `management`: a cluster that runs itself;
-//! - `commands`: CLUSTER; `set_slot`: CLUSTER SETSLOT; `slot_migration`: atomic slot migration.
+//! # Terms
+//!
+//! - The **protocol** is the state machine [`Cluster`]. It talks to other nodes over the **bus**, and keeps
+//!   its state in nodes.conf.
+//! - A **shard** is a primary and its replicas. The **routes** tell the engine which shard serves each slot.
+//! - A slot is **open** while it is MIGRATING or IMPORTING, and moves key by key.
+//! - A **slot migration** moves whole slots atomically. Its **records** are notes in the replication stream
+//!   and the append-only file, from which it continues after a failover or a restart.
+//! - A **bridge** translates a slot migration to the protocol of Redis or Valkey.
+//! - **Foreign keys** lie in slots that this node does not own. The **purge** deletes them. If their owner
+//!   may lack them, the dataset is first **set aside** in a separate snapshot file.
+//!
+//! # The normal course
+//!
+//! 1. The protocol starts when nodes.conf has been read. Once the dataset is loaded too, the node compares
+//!    its keys with its slots and takes its role.
+//! 2. Bus messages, timers and CLUSTER commands (`commands`, `set_slot`) go to the protocol, and mark the
+//!    cluster phase as due.
+//! 3. In that phase, `events` carries out what the protocol has decided, and updates the routes and the role.
+//!    It passes orders on to `slot_migration`, and in a cluster that runs itself to `management`.
+//! 4. Steps that wait for replicas or for the disk continue in `cluster_timeout`.
+//!
+//! If the shard is a group, the group elects the primary, and `shard_group` tells the protocol the result.
 
 mod commands;
 mod events;
@@ -41,7 +61,7 @@ impl Subsystems {
         }
     }
 
-    /// The same for a link of the bus. False if there is no such link any more.
+    /// Tells the protocol what has happened on a link of the bus. Returns false if the link no longer exists.
     pub fn tell_of_bus(&mut self, link: LinkId, tell: impl FnOnce(&mut Cluster)) -> bool {
         self.due.mark(Phase::Cluster);
         let state = self.cluster_state.running_mut().filter(|_| self.effects.links.has(link));
@@ -56,15 +76,21 @@ impl Subsystems {
         // The stream may have begun and ended since the last call.
         let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
+        // A replica that has never synced may stand for election if it is the shard's last resort. Otherwise:
+        // 1. B replaces primary A, and loses its disk before A has synced with it.
+        // 2. A has the only copy of the data but never stands, so the shard stays down.
         if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
-            // A file with a history and no keys is the copy of an empty shard, or an old one.
+            // A file with a history but no keys is either the copy of an empty shard or outdated. So it
+            // counts only if no other node of the shard can return with keys.
             let is_empty_copy = engine.data.keyspace.is_empty() && self.replication.position().is_some();
             *has_synced = has_keys_of_shard(engine, cluster)
                 || is_empty_copy && cluster.table().is_shard_without_keys();
         }
-        // The stream of a new primary may begin at offset zero, which means "no data" to other nodes.
+        // Other nodes read a replica's offset of zero as "no data". The stream of a new primary may really be
+        // at zero, so a synced replica reports at least 1.
         let offset = match (self.replication.is_following(), *has_synced) {
-            // After a crash the keys of its own files may have no offset. They are still ahead of an empty primary.
+            // Keys that the replica has loaded after a crash may have no offset. They must still rank above
+            // the dataset of an empty primary.
             (true, true) if !has_streamed && !engine.data.keyspace.is_empty() => {
                 self.replication.offset().max(2)
             }
@@ -81,6 +107,8 @@ impl Subsystems {
             down_since,
             has_synced: *has_synced,
             is_loading: !self.is_up,
+            // Save points count too. Otherwise a primary that restarts before its first snapshot would serve
+            // its shard empty, while the replica with the keys is away.
             has_lost_files: (engine.config.appendonly || !engine.config.save.is_empty())
                 && offset_at_start == Some(0)
                 && engine.data.keyspace.is_empty(),
@@ -88,6 +116,8 @@ impl Subsystems {
         });
     }
 
+    /// Continues the steps that have waited for replicas or the disk, and fires the protocol's timer if it is
+    /// due.
     pub fn cluster_timeout(&mut self, engine: &mut Engine) {
         self.cluster_state.report_records(engine);
         self.report_recorded(engine);
@@ -109,6 +139,7 @@ impl Subsystems {
         self.cluster_state.check_whole_databases(engine, &mut self.effects);
     }
 
+    /// When `cluster_timeout` has to run next. `Mono(0)` means at once, because a step has finished waiting.
     pub fn next_cluster_timeout(&self, engine: &Engine, state: &ClusterState) -> Mono {
         let mut first = state.cluster.poll_timeout();
         for order in &state.set_slot.waiting {
@@ -122,10 +153,10 @@ impl Subsystems {
         if has_answer { Mono(0) } else { first }
     }
 
-    /// What the cluster has asked to secure cannot be secured.
+    /// Gives up the steps of the cluster whose requests for securing have failed.
     pub(super) fn cluster_not_secured(&mut self, engine: &Engine, cause: &str) {
         let Some(state) = self.cluster_state.running_mut() else { return };
-        // The manager repeats its order.
+        // The manager needs no answer, because it repeats its order.
         state.securing_copies = None;
         let secured = &self.effects.gate.secured;
         let has_failed = |it: &mut Recording| it.securing.is_some_and(|request| secured.is_before(request));
@@ -135,7 +166,8 @@ impl Subsystems {
         self.due.mark(Phase::Cluster);
     }
 
-    /// Writes the snapshot that has to precede the deletion of foreign keys, and lets the deletion begin when it is on disk.
+    /// Writes the snapshot that has to precede the deletion of foreign keys, and lets the deletion begin when
+    /// it is on disk.
     fn set_foreign_keys_aside(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         if self.persistence.keeps_files(engine) {
@@ -144,6 +176,7 @@ impl Subsystems {
         let Some(path) = &state.foreign_keys else { return };
         if self.persistence.has_set_aside(path) {
             state.foreign_keys = None;
+            // Without a new snapshot, the next start would find the keys and set them aside again.
             state.saves_after_purge = !engine.config.appendonly;
         } else if !self.persistence.is_saving() {
             let aux = self.replication.snapshot_aux(engine);
@@ -152,7 +185,7 @@ impl Subsystems {
         }
     }
 
-    /// A disk operation on nodes.conf is done.
+    /// Handles the result of a disk operation on nodes.conf.
     pub fn nodes_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         let file = match &mut self.cluster_state {
             ClusterPart::Absent => return,
@@ -189,7 +222,8 @@ impl Subsystems {
         self.report_dataset(engine);
     }
 
-    /// Both nodes.conf and the dataset have been read: slot migrations continue from their records.
+    /// Tells the protocol, once, that the dataset is loaded. Slot migrations then continue from their
+    /// records.
     fn report_dataset(&mut self, engine: &mut Engine) {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         if !engine.data.loading && !cluster_state.is_dataset_reported {
@@ -199,6 +233,7 @@ impl Subsystems {
         }
     }
 
+    /// Starts the protocol from the `text` of nodes.conf, or as a new node if there is no such file.
     fn start_cluster_protocol(&mut self, engine: &mut Engine, text: Option<&str>) {
         let options = options::options(&engine.config);
         let mut seed = [0; 32];
@@ -210,14 +245,15 @@ impl Subsystems {
         match cluster {
             Ok(mut cluster) => {
                 if !engine.config.cluster_drain_persistent && text.is_some() {
-                    // A node without seeds refuses, and has no drain to end.
+                    // A restart cancels a drain. The call fails at a node without `cluster-seeds`, which has
+                    // no drain to cancel.
                     let _ = cluster.drain(false, engine.data.now);
                 }
                 if cluster.myself().is_primary() && cluster.myself().slots.is_empty() {
                     self.replication.starts_without_shard();
                 }
                 self.cluster_state.begin(|file| ClusterState::new(engine, cluster, file));
-                // Both have the same period, and share their wake-ups from now on.
+                // The cron and the protocol's tick have the same period. Aligning them saves wake-ups.
                 self.cron.next_round = engine.data.now.mono;
                 if !engine.data.loading {
                     self.cluster_state.reconcile_slots(engine, &mut self.effects);
@@ -233,7 +269,8 @@ impl Subsystems {
         }
     }
 
-    /// The dataset is loaded: the role that the cluster has assigned can be applied.
+    /// Compares the loaded dataset with the node's slots, and lets the node take the role that it was
+    /// assigned.
     pub fn cluster_loaded(&mut self, engine: &mut Engine) {
         if let Some(cluster_state) = self.cluster_state.running_mut() {
             cluster_state.has_synced = has_keys_of_shard(engine, &cluster_state.cluster);

@@ -1,4 +1,11 @@
-//! CLUSTER SETSLOT on a primary and on its replicas; see `cluster::set_slot`.
+//! CLUSTER SETSLOT on a primary and on its replicas.
+//!
+//! The primary sends the change to its replicas first, and applies it when they have acknowledged it.
+//! Otherwise:
+//!
+//! 1. The primary marks a slot as MIGRATING, and some of its keys move to the target.
+//! 2. The primary fails, and a replica that knows nothing of the move takes over.
+//! 3. The new primary reports the moved keys as missing, instead of redirecting clients to the target.
 
 use squall_clock::Mono;
 use squall_cluster::{SetSlot, Slot};
@@ -34,7 +41,7 @@ impl Subsystems {
         }
         let ClusterState { cluster, foreign_keys, lost_slots, .. } = self.cluster_state.for_command()?;
         let has_keys = engine.data.keys_in_slot(slot) > 0;
-        // The outdated keys would mix with those that arrive.
+        // This node still has outdated keys of the slot, which would mix with those that arrive.
         if matches!(step, SetSlot::Importing(_))
             && has_keys
             && foreign_keys.is_some()
@@ -47,8 +54,8 @@ impl Subsystems {
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
         let tells = cluster.table().replicas_accept_set_slot();
         let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
-        // Also if no replica is in sync: one that reconnects continues the stream, and reads this before it reads of
-        // the slot.
+        // The change goes into the stream even if no replica is in sync. A replica that reconnects continues
+        // the stream, and so reads the change before the later writes to the slot.
         if tells {
             self.send_to_replicas(engine, slot, step);
         }
@@ -68,8 +75,9 @@ impl Subsystems {
         self.answer_when_saved(session, reply)
     }
 
-    /// If the step has opened a slot, lets the client wait until that is secured, and returns true. The target also
-    /// secures its dataset, so that the first MIGRATE does not time out while a snapshot begins the import log.
+    /// If the step has opened a slot, lets the client wait until that is secured, and returns true. The
+    /// target also secures its dataset, so that the first MIGRATE does not time out while a snapshot begins
+    /// the import log.
     fn secure_open_slot(&mut self, step: SetSlot, client: ClientId, until: Mono) -> bool {
         let securing = match step {
             SetSlot::Importing(_) => self.request_securing(ToSecure::Keys),
@@ -82,6 +90,8 @@ impl Subsystems {
         true
     }
 
+    /// Answers the clients of `secure_open_slot`. The reply is OK even after a timeout, since the slot is
+    /// open.
     fn answer_opened_slots(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         let (now, secured) = (engine.data.now.mono, &self.effects.gate.secured);
@@ -91,7 +101,8 @@ impl Subsystems {
         }
     }
 
-    /// A SETSLOT in the primary's stream. In the append-only file it is ignored: nodes.conf is newer.
+    /// Applies a SETSLOT from the primary's stream. One that is replayed from the append-only file is
+    /// ignored, because nodes.conf is newer.
     pub(super) fn primary_set_slot(&mut self, engine: &mut Engine, args: Args<'_>) -> CommandResult {
         if self.cluster_state.protocol().is_some() && !engine.data.loading {
             let (slot, step, _) = parse(args)?;
@@ -118,8 +129,10 @@ impl Subsystems {
         }
     }
 
+    /// Whether enough replicas have the waiting SETSLOT that a failover cannot lose it.
     pub(super) fn is_acknowledged(&self, order: &WaitingRequest) -> bool {
-        // If all replicas have left, they may follow one of them by now, which has not heard of the slot.
+        // Without replicas, "all have acknowledged" would be trivially true. But they may have left because
+        // one of them was promoted, and that one has not heard of the change.
         let has_replicas =
             self.group_state.is_configured() || self.replication.replicas_in_sync().next().is_some();
         has_replicas && self.survives_failover(order.offset)
@@ -150,7 +163,8 @@ impl Subsystems {
         self.effects.answer(engine, order.client, |reply| reply.error(error));
     }
 
-    /// A replica that connects later learns which slots are open, and which changes wait.
+    /// Repeats the open slots and the waiting changes in the stream when a replica has come into sync. A full
+    /// sync does not carry them.
     fn inform_new_replicas(&mut self, engine: &mut Engine) {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         let orders = &mut cluster_state.set_slot;
@@ -171,6 +185,7 @@ impl Subsystems {
         let steps: Vec<_> = open.chain(ordered).collect();
         steps.into_iter().for_each(|(slot, step)| self.send_to_replicas(engine, slot, step));
         let offset = self.replication.offset_after_flush(engine);
+        // The new replica knows of a waiting change only once it has acknowledged the repetition.
         if let Some(cluster_state) = self.cluster_state.running_mut() {
             cluster_state.set_slot.waiting.iter_mut().for_each(|order| order.offset = offset);
         }

@@ -1,6 +1,6 @@
-//! A shard that is a group (`cluster-enabled` with `group-members`). The group's protocol decides which node leads and
-//! what is committed. This file tells the cluster's protocol, which takes the slots for that node, and lets the other
-//! members join the cluster.
+//! A shard that is a group (`cluster-enabled` with `group-members`). The group's protocol decides which node
+//! leads and what is committed. This file tells the cluster's protocol, which takes the slots for that node,
+//! and lets the other members join the cluster.
 
 use std::net::IpAddr;
 
@@ -20,7 +20,8 @@ impl Subsystems {
     pub fn inform_cluster(&mut self, engine: &mut Engine) {
         let group = self.group_state.running().map(|state| &state.group);
         let Some(state) = self.cluster_state.running_mut() else { return };
-        // A primary that has lost its lease may have a successor. It keeps the slots that it has, and asks for none.
+        // A primary that has lost its lease may already have a successor, from which it must not take the
+        // slots. It keeps those that it has, and asks for none.
         let has_slots = state.cluster.myself().is_voter();
         let part = group.and_then(|group| {
             let may_ask = has_slots || group.service(engine.data.now.mono) == Service::Serves;
@@ -35,21 +36,28 @@ impl Subsystems {
         self.due.mark(Phase::Cluster);
     }
 
-    /// Members of the group that the cluster does not know join it: this node's replicas, or its primary. A member that
-    /// has lost its directory is unknown under its new id, and may be elected before the cluster knows it. While this
-    /// node knows no other shard, an operator may still be forming the cluster.
+    /// Sends MEET to members of the group that the cluster does not know: this node's replicas, or its
+    /// primary.
+    ///
+    /// A member that has lost its directory returns under a new node id, and the group may elect it before
+    /// the cluster knows that id.
     pub(super) fn introduce_members(&mut self, engine: &Engine) {
         let Some(ClusterState { cluster, .. }) = self.cluster_state.running_mut() else { return };
         let Some(GroupState { group, .. }) = self.group_state.running() else { return };
         let me = cluster.myself();
+        // While this node neither has all slots nor knows another shard, an operator may still be forming the
+        // cluster, and the node does not interfere.
         let knows_cluster = me.slots.len() == SLOT_COUNT
             || cluster.members().any(|node| node.id != me.id && node.shard != me.shard && node.is_voter());
         let (my_id, shard, ports) = (me.id, me.shard, me.ports);
-        // Gossip about its former id can make a member known to all, while it knows nobody and so dials nobody.
+        // Gossip about its former id can make a member known to all, while the member itself knows nobody and
+        // so connects to nobody. Such a member still needs a MEET.
         let is_stranded = |node: &Member| {
             let is_idle = node.is_primary() && node.slots.is_empty();
             node.id != my_id && node.has_joined() && is_idle && node.inbound_link.is_none()
         };
+        // The former id of a member stays in the table without a host. If it counted, the shard would seem
+        // complete, and the new id would never be met.
         let is_there = |node: &&Member| {
             node.shard == shard && node.has_joined() && !node.host.is_empty() && !is_stranded(node)
         };
@@ -68,7 +76,7 @@ impl Subsystems {
             let is_known = cluster
                 .members()
                 .any(|node| node.host == host && node.ports.client == port && !is_stranded(node));
-            // The name of a host is none of the cluster's addresses.
+            // The cluster addresses its nodes by IP address, so it cannot meet a host name.
             if !is_known
                 && host.parse::<IpAddr>().is_ok()
                 && let Err(reason) = cluster.meet(&host, port, ports.bus_port_for(port), engine.data.now)
@@ -95,7 +103,8 @@ pub(super) fn awaits_successor(engine: &Engine) -> bool {
     matches!(engine.node_status.group, Some(GroupService::Replica { primary: Some(_) }))
 }
 
-/// Members of a group have the same shard ID, whenever they have joined the cluster.
+/// Derives the shard id from the group's id, so that all members agree on it whenever they join the cluster.
+/// Eight digits are repeated to reach the forty of a shard id.
 fn shard_of(group: GroupId) -> ShardId {
     let digits = group.to_string();
     ShardId::parse([digits.as_bytes(), &digits.as_bytes()[..8]].concat().as_slice())

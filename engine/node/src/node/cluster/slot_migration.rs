@@ -13,7 +13,7 @@ use crate::node::turn::Phase;
 use crate::slice;
 
 impl Subsystems {
-    /// Lets the migrator take a step. None unless the cluster protocol runs.
+    /// Lets the migrator take a step. Returns `None` if the cluster protocol is not running.
     pub fn with_migrator<R>(
         &mut self,
         engine: &mut Engine,
@@ -37,9 +37,12 @@ impl Subsystems {
         engine.data.observer.journal.keep_unread(self.slot_migrator.watches_stream());
     }
 
+    /// Writes a migration's record to the stream, and begins to wait until it is safe. Without a `record`,
+    /// the note says that the migration is over.
     fn record_migration(&mut self, engine: &mut Engine, job: JobId, record: Option<&MigrationRecord>) {
         if self.group_state.is_configured() && engine.data.role != Role::Primary {
-            // The member that leads the group has the records, and continues.
+            // This member is not the primary. The one that is has the earlier records, and continues from
+            // them.
             return;
         }
         engine.note_whole_databases();
@@ -47,13 +50,16 @@ impl Subsystems {
         // The source's record needs no securing: its nodes.conf says that the slots are given away.
         let is_import = record.is_some_and(|record| record.kind != RecordKind::Granted);
         let securing = is_import.then(|| self.request_securing(ToSecure::Keys));
-        // The protocol would take the answer for an earlier record as that for this one.
+        // A confirmation names only the job, so the protocol would take that of an earlier record for this
+        // one's.
         self.slot_migrator.recording.retain(|earlier| earlier.job != job);
         self.slot_migrator.recording.push(Recording { job, end: None, securing });
         self.replication.ask_replicas();
         self.cluster_state.report_records(engine);
     }
 
+    /// Whether a record is logged, replicated and, for an import, secured. The migration waits for that, so
+    /// that a successor of this primary knows of every step that the other shard has been told.
     pub(super) fn is_recorded(&self, engine: &Engine, recording: &Recording) -> bool {
         let Some((offset, log)) = recording.end else { return false };
         may_move_keys(engine)
@@ -69,6 +75,7 @@ impl Subsystems {
         }
     }
 
+    /// Whether there are keys to purge, and no snapshot has to set them aside first.
     pub fn may_purge(&self, engine: &Engine) -> bool {
         let Some(state) = self.cluster_state.running() else { return false };
         let has_work = !state.lost_slots.is_empty() || !self.slot_migrator.clearing.is_empty();
@@ -92,7 +99,8 @@ impl Subsystems {
                 || migrator.bridges.values().any(|bridge| bridge.has_work(engine, links)))
     }
 
-    /// Copies before it applies, because a copy must not be ahead of the flushed writes.
+    /// Runs one slice of the slot migrations. Outgoing keys are copied before incoming commands are applied,
+    /// because a copy must not contain writes that have not been flushed yet.
     pub fn migrate_slice(&mut self, engine: &mut Engine) {
         let bytes = self.slot_migrator.share_of_slice();
         if may_move_keys(engine) {
@@ -124,7 +132,7 @@ impl Subsystems {
         while self.with_migrator(engine, |migrator, cx| migrator.read_reply(cx, id, input)) == Some(true) {}
     }
 
-    /// Takes input, if it is that of a bridge.
+    /// Passes `input` to the bridge that owns the connection `end`, if there is one.
     pub fn bridge_data(&mut self, engine: &mut Engine, end: LinkEnd, input: &[u8]) {
         if let Some(Some(link)) = self.with_migrator(engine, |it, cx| it.bridge_data(cx, end, input)) {
             self.read_bridge(engine, link);
@@ -141,7 +149,8 @@ impl Subsystems {
         self.with_migrator(engine, |migrator, cx| read.map_err(|why| migrator.fail_bridge(cx, link, &why)));
     }
 
-    /// Bridges act after the protocol's events, so that FLUSHALL ends an attempt before anything is granted.
+    /// Lets the bridges act. They run after the protocol's events, so that a FLUSHALL ends an attempt before
+    /// any slot is granted.
     pub(super) fn step_bridges(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         let (migrator, now) = (&mut self.slot_migrator, engine.data.now);
@@ -152,7 +161,8 @@ impl Subsystems {
         }
     }
 
-    /// CLUSTER SYNCSLOTS.
+    /// Executes CLUSTER SYNCSLOTS, which comes from the other node of a migration or from this node's
+    /// primary.
     pub fn sync_slots(
         &mut self,
         engine: &mut Engine,
@@ -167,7 +177,8 @@ impl Subsystems {
             (_, Some((job, record))) if session.is_primary_link() => {
                 records::keep(engine, job, record.as_ref())
             }
-            // Redis and Valkey pass the steps of their protocols on to their replicas.
+            // Redis and Valkey pass the other steps of their protocols on to their replicas too, which need
+            // not act.
             _ if session.is_primary_link() => return Ok(()),
             _ if session.deny_blocking => return Err(CommandError::Syntax),
             (b"ESTABLISH", Some((job, Some(import)))) => {
@@ -187,8 +198,8 @@ impl Subsystems {
         Ok(())
     }
 
-    /// Commands from the source. They change this server like those of any client, with its replicas and its
-    /// append-only file.
+    /// Executes the commands that the source has packed into `CLUSTER SYNCSLOTS APPLY`. The replicas and the
+    /// append-only file get them as ordinary commands, without that wrapper.
     fn apply_slots(&mut self, engine: &mut Engine, session: &mut Session, args: Args<'_>) -> CommandResult {
         engine.data.propagation.suppress();
         let Some(mut incoming) = self.slot_migrator.incoming.remove(&session.id) else {
@@ -212,8 +223,13 @@ impl Subsystems {
     }
 }
 
-/// Only the primary writes the shard's stream. A copy would hold the first writes of a suspended script, and they are
-/// forwarded when it ends.
+/// Whether keys may be copied or deleted for a migration now.
+///
+/// Only the primary may do so, because only it writes the shard's stream. It also has to wait for a suspended
+/// script. Otherwise:
+///
+/// 1. The script increments a key, and the copy takes the new value to the target.
+/// 2. The script ends, its writes are forwarded, and the target increments the key again.
 fn may_move_keys(engine: &Engine) -> bool {
     engine.data.role == Role::Primary && !engine.scripts.is_suspended()
 }
