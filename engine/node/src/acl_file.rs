@@ -75,9 +75,10 @@ impl AclFile {
         let requester = self.current.take().and_then(|(requester, _)| requester);
         match (requester, &result) {
             (Some(client), Ok(dismissed)) => {
-                match dismissed.contains(&client.client) {
-                    true => effects.answer(engine, client, |reply| reply.ok()),
-                    false => crate::shards::confirm(engine, effects, client),
+                if dismissed.contains(&client.client) {
+                    effects.answer(engine, client, |reply| reply.ok());
+                } else {
+                    crate::shards::confirm(engine, effects, client);
                 }
                 // Clients that have lost their rights are closed. The one that has sent ACL LOAD gets its
                 // reply first.

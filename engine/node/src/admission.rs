@@ -21,5 +21,5 @@ pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
         return Some(TOO_MANY);
     }
     let open = !config.protected_mode || !engine.acl.default_user_needs_no_auth() || is_local(peer);
-    (!open).then_some(PROTECTED)
+    if open { None } else { Some(PROTECTED) }
 }

@@ -80,7 +80,9 @@ impl Links {
     /// Moves all output of a link to `bytes`.
     pub fn move_output(&mut self, id: LinkId, bytes: &mut BytesMut) {
         let Some(output) = self.outputs.get_mut(&id) else { return };
-        output.blocks.drain(..).for_each(|block| bytes.extend_from_slice(&block));
+        for block in output.blocks.drain(..) {
+            bytes.extend_from_slice(&block);
+        }
         bytes.extend_from_slice(&output.tail);
         output.tail.clear();
         output.blocks_bytes = 0;
@@ -121,9 +123,10 @@ impl LinkOutput {
 
     /// Appends bytes, without a copy if they are long.
     pub fn push_bytes(&mut self, bytes: Bytes) {
-        match bytes.len() <= OUTPUT_COPY_BYTES_MAX {
-            true => self.tail.extend_from_slice(&bytes),
-            false => self.push_block(bytes),
+        if bytes.len() <= OUTPUT_COPY_BYTES_MAX {
+            self.tail.extend_from_slice(&bytes);
+        } else {
+            self.push_block(bytes);
         }
     }
 

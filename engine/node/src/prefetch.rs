@@ -37,7 +37,8 @@ impl Prefetcher {
         let Some(mut warming) = engine.data.keyspace.db(db).prefetch() else { return usize::MAX };
         // A site also needs the versions of the keys that are written. A request with a second argument is
         // taken for a write, because most writes have one.
-        let (mut seen, mut written) = (0, [None; PREFETCHED_KEYS_MAX]);
+        let mut written = [None; PREFETCHED_KEYS_MAX];
+        let mut seen = 0;
         let mut places = written.iter_mut();
         while !warming.is_full()
             && let Ok(Parsed::Command { consumed }) = self.parser.parse(&input[seen..], limits)
@@ -46,7 +47,9 @@ impl Prefetcher {
             if let Some(key) = arg(1) {
                 let member = arg(2);
                 warming.add(key, member);
-                places.next().into_iter().for_each(|place| *place = member.map(|_| key));
+                if let Some(place) = places.next() {
+                    *place = member.map(|_| key);
+                }
             }
             seen += consumed;
         }

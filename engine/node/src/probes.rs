@@ -115,7 +115,9 @@ impl Probes {
     pub fn of_cluster(turns: ClusterProbes) -> Probes {
         let mut marks = Probes::default();
         let reached = OF_CLUSTER.iter().filter(|(turn, _)| turns.has(*turn));
-        reached.for_each(|(_, mark)| marks.reach(*mark));
+        for (_, mark) in reached {
+            marks.reach(*mark);
+        }
         marks
     }
 

@@ -42,7 +42,8 @@ impl StateFile {
     pub fn write(&mut self, effects: &mut Effects, generation: u64, text: String) {
         assert!(self.work.is_none(), "one text is written at a time");
         let replacement = AtomicWrite::begin(effects, self.owner, self.path.clone(), Bytes::from(text));
-        (self.work, self.generation) = (Some(FileWork::Replacing(replacement)), generation);
+        self.work = Some(FileWork::Replacing(replacement));
+        self.generation = generation;
     }
 
     /// Handles the result of a disk operation. Returns `None` while the file is still being read or written.

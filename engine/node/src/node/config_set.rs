@@ -116,9 +116,10 @@ impl Subsystems {
         let reason = "CONFIG SET failed (possibly related to argument 'appendonly') - Unable to turn on AOF. Check \
                       server logs.";
         for client in std::mem::take(&mut self.appendonly_clients) {
-            match has_failed {
-                true => self.effects.answer_with(engine, client, Err(reason.to_owned())),
-                false => shards::confirm(engine, &mut self.effects, client.into()),
+            if has_failed {
+                self.effects.answer_with(engine, client, Err(reason.to_owned()));
+            } else {
+                shards::confirm(engine, &mut self.effects, client.into());
             }
         }
     }

@@ -283,7 +283,8 @@ impl ClusterControl for Subsystems {
     }
 
     fn publish_to_cluster(&mut self, engine: &mut Engine, sharded: bool, channel: &[u8], message: &[u8]) {
-        let (channel, message) = (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message));
+        let channel = Bytes::copy_from_slice(channel);
+        let message = Bytes::copy_from_slice(message);
         self.tell_cluster(engine, |cluster, now| cluster.publish(sharded, channel, message, now));
     }
 }
@@ -292,7 +293,9 @@ impl ConfigControl for Subsystems {
     fn config_changed(&mut self, engine: &mut Engine, before: &Config) {
         squall_commands::shards::settings::send_parameters(engine, before);
         self.replication.config_changed(engine);
-        self.site.iter_mut().for_each(|site| site.config_changed(engine));
+        if let Some(site) = &mut self.site {
+            site.config_changed(engine);
+        }
         let config = &engine.config;
         // Shared settings are applied during the start as well, when the node must not listen yet.
         if !self.shared_file.holds_the_start_up() {

@@ -61,7 +61,8 @@ impl Subsystems {
         }
         let mut seed = [0; 32];
         engine.data.rng.fill_bytes(&mut seed);
-        let (options, kept) = (group::options(&engine.config), group::kept(engine));
+        let options = group::options(&engine.config);
+        let kept = group::kept(engine);
         let group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
         self.group_state.begin(|reading| GroupState::new(group, reading.file));
     }
@@ -103,11 +104,13 @@ impl Subsystems {
         let position = self.replication.position().expect("a member counts offsets from its start on");
         // With an append-only file, a write counts towards a majority only when the file has it as
         // `appendfsync` promises. Otherwise a restart could lose a write that this member has acknowledged.
-        let secured = match engine.config.appendonly {
-            true => self.persistence.log.secured_position(engine.config.appendfsync),
-            false => Some(position),
+        let secured = if engine.config.appendonly {
+            self.persistence.log.secured_position(engine.config.appendfsync)
+        } else {
+            Some(position)
         };
-        let (kept, link) = (group::kept(engine), self.replication.stream_link());
+        let kept = group::kept(engine);
+        let link = self.replication.stream_link();
         let group = &mut state.group;
         let end = group::log_end(group.group(), position);
         group.keeps(kept, engine.data.now.mono);
@@ -175,7 +178,8 @@ impl Subsystems {
         self.close_unanswered_clients(engine);
         let parse = |line: String| {
             let mut words = line.splitn(3, ' ');
-            let (begin, end) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let begin = words.next()?.parse().ok()?;
+            let end = words.next()?.parse().ok()?;
             Some((words.next()?.parse().ok()?, begin, end))
         };
         let records = records.into_iter().filter_map(parse).collect();

@@ -97,7 +97,8 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         "group.conf counts as durable only when it is written",
     )?;
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
-    let (offset, hits) = (subsystems.replication.shown_offset(), engine.data.stats.keyspace_hits);
+    let offset = subsystems.replication.shown_offset();
+    let hits = engine.data.stats.keyspace_hits;
     let after = Member { leads: group.is_primary(), offset, hits, commands: engine.stats.commands_processed };
     let Some(before) = observed.member.replace(after) else { return Ok(()) };
     if before.leads && !after.leads {
@@ -140,7 +141,8 @@ fn check_cluster(
     state: &ClusterState,
     last: &mut Option<Place>,
 ) -> Checked {
-    let (cluster, me) = (&state.cluster, state.cluster.myself());
+    let cluster = &state.cluster;
+    let me = state.cluster.myself();
     ensure(
         cluster.pending_save().is_some() || !state.file.is_busy(),
         "nodes.conf counts as durable only when it is written",

@@ -60,7 +60,8 @@ impl Loopbacks {
                 ),
                 None => engine.open_session("loopback:0".to_owned(), "loopback:0".to_owned()),
             };
-            (session.authenticated, session.frontend) = (true, Frontend::Link(Default::default()));
+            session.authenticated = true;
+            session.frontend = Frontend::Link(Default::default());
             let client = session.id;
             engine.clients.insert(session);
             self.by_client.insert(client, id);
@@ -96,15 +97,20 @@ impl Subsystems {
                 let taken = requests::data(engine, self, *client, 0, input);
                 (taken.consumed, taken)
             });
-            self.effects.extend(taken.closes.then_some(Effect::CloseClient(*client)));
+            if taken.closes {
+                self.effects.push(Effect::CloseClient(*client));
+            }
         }
         loop {
-            let (mut slices, before) = ([IoSlice::new(&[]); 16], replies.len());
+            let mut slices = [IoSlice::new(&[]); 16];
+            let before = replies.len();
             let filled = requests::output_slices(engine, self, *client, &mut slices);
             if filled == 0 {
                 break;
             }
-            slices[..filled].iter().for_each(|slice| replies.extend_from_slice(slice));
+            for slice in &slices[..filled] {
+                replies.extend_from_slice(slice);
+            }
             requests::output_written(engine, self, *client, replies.len() - before);
         }
         self.link_data(engine, id, replies);

@@ -22,7 +22,8 @@ pub(super) fn take_request(
 ) -> Step {
     let connection = client.session.frontend.memcached_mut();
     connection.is_local &= engine.serves_as_primary();
-    let (before, is_local) = (connection.decoder, connection.is_local);
+    let before = connection.decoder;
+    let is_local = connection.is_local;
     let limits = connection.limits(&engine.config, client.session.authenticated);
     let Some(decoded) = connection.decoder.decode(input, &limits) else { return Step::Incomplete };
     connection.addressee = decoded.addressee;
@@ -54,7 +55,8 @@ pub(super) fn take_request(
 fn run(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client, call: &Call<'_>) -> bool {
     let mut command = std::mem::take(&mut subsystems.memcached_command);
     call.write(&mut command);
-    let (Client { session, output, .. }, errors) = (&mut *client, engine.stats.total_errors);
+    let Client { session, output, .. } = &mut *client;
+    let errors = engine.stats.total_errors;
     let is_taken = dispatch(engine, subsystems, session, output, command.as_args());
     let frontend = &mut session.frontend;
     // An error ends the reply to a request with several keys, so its remaining keys are left out.
@@ -72,7 +74,8 @@ fn run(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client, ca
 
 /// Answers a request that concerns no item.
 fn answer(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client, decoded: &Decoded<'_>) {
-    let (Client { session, output, .. }, to) = (client, decoded.addressee);
+    let Client { session, output, .. } = client;
+    let to = decoded.addressee;
     match decoded.request {
         Request::Answer(answer) => to.answer(answer, output),
         Request::Statistics(group) => engine.reply_memcached_statistics(session, group, to, output),

@@ -360,9 +360,12 @@ impl Node {
         output: &mut OutputBatch,
         now: Now,
     ) -> Exchange {
-        let taken = self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| match input.is_empty() {
-            true => requests::Taken::default(),
-            false => requests::data(engine, subsystems, id, unsent.unwrap_or(0), input),
+        let taken = self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| {
+            if input.is_empty() {
+                requests::Taken::default()
+            } else {
+                requests::data(engine, subsystems, id, unsent.unwrap_or(0), input)
+            }
         });
         requests::exchange(&mut self.engine, &self.subsystems, id, unsent, (input.len(), taken), output)
     }

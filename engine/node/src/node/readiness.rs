@@ -94,7 +94,9 @@ impl Subsystems {
 
     /// Logs the warnings of indexes, and from time to time the progress of their restoration.
     pub(super) fn log_index_restoration(&mut self, engine: &mut Engine) {
-        engine.data.indexes.take_warnings().into_iter().for_each(|warning| self.effects.warning(warning));
+        for warning in engine.data.indexes.take_warnings() {
+            self.effects.warning(warning);
+        }
         let now = engine.data.now.mono;
         // The progress is a sum over all indexes, which is too expensive to compute after every slice.
         let is_noted = self.index_notes.is_some_and(|notes| now < notes.next);

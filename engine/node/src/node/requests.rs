@@ -208,10 +208,7 @@ pub(crate) fn exchange(
         has_to_wait: taken.has_to_wait,
         wants_input: may_execute(engine, subsystems, client),
         reads_ahead: is_in_blocking_command(engine, &client.session),
-        bytes_wanted: match is_incomplete {
-            true => client.bytes_wanted(),
-            false => 0,
-        },
+        bytes_wanted: if is_incomplete { client.bytes_wanted() } else { 0 },
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
         lingering: lingering(engine, subsystems, client),
@@ -317,8 +314,10 @@ pub(crate) fn output_written(
     engine.stats.output_bytes += count as u64;
     let Some(client) = engine.clients.get_mut(id) else { return false };
     client.session.output_bytes += count as u64;
-    let (is_replica, is_stream) = (client.session.is_replica(), client.output.is_empty());
-    let (is_ordinary, mut is_drained) = (client.session.peer == Peer::Client, false);
+    let is_replica = client.session.is_replica();
+    let is_stream = client.output.is_empty();
+    let is_ordinary = client.session.peer == Peer::Client;
+    let mut is_drained = false;
     if !is_replica || !is_stream {
         let was_behind = client.session.frontend.is_link() && client.is_behind();
         client.output.advance(count);
@@ -335,9 +334,10 @@ pub(crate) fn output_written(
         }
     }
     if is_replica {
-        match is_stream {
-            true => subsystems.replication.output_written(engine, id, count),
-            false => subsystems.replication.dataset_written(engine, id, count),
+        if is_stream {
+            subsystems.replication.output_written(engine, id, count);
+        } else {
+            subsystems.replication.dataset_written(engine, id, count);
         }
     }
     is_ordinary && is_drained
@@ -359,7 +359,8 @@ pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsyste
     }
     let pending = (client.output.len() + client.session.proxy_bytes) as u64;
     let session = &mut client.session;
-    let (now, since) = (engine.data.now.mono, session.over_soft_limit_since);
+    let now = engine.data.now.mono;
+    let since = session.over_soft_limit_since;
     let over_soft = soft_bytes > 0 && pending > soft_bytes;
     session.over_soft_limit_since = over_soft.then(|| since.unwrap_or(now));
     let soft_expired =
@@ -372,7 +373,8 @@ pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsyste
 /// Closes a client whose output exceeds its limit, without sending the rest.
 #[cold]
 fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
-    let (session, pending) = (&mut client.session, client.output.len());
+    let session = &mut client.session;
+    let pending = client.output.len();
     subsystems.effects.warning(format!(
         "Client id={} addr={} closed for overcoming of output buffer limits ({pending} bytes).",
         session.id.0, session.peer_address
@@ -409,7 +411,9 @@ impl Subsystems {
     pub fn close_unlogged_clients(&mut self, engine: &mut Engine) {
         if self.persistence.log.has_given_up() {
             let unlogged = self.effects.gate.log.take_clients();
-            unlogged.for_each(|id| self.effects.close_client(engine, id));
+            for id in unlogged {
+                self.effects.close_client(engine, id);
+            }
         }
     }
 }
@@ -459,7 +463,8 @@ fn execute_requests(
         connection.is_local = !engine.config.cluster_enabled && subsystems.proxy.is_idle(client.session.id);
     }
     let mut limits = limits_of(engine, subsystems, &client.session);
-    let (mut rest, mut cold_bytes) = (input, input.len());
+    let mut rest = input;
+    let mut cold_bytes = input.len();
     let whole = Taken { consumed: input.len(), has_to_wait: false, closes: false };
     while may_execute(engine, subsystems, client) {
         let step = match client.session.frontend {
@@ -555,9 +560,10 @@ fn take_request(
 #[inline(always)]
 fn limits_of(engine: &Engine, subsystems: &Subsystems, session: &Session) -> Limits {
     let imports = &subsystems.slot_migrator.incoming;
-    match !imports.is_empty() && session.authenticated && imports.contains_key(&session.id) {
-        true => Limits::OF_SERVERS,
-        false => session.frontend.limits(&engine.config, session.authenticated),
+    if !imports.is_empty() && session.authenticated && imports.contains_key(&session.id) {
+        Limits::OF_SERVERS
+    } else {
+        session.frontend.limits(&engine.config, session.authenticated)
     }
 }
 
@@ -583,7 +589,8 @@ fn refuses_arrival(
     session.is_postponed = false;
     match engine.refuse_arrival(session, output, &stand_in, subsystems) {
         Dispatched::Postponed(hold) => {
-            (session.is_postponed, session.spared_input_bytes) = (true, input.len());
+            session.is_postponed = true;
+            session.spared_input_bytes = input.len();
             subsystems.waiters.park(session.id, hold);
         }
         Dispatched::Done | Dispatched::Misrouted { .. } => parser.drop_request(),

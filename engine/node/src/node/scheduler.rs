@@ -57,16 +57,26 @@ deadlines! { Job(engine, node)
     Merge: node.site_job(|it| it.has_records) => node.site_slice(|it| it.has_records, |it| it.may_merge = true),
     /// Deletes expired keys at a site.
     SiteExpiry: at_once_if(node.site.as_ref().is_some_and(|site| site.has_expiry_work()) && node.may_change_dataset(engine))
-        => node.site.iter_mut().for_each(|site| site.expire_slice(engine)),
+        => {
+            if let Some(site) = &mut node.site {
+                site.expire_slice(engine);
+            }
+        },
     SiteFullSync: node.site_job(RangeWriter::wants_sync_slice) => {
         if let Some(site) = &mut node.site {
-            site.writers.iter_mut().for_each(|writer| writer.send_sync_slice(engine, &mut node.effects));
+            for writer in &mut site.writers {
+                writer.send_sync_slice(engine, &mut node.effects);
+            }
         }
     },
     SiteCheck: node.site_job(|it| it.checks.is_paused) => node.site_slice(|it| it.checks.is_paused, |it| it.checks.is_paused = false),
     /// Replaces the data of slots at this site with that of another site.
     Install: at_once_if(node.site.is_some() && SitePrimary::is_installing(engine) && node.may_change_dataset(engine))
-        => node.site.iter_mut().for_each(|site| site.install_slots(engine, &mut node.effects)),
+        => {
+            if let Some(site) = &mut node.site {
+                site.install_slots(engine, &mut node.effects);
+            }
+        },
 }
 
 impl Scheduler {
@@ -79,7 +89,8 @@ impl Subsystems {
     pub(super) fn run_next_job(&mut self, engine: &mut Engine) {
         let (served, waiting) = Job::ALL.split_at(self.scheduler.next);
         if let Some(job) = waiting.iter().chain(served).find(|job| job.is_due(engine, self)) {
-            (self.scheduler.next, self.scheduler.is_spent) = (*job as usize + 1, true);
+            self.scheduler.next = *job as usize + 1;
+            self.scheduler.is_spent = true;
             job.run(engine, self);
         }
     }

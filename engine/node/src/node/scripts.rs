@@ -14,7 +14,7 @@ pub(crate) struct SlowScript {
     /// The script's client after it has disconnected. The script still runs to its end; the reply is dropped.
     orphan: Option<Box<Client>>,
     /// Whether the other clients have been woken to get `-BUSY`.
-    told: bool,
+    has_announced_busy: bool,
     /// The link to the primary, if its input has had to wait.
     link: Option<LinkId>,
     /// The shutdown that a signal has asked for during the script.
@@ -40,7 +40,7 @@ impl Subsystems {
             self.release_late_reply(engine, id);
             self.script_is_over(engine);
         } else if engine.scripts.exceeds_busy_threshold(&engine.data)
-            && !std::mem::replace(&mut self.slow_script.told, true)
+            && !std::mem::replace(&mut self.slow_script.has_announced_busy, true)
         {
             self.effects.warning("A slow script is running: others are told that the server is busy");
             self.effects.wake_all_clients(engine);

@@ -114,7 +114,10 @@ impl Subsystems {
     pub(super) fn poll_securing(&mut self, engine: &mut Engine) {
         while let Some(mut round) = self.securing.round.take().or_else(|| self.begin_round(engine)) {
             match self.poll_round(engine, &mut round) {
-                Poll::Pending => return self.securing.round = Some(round),
+                Poll::Pending => {
+                    self.securing.round = Some(round);
+                    return;
+                }
                 Poll::Ready(result) => self.end_round(engine, &round, result),
             }
         }
@@ -143,9 +146,10 @@ impl Subsystems {
         let cluster = self.cluster_state.protocol();
         round.nodes_conf.take_if(|generation| cluster.is_none_or(|it| !it.is_saving(*generation)));
         let have_replicas_secured = self.replication.is_following() || self.poll_replicas(engine, round);
-        match round.dataset.is_none() && round.nodes_conf.is_none() && have_replicas_secured {
-            true => Poll::Ready(Ok(())),
-            false => Poll::Pending,
+        if round.dataset.is_none() && round.nodes_conf.is_none() && have_replicas_secured {
+            Poll::Ready(Ok(()))
+        } else {
+            Poll::Pending
         }
     }
 

@@ -101,7 +101,8 @@ impl Subsystems {
                 self.shared_file = match write.advance(&mut self.effects, done) {
                     None => return,
                     Some(Ok(())) => {
-                        (engine.shared.saved_generation, self.has_told_of_shared_file) = (*generation, false);
+                        engine.shared.saved_generation = *generation;
+                        self.has_told_of_shared_file = false;
                         engine.tasks.notify_all();
                         SharedFile::Idle
                     }

@@ -164,7 +164,9 @@ pub(crate) fn cancelled(engine: &mut Engine, subsystems: &mut Subsystems, attemp
 /// Takes every step that is possible now.
 pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     let Some(shutdown) = &subsystems.shutdown else { return };
-    let (now, options, restart) = (engine.data.now.mono, shutdown.options, shutdown.restart);
+    let now = engine.data.now.mono;
+    let options = shutdown.options;
+    let restart = shutdown.restart;
     match shutdown.stage {
         // The shard that was asked could not know of this one's script.
         Stage::Asked
@@ -215,15 +217,16 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             subsystems.tell_cluster(engine, |cluster, now| _ = cluster.start_failover(now));
         }
         Stage::FailingOver { deadline } => {
-            match subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused) {
-                _ if !subsystems.serves_slots() => save(engine, subsystems, options),
-                // A manual failover is under way, so a replica may still take over.
-                true => {}
+            let is_failing_over = subsystems.cluster_state.protocol().is_some_and(Cluster::has_writes_paused);
+            if !subsystems.serves_slots() {
+                save(engine, subsystems, options);
+            } else if is_failing_over {
+                // A replica may still take over, even after the deadline.
+            } else if now < deadline {
                 // The bus may not have known the replica yet, or may have lost the message.
-                false if now < deadline => {
-                    subsystems.tell_cluster(engine, |cluster, now| _ = cluster.start_failover(now))
-                }
-                false => save(engine, subsystems, options),
+                subsystems.tell_cluster(engine, |cluster, now| _ = cluster.start_failover(now));
+            } else {
+                save(engine, subsystems, options);
             }
         }
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
@@ -265,7 +268,9 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     }
     // The final snapshot needs the snapshot cursor, which a full sync may be using.
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
-    subsystems.site.iter_mut().for_each(|site| site.abort_full_sync(engine));
+    if let Some(site) = &mut subsystems.site {
+        site.abort_full_sync(engine);
+    }
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
     set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);
@@ -311,9 +316,10 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
         subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
     }
     let signal = ShardSignal::ShutdownCancelled { attempt: subsystems.shutdown_attempt };
-    match engine.config.is_first_shard() {
-        true => subsystems.effects.signal_other_shards(&engine.config, &signal),
-        false => subsystems.effects.signal_first_shard(signal),
+    if engine.config.is_first_shard() {
+        subsystems.effects.signal_other_shards(&engine.config, &signal);
+    } else {
+        subsystems.effects.signal_first_shard(signal);
     }
     for id in subsystems.shutdown.take().into_iter().flat_map(|shutdown| shutdown.clients) {
         subsystems

@@ -29,11 +29,9 @@ impl Subsystems {
             if let Some(mut primary) = self.site.take() {
                 primary.end_writers(engine, &mut self.effects, |_, _| true);
                 primary.requests.abort(engine, &mut self.effects);
-                engine
-                    .site
-                    .iter_mut()
-                    .flat_map(|site| &mut site.ranges)
-                    .for_each(|range| range.refusal = None);
+                for range in engine.site.iter_mut().flat_map(|site| &mut site.ranges) {
+                    range.refusal = None;
+                }
             }
             return;
         };
@@ -67,13 +65,15 @@ impl Subsystems {
         if site.is_tick || self.group_state.is_configured() {
             self.note_safe_writes(engine);
         }
-        let (may_change, site) =
-            (self.may_change_dataset(engine), self.site.as_mut().expect("looked at above"));
+        let may_change = self.may_change_dataset(engine);
+        let site = self.site.as_mut().expect("looked at above");
         if site.is_tick {
             site.tick(engine, &mut self.effects, may_change);
         }
-        let (mut heard, mut replaced) = (Vec::new(), Vec::new());
-        let (is_spent, offset) = (std::mem::take(&mut self.scheduler.is_spent), self.replication.offset());
+        let mut heard = Vec::new();
+        let mut replaced = Vec::new();
+        let is_spent = std::mem::take(&mut self.scheduler.is_spent);
+        let offset = self.replication.offset();
         for writer in &mut site.writers {
             if !writer.begin_slice(is_spent, offset) {
                 // A tick can produce records to apply, so the scheduler has to give this writer a slice.
@@ -87,7 +87,9 @@ impl Subsystems {
         self.lost_values.keep(engine, &mut self.effects);
         // A range whose dataset was replaced needs a new writer, which it gets after the flush.
         site.end_writers(engine, &mut self.effects, |_, writer| replaced.contains(&writer.slots));
-        heard.iter().for_each(|(channel, message)| self.publish_to_cluster(engine, false, channel, message));
+        for (channel, message) in &heard {
+            self.publish_to_cluster(engine, false, channel, message);
+        }
         if !engine.data.propagation.is_empty() || !replaced.is_empty() {
             self.due.mark(Phase::Flush);
         }
@@ -103,7 +105,9 @@ impl Subsystems {
             self.queue_for_cursor(CursorUser::Sites);
         }
         if let Some(site) = &mut self.site {
-            site.writers.iter_mut().for_each(|writer| writer.end_slice(self.replication.offset()));
+            for writer in &mut site.writers {
+                writer.end_slice(self.replication.offset());
+            }
             site.send(engine, &mut self.effects);
         }
     }
@@ -123,7 +127,8 @@ impl Subsystems {
                 ));
                 let aux = self.replication.snapshot_aux(engine);
                 // There is only one snapshot cursor, so the other ranges have to wait.
-                return writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
+                writer.full_sync = Some(FullSync::begin(engine, writer.slots, to, aux));
+                return;
             }
         }
     }
@@ -157,7 +162,8 @@ impl Subsystems {
     /// 2. The site that made the write drops it from its log.
     /// 3. This site fails over, and can no longer get the write from that log.
     fn note_safe_writes(&mut self, engine: &Engine) {
-        let (Some(site), now) = (&mut self.site, engine.data.now.mono) else { return };
+        let Some(site) = &mut self.site else { return };
+        let now = engine.data.now.mono;
         let reach = match (self.group_state.running(), self.persistence.log.durable()) {
             (Some(state), _) => Reach { log: u64::MAX, offset: state.group.committed() },
             (None, Some(log)) => Reach {
@@ -200,7 +206,8 @@ impl Subsystems {
                 }
                 engine.stats.replication_input_bytes += bytes.len() as u64;
                 let writer = site.writer_for(engine, slots.unwrap_or(SlotRange::all()), may_change)?;
-                (session.peer, session.no_evict) = (Peer::Site, true);
+                session.peer = Peer::Site;
+                session.no_evict = true;
                 writer.client_data(engine, session.id, bytes);
             }
             (SitesRequest::Wait { sites, timeout }, Some(site)) => {

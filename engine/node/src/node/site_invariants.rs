@@ -79,7 +79,8 @@ pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Obs
             ensure(is_safe, "a site reports only what no failover and no restart can take")?;
             seen.unite(&ledger.seen);
         } else if unsafe_from.is_none() && *seen != ledger.seen {
-            (*seen, *unsafe_from) = (ledger.seen.clone(), reach);
+            *seen = ledger.seen.clone();
+            *unsafe_from = reach;
         }
     }
     observed.writers.truncate(primary.writers.len());

@@ -172,9 +172,10 @@ impl Subsystems {
         if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
             return self.read_shared_settings(engine, true);
         }
-        match engine.config.uses_tls() {
-            true => self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start),
-            false => self.listen_and_load(engine),
+        if engine.config.uses_tls() {
+            self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start);
+        } else {
+            self.listen_and_load(engine);
         }
     }
 
@@ -187,7 +188,8 @@ impl Subsystems {
         // How the dataset is loaded depends on whether `group.conf` makes this node a member of a group.
         if engine.config.cluster_groups {
             engine.data.loading = true;
-            return self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
+            self.group_state = GroupPart::Reading(group::GroupFile::start_reading(&mut self.effects));
+            return;
         }
         self.group_state.start(engine, &mut self.effects);
         match self.given_part.take() {
@@ -290,7 +292,11 @@ impl Subsystems {
                 self.replication.link_closed(engine, &mut self.persistence, &mut self.effects, id, &reason);
             }
             LinkId::Metrics(_) => self.metrics.closed(id),
-            LinkId::Site(number) => self.site.iter_mut().for_each(|site| site.link_closed(number, reason)),
+            LinkId::Site(number) => {
+                if let Some(site) = &mut self.site {
+                    site.link_closed(number, reason);
+                }
+            }
             LinkId::Refused => {}
         }
         self.effects.links.remove(id);
@@ -358,7 +364,8 @@ impl Subsystems {
     /// execution stops at each record of the protocol, whose offsets the group has to learn.
     fn apply_stream(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) -> bool {
         let Some(mut applier) = self.replication.take_applier(id) else { return false };
-        let (arrived, begin) = (input.len(), self.replication.offset());
+        let arrived = input.len();
+        let begin = self.replication.offset();
         let mut unapplied = StreamInput::of(input);
         engine.data.share_input(unapplied.long.as_ref());
         let progress = applier.execute(engine, self, unapplied.bytes());
@@ -394,7 +401,8 @@ impl Subsystems {
             (false, _) => {}
             (true, Some(_)) => ask_for_figures(engine, self),
             (true, None) => {
-                let (latency, logs) = (engine.latency_monitor.clone(), engine.command_log.summary());
+                let latency = engine.latency_monitor.clone();
+                let logs = engine.command_log.summary();
                 self.send_metrics(engine, &Figures { info: info::all_sections(engine, self), latency, logs });
             }
         }
@@ -427,9 +435,10 @@ impl Subsystems {
                 self.replication.restore(engine, &mut self.effects, loaded.as_deref());
                 // With `appendonly yes`, the base of a new append-only file is written before clients are
                 // served.
-                match self.persistence.log.is_beginning() {
-                    true => self.persistence.start_due_rewrite(engine, &mut self.effects),
-                    false => self.loaded(engine),
+                if self.persistence.log.is_beginning() {
+                    self.persistence.start_due_rewrite(engine, &mut self.effects);
+                } else {
+                    self.loaded(engine);
                 }
             }
             Outcome::LoadFailed | Outcome::HasImportLog(_) | Outcome::LogCommands(_) => {}

@@ -206,7 +206,8 @@ impl Subsystems {
         if !follows {
             self.replication.feed(engine, &mut self.effects, stream);
         }
-        let (ends_in, position) = (engine.data.propagation.stream_database(), self.replication.position());
+        let ends_in = engine.data.propagation.stream_database();
+        let position = self.replication.position();
         let recorded = Recorded { stream, unlogged, begins_in: None, ends_in, position };
         self.persistence.record(engine, &mut self.effects, &recorded);
         if follows {

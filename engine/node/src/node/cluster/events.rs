@@ -39,7 +39,8 @@ impl Subsystems {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         match event {
             Event::Connect { link, host, port } => {
-                let (source, tls) = (&engine.config.bind_source_addr, engine.config.tls_cluster);
+                let source = &engine.config.bind_source_addr;
+                let tls = engine.config.tls_cluster;
                 self.effects.connect(LinkId::Bus(link), host, port, source, tls);
             }
             Event::Send { link, bytes } => {
@@ -98,15 +99,16 @@ impl Subsystems {
             }
             Event::ResumeWrites => self.replication.set_cluster_failover(engine, false),
             Event::Published { published, at_primary } => {
-                match published.sharded {
-                    true => engine.subscriptions.publish_to_shard(
+                if published.sharded {
+                    engine.subscriptions.publish_to_shard(
                         &mut engine.clients,
                         &published.channel,
                         &published.message,
                         at_primary,
-                    ),
-                    false => engine.publish(&published.channel, &published.message),
-                };
+                    );
+                } else {
+                    engine.publish(&published.channel, &published.message);
+                }
                 self.due.mark(Phase::Flush);
             }
             Event::Availability { .. } => {}

@@ -62,10 +62,9 @@ impl Subsystems {
     fn secure_copies(&mut self) {
         if self.cluster_state.running().is_some_and(|state| state.securing_copies.is_none()) {
             let request = self.request_securing(ToSecure::Keys);
-            self.cluster_state
-                .running_mut()
-                .into_iter()
-                .for_each(|state| state.securing_copies = Some(request));
+            if let Some(state) = self.cluster_state.running_mut() {
+                state.securing_copies = Some(request);
+            }
         }
     }
 
@@ -130,10 +129,14 @@ impl Subsystems {
             // 2. The node joins a group that has committed only offset 10.
             // 3. The reply gate holds the client again, and the client gets no more replies.
             for id in engine.clients.ids().collect::<Vec<_>>() {
-                engine.clients.get_mut(id).into_iter().for_each(|it| it.session.reply_wait.committed = 0);
+                if let Some(it) = engine.clients.get_mut(id) {
+                    it.session.reply_wait.committed = 0;
+                }
             }
-            (engine.node_status.group, engine.data.write_holds.by_group) = (None, false);
-            (engine.group_view, engine.group_records) = Default::default();
+            engine.node_status.group = None;
+            engine.data.write_holds.by_group = false;
+            engine.group_view = Default::default();
+            engine.group_records = Default::default();
             self.set_group_members(engine, Vec::new());
             for op in [
                 DiskOp::Remove { path: group::FILE_NAME.to_owned() },
@@ -148,7 +151,9 @@ impl Subsystems {
         // The old snapshot would bring the keys back at the next start, so an empty one has to replace it.
         engine.snapshot_requested |= !engine.config.appendonly;
         if let Some(state) = self.cluster_state.running_mut() {
-            (state.told_group, state.has_synced, state.assigned_role) = (None, false, None);
+            state.told_group = None;
+            state.has_synced = false;
+            state.assigned_role = None;
             state.restored_primary = None;
             state.lost_slots.clear();
             state.foreign_keys = None;
@@ -165,7 +170,8 @@ impl Subsystems {
         let Some(ClusterState { cluster, has_dropped_dataset, .. }) = self.cluster_state.running() else {
             return;
         };
-        let (id, has_keys) = (cluster.myself().id, !engine.data.keyspace.is_empty());
+        let id = cluster.myself().id;
+        let has_keys = !engine.data.keyspace.is_empty();
         // Even a dataset without keys is dropped, because it can have indexes and functions. If the node
         // joined again with those, it would bring back an index that the cluster has dropped meanwhile.
         let has_work = has_keys
@@ -180,10 +186,9 @@ impl Subsystems {
             self.persistence.set_dataset_aside(engine, &mut self.effects, aux, &path, reason);
         } else if has_work {
             let has_left = self.leave_shard(engine);
-            self.cluster_state
-                .running_mut()
-                .into_iter()
-                .for_each(|state| state.has_dropped_dataset = has_left);
+            if let Some(state) = self.cluster_state.running_mut() {
+                state.has_dropped_dataset = has_left;
+            }
         } else if self.persistence.is_at_rest(engine)
             && let Some(state) = self.cluster_state.running_mut()
         {
@@ -196,9 +201,11 @@ impl Subsystems {
 /// Returns the estimated bytes of a slot's keys, and how many keys were measured for the estimate.
 fn measure_slot(engine: &Engine, slot: Slot) -> (u64, usize) {
     let keyspace = &engine.data.keyspace;
-    let (mut bytes, mut measured) = (0, 0);
+    let mut bytes = 0;
+    let mut measured = 0;
     for db in (0..keyspace.databases()).map(|db| keyspace.db(db)).filter(|db| db.slot_len(slot) > 0) {
-        let (keys, sample) = (db.slot_len(slot), db.slot_len(slot).min(MEASURED_KEYS_MAX));
+        let keys = db.slot_len(slot);
+        let sample = db.slot_len(slot).min(MEASURED_KEYS_MAX);
         let of_sample: usize = db.slot_iter(slot).take(sample).map(|entry| entry.memory_bytes()).sum();
         bytes += (of_sample as u128 * keys as u128 / sample as u128) as u64;
         measured += sample;

@@ -94,7 +94,8 @@ impl Subsystems {
     /// open.
     fn answer_opened_slots(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
-        let (now, secured) = (engine.data.now.mono, &self.effects.gate.secured);
+        let now = engine.data.now.mono;
+        let secured = &self.effects.gate.secured;
         let is_over = |opened: &mut OpenedSlot| !secured.is_before(opened.securing) || now >= opened.until;
         for opened in state.set_slot.opened.extract_if(.., is_over).collect::<Vec<_>>() {
             self.effects.answer(engine, opened.client, |reply| reply.ok());
@@ -183,11 +184,15 @@ impl Subsystems {
         let open: Vec<Slot> = migrating.keys().chain(importing.keys()).copied().collect();
         let open = open.into_iter().map(|slot| (slot, cluster.slot_transfer(slot)));
         let steps: Vec<_> = open.chain(ordered).collect();
-        steps.into_iter().for_each(|(slot, step)| self.send_to_replicas(engine, slot, step));
+        for (slot, step) in steps {
+            self.send_to_replicas(engine, slot, step);
+        }
         let offset = self.replication.offset_after_flush(engine);
         // The new replica knows of a waiting change only once it has acknowledged the repetition.
         if let Some(cluster_state) = self.cluster_state.running_mut() {
-            cluster_state.set_slot.waiting.iter_mut().for_each(|order| order.offset = offset);
+            for order in &mut cluster_state.set_slot.waiting {
+                order.offset = offset;
+            }
         }
     }
 

@@ -49,7 +49,9 @@ impl Subsystems {
         // cluster, and the node does not interfere.
         let knows_cluster = me.slots.len() == SLOT_COUNT
             || cluster.members().any(|node| node.id != me.id && node.shard != me.shard && node.is_voter());
-        let (my_id, shard, ports) = (me.id, me.shard, me.ports);
+        let my_id = me.id;
+        let shard = me.shard;
+        let ports = me.ports;
         // Gossip about its former id can make a member known to all, while the member itself knows nobody and
         // so connects to nobody. Such a member still needs a MEET.
         let is_stranded = |node: &Member| {
@@ -88,12 +90,12 @@ impl Subsystems {
 
     /// Whether a failover cannot lose what the replication stream has up to this offset.
     pub(super) fn survives_failover(&self, offset: u64) -> bool {
-        match self.group_state.is_configured() {
-            true => self
-                .group_state
+        if self.group_state.is_configured() {
+            self.group_state
                 .running()
-                .is_some_and(|state| state.group.is_primary() && !state.is_uncommitted(offset)),
-            false => self.replication.has_reached_all(offset),
+                .is_some_and(|state| state.group.is_primary() && !state.is_uncommitted(offset))
+        } else {
+            self.replication.has_reached_all(offset)
         }
     }
 }

@@ -19,7 +19,8 @@ impl Subsystems {
         engine: &mut Engine,
         step: impl FnOnce(&mut SlotMigrator, &mut Context<'_>) -> R,
     ) -> Option<R> {
-        let (cluster, now) = (&mut self.cluster_state.running_mut()?.cluster, engine.data.now);
+        let cluster = &mut self.cluster_state.running_mut()?.cluster;
+        let now = engine.data.now;
         self.due.mark(Phase::Cluster);
         Some(step(&mut self.slot_migrator, &mut Context { engine, effects: &mut self.effects, cluster, now }))
     }
@@ -93,7 +94,8 @@ impl Subsystems {
     }
 
     pub fn may_migrate(&self, engine: &Engine) -> bool {
-        let (migrator, links) = (&self.slot_migrator, &self.effects.links);
+        let migrator = &self.slot_migrator;
+        let links = &self.effects.links;
         migrator.watches_stream()
             && (migrator.may_copy(links) && may_move_keys(engine)
                 || migrator.bridges.values().any(|bridge| bridge.has_work(engine, links)))
@@ -106,7 +108,9 @@ impl Subsystems {
         if may_move_keys(engine) {
             self.with_migrator(engine, |migrator, cx| migrator.copy_slice(cx, bytes));
         }
-        self.slot_migrator.bridges.values_mut().for_each(|it| it.copy(engine, &self.effects.links, bytes));
+        for bridge in self.slot_migrator.bridges.values_mut() {
+            bridge.copy(engine, &self.effects.links, bytes);
+        }
         for link in self.slot_migrator.bridges.keys().copied().collect::<Vec<_>>() {
             self.read_bridge(engine, link);
         }
@@ -153,7 +157,8 @@ impl Subsystems {
     /// any slot is granted.
     pub(super) fn step_bridges(&mut self, engine: &mut Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
-        let (migrator, now) = (&mut self.slot_migrator, engine.data.now);
+        let migrator = &mut self.slot_migrator;
+        let now = engine.data.now;
         let mut cx = Context { engine, effects: &mut self.effects, cluster: &mut state.cluster, now };
         let links: Vec<_> = migrator.bridges.keys().copied().collect();
         if links.into_iter().any(|link| migrator.step_bridge(&mut cx, link)) {
@@ -170,7 +175,8 @@ impl Subsystems {
         args: Args<'_>,
     ) -> CommandResult {
         self.slot_migrator.check_memory(session.id)?;
-        let (step, rest): (_, Vec<&[u8]>) = (args.at(2).to_ascii_uppercase(), args.iter().skip(2).collect());
+        let step = args.at(2).to_ascii_uppercase();
+        let rest: Vec<&[u8]> = args.iter().skip(2).collect();
         match (step.as_slice(), records::parse_foreign(&rest)) {
             (b"APPLY", _) => return self.apply_slots(engine, session, args),
             (b"NOTE", _) => records::replay(engine, session, args)?,
