@@ -1,4 +1,5 @@
-//! What a program does again and again: it listens to a channel, asks for jobs, or repeats a command at its own pace.
+//! What a program does again and again: it listens to a channel, asks for jobs, or repeats a command at its
+//! own pace.
 
 use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
@@ -9,9 +10,9 @@ use crate::format::file::Scenario;
 const PATIENCE_MIN: Nanos = Nanos::from_secs(30);
 /// An activity may be this much later than its pace suggests.
 pub(crate) const SLACK: Nanos = Nanos::from_secs(2);
-/// A shorter delay is latency.
+/// The longest delay that counts as latency rather than as a failure.
 pub(super) const DELAY_MAX: Nanos = Nanos::from_secs(1);
-/// Fewer requests that do not block are no loop.
+/// The fewest non-blocking requests that count as a loop.
 pub(super) const REPETITIONS_MIN: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -32,10 +33,11 @@ pub(crate) struct Activity {
     pub(crate) name: Bytes,
     /// The queue that a routine polls, if the program also removes elements from what the routine reads.
     pub(crate) polled_queue: Option<Bytes>,
+    /// When the program sent the first request of the activity.
     pub(crate) since: Mono,
     /// When the program last listened, or last sent the command of the routine.
     pub(crate) until: Mono,
-    /// The position of that command.
+    /// The position of the command with which the activity was last seen.
     pub(crate) command: usize,
     /// Whether the activity met a failure when it ended.
     pub(crate) was_cut_off: bool,
@@ -47,7 +49,7 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
-    /// When the program would have gone on at the latest.
+    /// The time by which the next request is due, if the activity keeps its pace.
     pub(crate) fn expected_by(&self) -> Mono {
         self.until + self.longest_pause + SLACK
     }
@@ -56,8 +58,8 @@ impl Activity {
         self.was_cut_off || self.failed_attempt.is_some()
     }
 
-    /// Whether faults that began at `trouble` may have ended the activity. Most commands of a program depend on its data
-    /// and its callers, so a routine is a suspect only if it met a failure.
+    /// Whether faults that began at `trouble` may have ended the activity. Most commands of a program depend
+    /// on its data and its callers, so a routine is a suspect only if it met a failure.
     pub(crate) fn may_have_been_ended(&self, trouble: Mono) -> bool {
         self.expected_by() >= trouble && (self.role != Role::Routine || self.was_cut_off)
     }

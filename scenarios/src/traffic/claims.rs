@@ -1,5 +1,5 @@
-//! Jobs that a server has handed out and keeps for a consumer, but that no consumer has finished: pending entries of a
-//! consumer group, elements of a list of jobs in progress, and jobs that a script has set aside.
+//! Jobs that a server has handed out and keeps for a consumer, but that no consumer has finished: pending
+//! entries of a consumer group, elements of a list of jobs in progress, and jobs that a script has set aside.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +52,7 @@ pub(crate) fn open_claims(programs: &[&Traffic]) -> Vec<OpenClaim> {
             || command.name == "xreadgroup"
             || command.access == Access::Script && command.answered.is_none()
     };
+    // A truncated record may lack the confirmation of a job, which would then seem stranded.
     let is_complete = programs.iter().all(|traffic| traffic.full_since.is_none());
     if !is_complete || !programs.iter().any(|traffic| traffic.commands.iter().any(may_claim)) {
         return Vec::new();
@@ -86,7 +87,8 @@ fn group_of(command: &Command) -> Option<&Bytes> {
     command.words.get(2).filter(|_| has_group)
 }
 
-/// The claims by commands whose meaning is known. A later write that names the job settles its claim, as XACK and LREM do.
+/// The open claims of commands whose meaning is known. A later write that names the job settles its claim, as
+/// XACK and LREM do.
 fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<OpenClaim> {
     // A consumer that never confirms a job is done with it once it has got it.
     let confirmations = executed.iter().filter(|it| matches!(it.command.name, "xack" | "xackdel" | "lrem"));
@@ -97,9 +99,11 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
         let command = event.command;
         let group = group_of(command);
         let taken = command.jobs_taken();
+        // An ID in a request for jobs only says where to read on, and confirms nothing.
         let named = command.words.iter().skip(2).filter(|_| command.polled_queues().is_empty());
         for name in named.chain(taken.iter().map(|job| &job.name)) {
             if let Some(claims) = open.get_mut(name) {
+                // Each consumer group has its own pending entries, so one group settles nothing for another.
                 claims.retain(|claim| group.is_some() && claim.group.as_ref() != group);
                 if claims.is_empty() {
                     open.remove(name);
@@ -111,8 +115,11 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
                 let claimed_by = &programs[claim.program].commands[claim.command];
                 claimed_by.keys.last().is_some_and(|place| command.keys.contains(place))
             };
-            open.values_mut().for_each(|claims| claims.retain(|claim| !is_cleared(claim)));
+            for claims in open.values_mut() {
+                claims.retain(|claim| !is_cleared(claim));
+            }
         }
+        // Neither a pop nor a move within one list sets a job aside.
         let is_rotation = matches!(&command.keys[..], [from, to] if from == to);
         if command.pops() || is_rotation {
             continue;
@@ -121,6 +128,7 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
             let place = if is_move(command) { command.keys.last() } else { Some(&job.queue) };
             let awaits_confirmation =
                 confirmed_places.contains(&(place, group)) && command.option("NOACK").is_none();
+            // If the reply was lost, the job is unfinished even for a consumer that never confirms any.
             if command.answered.is_none() || awaits_confirmation {
                 open.entry(job.name).or_default().push(event.claim(job.queue));
             }
@@ -129,8 +137,9 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
     open.into_values().flatten().collect()
 }
 
-/// The claims by other scripts, as Dramatiq's, whose reply never arrived. A job is a value in that reply which one earlier
-/// write has stored. It is settled when any later command carries one of its values.
+/// The open claims of scripts of unknown meaning, such as Dramatiq's, whose reply never arrived. A job is a
+/// value in that reply which one earlier write has stored. The claim is settled when any later command
+/// carries one of the job's values.
 fn claims_of_scripts(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<OpenClaim> {
     let takes_jobs = |command: &Command| {
         let mut known = programs.iter().filter_map(|traffic| traffic.scripts.get(command.words.get(1)?));
@@ -148,6 +157,7 @@ fn claims_of_scripts(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<Op
             let earlier = executed[..number].iter().map(|it| it.command);
             let stores = earlier.filter(|it| is_write(it) && it.words.contains(value));
             let stores: BTreeSet<u64> = stores.map(|it| it.fingerprint).collect();
+            // A value that different writes share, or that the script only echoes, identifies no job.
             if let Some(&store) =
                 stores.first().filter(|_| stores.len() == 1 && !command.words.contains(value))
             {

@@ -1,4 +1,5 @@
-//! A program's command and its reply. The server's command table says what it does, and which words are keys.
+//! A program's command and its reply. The server's command table says what the command does, and which of its
+//! words are keys.
 
 use std::fmt;
 
@@ -10,7 +11,7 @@ use squall_commands::table::{CommandLookup, CommandTable};
 use squall_resp::{Args, Value};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Of a longer word, the beginning and a hash are kept.
+/// The longest word that is recorded in full. A longer word is replaced by its beginning and a hash.
 const WORD_BYTES_MAX: usize = 200;
 const BYTES_SHOWN_MAX: usize = 60;
 const WORDS_SHOWN_MAX: usize = 6;
@@ -18,44 +19,50 @@ const WORDS_SHOWN_MAX: usize = 6;
 const DELIVERY_TAG: &str = "\"delivery_tag\": \"";
 pub(super) const CELERY_MESSAGE: &str = "Celery message ";
 
+/// One request of a program, with its reply and its times.
 #[derive(Clone, Debug, Default)]
 pub struct Command {
-    /// The position of its connection.
+    /// The position of the command's connection.
     pub(crate) connection: usize,
     pub(crate) database: u32,
-    /// As in the command table: `get`, `client|id`. Empty if it is unknown.
+    /// The name as the command table has it, such as `get` or `client|id`. It is empty for an unknown
+    /// command.
     pub(crate) name: &'static str,
-    /// A script's text is replaced by its SHA-1, and secrets are left out.
+    /// The name and the arguments. A script's text is replaced by its SHA-1, and secrets are left out.
     pub(crate) words: Vec<Bytes>,
     pub(crate) keys: Vec<Bytes>,
     pub(crate) access: Access,
-    /// Equal for equal commands in equal transactions.
+    /// A hash by which a retry is recognized. It is equal for equal commands in equal transactions.
     pub(crate) fingerprint: u64,
-    /// How long it may wait for data; zero for ever.
+    /// The timeout of a blocking command. Zero means that the command may wait forever.
     pub(crate) blocks_for: Option<Nanos>,
     pub sent: Mono,
-    /// When the server read it, if that was seen.
+    /// When the server read the command, if that was seen.
     pub(crate) arrived: Option<Mono>,
     /// When the server wrote the reply, or a later time if that was not seen.
     pub(crate) replied: Option<Mono>,
     /// When the program got the reply.
     pub answered: Option<Mono>,
-    /// Also one that never arrived. In a transaction, its part of the reply to EXEC.
+    /// The reply, even if it never reached the program. A command in a transaction has its part of the reply
+    /// to EXEC.
     pub(crate) reply: Option<Value>,
-    /// Its transaction has cleared the key before it, so a retry of the whole leaves the same data.
+    /// Whether an earlier command of the same transaction has cleared the key. A retry of the transaction
+    /// then leaves the same data, as with DEL followed by RPUSH.
     pub(crate) follows_reset: bool,
-    /// The program had been told that this script is missing, and has not loaded it.
+    /// Whether the program had been told that this script is missing, and has not loaded it.
     pub(crate) ignores_noscript: bool,
 }
 
+/// How a command uses the server's data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Access {
     Read,
     Write,
-    /// It may write.
+    /// The command runs a script or a function, which may write.
     Script,
+    /// The command belongs to Pub/Sub.
     Channel,
-    /// It touches no data, like PING, or belongs to a transaction that was not executed.
+    /// The command touches no data, like PING, or belongs to a transaction that was not executed.
     #[default]
     None,
 }
@@ -67,7 +74,7 @@ pub(crate) struct Script {
     pub(crate) deletes: bool,
     pub(crate) takes_jobs: bool,
     pub(crate) takes_lock: bool,
-    /// It writes by nothing but SET and EXPIRE.
+    /// Whether the script has no writes other than SET, SETNX, EXPIRE and PEXPIRE.
     pub(crate) only_sets: bool,
 }
 
@@ -95,7 +102,8 @@ impl Script {
 }
 
 impl Command {
-    /// `learn` gets the SHA-1 of a script whose text the command carries.
+    /// Parses a request. If the request carries the text of a script, `learn` gets its SHA-1 and a function
+    /// that analyses the text, so that a known script need not be analysed again.
     pub(super) fn parse(args: Args<'_>, learn: impl FnOnce(&Bytes, &dyn Fn() -> Script)) -> Command {
         let mut command = Command { words: args.iter().map(shortened).collect(), ..Command::default() };
         let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return command };
@@ -118,9 +126,12 @@ impl Command {
             command.words[text_at] = digits.concat().into();
             learn(&command.words[text_at], &|| Script::of(text));
         }
+        // Reports show the words, so passwords must not be recorded. The subcommand, or the protocol version
+        // of HELLO, is kept.
         if has(Flag::Secret) || matches!(command.name, "auth" | "hello" | "config|set") {
             command.words.truncate(1 + usize::from(row.parent.is_some() || command.name == "hello"));
         }
+        // The name is left out for scripts, so that EVAL and EVALSHA of one script have the same fingerprint.
         let seed = if command.access == Access::Script { 0 } else { xxh3_64(command.name.as_bytes()) };
         command.fingerprint =
             command.words[1..].iter().fold(seed, |hash, word| xxh3_64_with_seed(word, hash));
@@ -136,6 +147,7 @@ impl Command {
 
     /// The position of a keyword.
     pub(crate) fn option(&self, keyword: &str) -> Option<usize> {
+        // The key or the value of a SET may spell an option such as NX.
         let first = if self.name == "set" { 3 } else { 1 };
         (first..self.words.len()).find(|at| self.words[*at].eq_ignore_ascii_case(keyword.as_bytes()))
     }
@@ -144,12 +156,14 @@ impl Command {
         std::str::from_utf8(self.words.get(at)?).ok()?.parse().ok()
     }
 
-    /// At most some years, so that it can be added to any time.
+    /// The word at this position as a duration. It is capped at about three years, so that adding it to a
+    /// time cannot overflow.
     pub(crate) fn duration(&self, at: usize, unit_nanos: f64) -> Option<Nanos> {
         self.number(at).map(|number| Nanos((number * unit_nanos).min(1e17) as u64))
     }
 
-    /// The time to live that it gives its key. Zero if that is not known.
+    /// The time to live that the command gives its key. Zero stands for a time that is not known, such as an
+    /// absolute deadline.
     pub(crate) fn time_to_live(&self) -> Option<Nanos> {
         let after = |keyword, unit| self.duration(self.option(keyword)? + 1, unit);
         match self.name {
@@ -161,12 +175,14 @@ impl Command {
         }
     }
 
-    /// When a healthy server has replied at the latest, apart from latency.
+    /// The time by which a healthy server has replied, apart from latency. `None` if the command may block
+    /// forever.
     pub(crate) fn due(&self) -> Option<Mono> {
         (self.blocks_for != Some(Nanos::ZERO)).then(|| self.sent + self.blocks_for.unwrap_or_default())
     }
 
-    /// Whether it may change keys that it does not name.
+    /// Whether the command may change keys that it does not name. With `DD`, dropping a search index deletes
+    /// its documents.
     pub(crate) fn has_unknown_keys(&self) -> bool {
         matches!(self.name, "flushdb" | "flushall" | "swapdb")
             || self.keys.is_empty() && (self.access == Access::Script || self.option("DD").is_some())
@@ -179,7 +195,8 @@ impl Command {
         }
     }
 
-    /// Client libraries try some commands and do without them, and load a script when it is missing.
+    /// Whether the reply is an error that is part of normal operation. Client libraries try some commands and
+    /// do without them, and load a script only when it turns out to be missing.
     pub(crate) fn is_routine_error(&self) -> bool {
         let is_optional =
             || ["MAINT_NOTIFICATIONS", "SETINFO", "CAPA"].iter().any(|word| self.option(word) == Some(1));
@@ -192,10 +209,12 @@ impl Command {
         self.reply.as_ref().filter(|reply| self.access != Access::None && !matches!(reply, Value::Error(_)))
     }
 
+    /// Whether the server has executed the command, and the program has received the result.
     pub(crate) fn is_acknowledged(&self) -> bool {
         self.answered.is_some() && self.result().is_some()
     }
 
+    /// The reply as a report shows it. Parameters and ACLs are hidden, because they may contain passwords.
     pub fn reply_text(&self) -> String {
         match &self.reply {
             Some(Value::Array(_)) if self.name == "config|get" || self.name.starts_with("acl|") => {
@@ -220,6 +239,7 @@ impl fmt::Display for Command {
     }
 }
 
+/// The beginning of a word, escaped for a report.
 pub(crate) fn shown(word: &[u8]) -> String {
     let text = word[..word.len().min(BYTES_SHOWN_MAX)].escape_ascii().to_string().replace("\\\"", "\"");
     if word.len() > BYTES_SHOWN_MAX { text + "…" } else { text }
@@ -256,19 +276,21 @@ pub(crate) fn pairs<T>(items: &[T]) -> impl Iterator<Item = (&T, &T)> {
     items.iter().step_by(2).zip(items.iter().skip(1).step_by(2))
 }
 
-/// Equal words stay equal.
+/// Bounds the length of a word. Equal words stay equal, so that the checkers can still compare values. A
+/// message of Celery is reduced to its delivery tag.
 fn shortened(word: &[u8]) -> Bytes {
     if word.len() <= WORD_BYTES_MAX {
         return Bytes::copy_from_slice(word);
     }
-    let message = word.starts_with(b"{\"body\"").then(|| std::str::from_utf8(word).ok()).flatten();
+    let message = if word.starts_with(b"{\"body\"") { std::str::from_utf8(word).ok() } else { None };
     match message.and_then(|text| text.rsplit_once(DELIVERY_TAG)?.1.split_once('"')) {
         Some((tag, _)) => format!("{CELERY_MESSAGE}{tag:.40}").into(),
         None => [&word[..BYTES_SHOWN_MAX], &xxh3_64(word).to_le_bytes()].concat().into(),
     }
 }
 
-/// Shortens the words of a reply, and turns maps and sets into arrays, as in RESP2. Returns its size in memory.
+/// Shortens the words of a reply, and turns maps and sets into arrays, as in RESP2. Returns the reply's size
+/// in memory.
 pub(super) fn normalize(value: &mut Value) -> usize {
     match value {
         Value::Bulk(word) if word.len() > WORD_BYTES_MAX => *word = shortened(word),

@@ -1,5 +1,6 @@
-//! Reads one connection in both directions, and pairs replies with commands: in pipelines, in transactions, and between
-//! the messages of subscriptions. Where the server's end is seen, replies are read there, so lost ones are known too.
+//! Reads one connection in both directions, and pairs replies with commands: in pipelines, in transactions,
+//! and between the messages of subscriptions. On a tapped connection, replies are read at the server's end,
+//! so the lost ones are known too.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,9 +21,10 @@ const BUFFER_BYTES_MAX: usize = 16 << 20;
 const TOO_LARGE: &str = "a value of more than 16 MB";
 const OTHER_PROTOCOL: &str = "a protocol other than RESP";
 const TLS_HANDSHAKE: u8 = 0x16;
-/// Of replies that no checker reads.
+/// The number of elements that are kept of an array reply which no checker reads.
 const ELEMENTS_KEPT: usize = 5;
 
+/// The observer of one connection, which adds what it sees to the program's record.
 pub struct ConnectionLog {
     traffic: SharedTraffic,
     reader: RefCell<Reader>,
@@ -32,12 +34,15 @@ pub struct ConnectionLog {
 #[derive(Default)]
 struct Flow {
     unparsed: BytesMut,
+    /// The number of bytes that the sender has written.
     written: usize,
+    /// The number of bytes that have reached the receiver.
     delivered: usize,
-    /// Where each request or reply ends that is on its way, and the position of its command.
+    /// For each request or reply that is on its way, the offset of its end and the position of its command.
     in_flight: VecDeque<(usize, usize)>,
 }
 
+/// The protocol state of one connection.
 #[derive(Default)]
 struct Reader {
     connection: usize,
@@ -46,14 +51,17 @@ struct Reader {
     database: u32,
     /// The positions of the commands without a reply.
     waiting: VecDeque<usize>,
-    /// The commands that were sent since MULTI, and those that the server has queued.
+    /// The commands that the program has sent since MULTI.
     transaction: Option<Vec<usize>>,
+    /// The commands to which the server has replied QUEUED. Their results come with the reply to EXEC.
     queued: Vec<usize>,
+    /// Whether the server has accepted a MULTI and not yet ended the transaction.
     is_queueing: bool,
     /// The position of each subscription, by the command that makes it and its channel.
     subscribed: BTreeMap<(&'static str, Bytes), usize>,
     /// How many channels of the first waiting command have been confirmed.
     confirmed: usize,
+    /// Whether the server has sent a push of RESP3. From then on, no plain array is a message.
     has_pushes: bool,
     has_retried_script: bool,
 }
@@ -73,9 +81,11 @@ impl ConnectionLog {
         ConnectionLog { traffic: Rc::clone(traffic), reader: RefCell::new(reader) }
     }
 
-    /// Does nothing once the report has taken the record. An error says why the rest cannot be read.
+    /// Applies `change`, unless the connection is unreadable, the record is full, or the report has taken the
+    /// record. An error of `change` says why the rest of the connection cannot be read.
     fn update(&self, change: impl FnOnce(&mut Reader, &mut Traffic) -> Result<(), &'static str>) {
-        let (reader, traffic) = (&mut *self.reader.borrow_mut(), &mut *self.traffic.borrow_mut());
+        let reader = &mut *self.reader.borrow_mut();
+        let traffic = &mut *self.traffic.borrow_mut();
         let connection = reader.connection;
         let is_read = traffic.connections.get(connection).is_some_and(|it| it.unreadable.is_none());
         if is_read
@@ -87,8 +97,9 @@ impl ConnectionLog {
         }
     }
 
-    /// What follows the program's own close is no failure.
-    fn note_end(&self, change: impl FnOnce(&mut Connection)) {
+    /// Applies `change` unless the program has closed the connection. What happens after its own close must
+    /// not count as a failure.
+    fn update_if_open(&self, change: impl FnOnce(&mut Connection)) {
         let mut traffic = self.traffic.borrow_mut();
         if let Some(open) =
             traffic.connections.get_mut(self.reader.borrow().connection).filter(|it| it.closed.is_none())
@@ -110,7 +121,7 @@ impl ConnectionLog {
 
     /// More bytes are about to reach the program, which has not read `backlog` of the earlier ones.
     pub(crate) fn arriving(&self, at: Mono, backlog: usize) {
-        self.note_end(|connection| {
+        self.update_if_open(|connection| {
             let has_read_nothing = backlog > connection.backlog;
             if !has_read_nothing {
                 connection.first_unread = at;
@@ -120,13 +131,14 @@ impl ConnectionLog {
         });
     }
 
-    /// These bytes have reached the program. None mean that the connection has ended.
+    /// Records bytes that have reached the program. An empty slice means that the connection has ended.
     pub fn answered(&self, at: Mono, bytes: &[u8]) {
         if bytes.is_empty() {
-            return self.note_end(|connection| connection.broken = connection.broken.or(Some(at)));
+            return self.update_if_open(|connection| connection.broken = connection.broken.or(Some(at)));
         }
         self.note_status(at, bytes);
         self.update(|reader, traffic| {
+            // The replies of a tapped connection were parsed when the server wrote them.
             if !traffic.connections[reader.connection].is_tapped {
                 reader.add_replies(traffic, at, bytes)?;
             }
@@ -137,18 +149,23 @@ impl ConnectionLog {
         });
     }
 
-    /// Clients of HTTP do not pipeline, so a response begins a segment.
+    /// Records the status if the bytes begin an HTTP response. HTTP clients do not pipeline, so a response
+    /// always begins a segment.
     fn note_status(&self, at: Mono, bytes: &[u8]) -> Option<()> {
         let status = std::str::from_utf8(bytes.strip_prefix(b"HTTP/1.")?.get(2..5)?).ok()?.parse().ok()?;
         let mut traffic = self.traffic.borrow_mut();
         let has_room = traffic.reserve(at, size_of::<(Mono, u16)>());
         let connection = traffic.connections.get_mut(self.reader.borrow().connection)?;
-        (has_room && connection.unreadable == Some(HTTP)).then(|| connection.statuses.push((at, status)))
+        if !has_room || connection.unreadable != Some(HTTP) {
+            return None;
+        }
+        connection.statuses.push((at, status));
+        Some(())
     }
 
     /// The program has closed its end.
     pub fn closed(&self, at: Mono) {
-        self.note_end(|connection| connection.closed = Some(at));
+        self.update_if_open(|connection| connection.closed = Some(at));
         self.update(|reader, traffic| {
             let unanswered = reader.waiting.iter().chain(reader.replies.in_flight.iter().map(|(_, it)| it));
             let scripts =
@@ -158,21 +175,26 @@ impl ConnectionLog {
         });
     }
 
-    /// The peer, if it has just been sent a script again whose reply was lost.
+    /// The name of the peer, if the program has just resent a script whose reply was lost. The caller then
+    /// has that node's data digested, which shows whether the retry changes it again.
     pub(crate) fn take_retried_script(&self) -> Option<String> {
         let mut reader = self.reader.borrow_mut();
-        std::mem::take(&mut reader.has_retried_script)
-            .then(|| self.traffic.borrow().connections[reader.connection].peer.clone())
+        if !std::mem::take(&mut reader.has_retried_script) {
+            return None;
+        }
+        Some(self.traffic.borrow().connections[reader.connection].peer.clone())
     }
 }
 
 impl AcceptorTap for ConnectionLog {
     fn read(&self, at: Mono, bytes: &[u8]) {
         if bytes.is_empty() {
-            return self.note_end(|connection| connection.closed = Some(at));
+            return self.update_if_open(|connection| connection.closed = Some(at));
         }
         self.update(|reader, traffic| {
             let is_tapped = &mut traffic.connections[reader.connection].is_tapped;
+            // All replies must be parsed at the same end. If some have been parsed at the program's end
+            // before the server's first read, the connection stays untapped.
             if reader.requests.delivered == 0 {
                 *is_tapped = reader.replies.written == 0;
             }
@@ -197,7 +219,7 @@ impl AcceptorTap for ConnectionLog {
     }
 
     fn closed(&self, at: Mono) {
-        self.note_end(|connection| connection.peer_closed = Some(at));
+        self.update_if_open(|connection| connection.peer_closed = Some(at));
     }
 }
 
@@ -233,21 +255,25 @@ impl Flow {
 
     fn next_inline_request(&mut self) -> Result<Option<OwnedArgs>, &'static str> {
         let end = self.unparsed.iter().position(|byte| *byte == b'\n').ok_or(OTHER_PROTOCOL)?;
-        let (line, mut text, mut ranges) = (self.unparsed.split_to(end + 1), Vec::new(), Vec::new());
+        let line = self.unparsed.split_to(end + 1);
+        let mut text = Vec::new();
+        let mut ranges = Vec::new();
         split_line(line.trim_ascii(), &mut text, &mut ranges).map_err(|_| OTHER_PROTOCOL)?;
         let args = Args::from_ranges(&text, &ranges);
         match args.get(0) {
+            // HTTP is tested first, because its GET is also the name of a command.
             _ if args.get(2).is_some_and(|word| word.starts_with(b"HTTP/1")) => Err(HTTP),
             Some(name) if CommandTable::shared().command(name).is_none() => Err(OTHER_PROTOCOL),
             _ => Ok(Some(OwnedArgs::from_args(args))),
         }
     }
 
-    /// What has just been parsed belongs to this command.
+    /// Notes that the bytes parsed so far complete the request or the reply of the command at `position`.
     fn ends(&mut self, position: usize) {
         self.in_flight.push_back((self.written - self.unparsed.len(), position));
     }
 
+    /// Counts `len` more bytes as delivered, and calls `arrived` for each command whose bytes they complete.
     fn deliver(&mut self, len: usize, mut arrived: impl FnMut(usize)) {
         self.delivered += len;
         while let Some(&(_, position)) = self.in_flight.front().filter(|(end, _)| *end <= self.delivered) {
@@ -266,13 +292,18 @@ impl Reader {
             traffic.scripts.entry(sha.clone()).or_insert_with(read);
             traffic.missing_scripts.remove(sha);
         });
-        (command.connection, command.database, command.sent) = (self.connection, self.database, sent);
+        command.connection = self.connection;
+        command.database = self.database;
+        command.sent = sent;
         let position = traffic.commands.len();
         match command.name {
+            // After these commands, replies can no longer be paired with requests by their order.
             "monitor" | "sync" | "psync" => return Err("a stream of the server's commands"),
             "client|reply" if command.option("ON").is_none() => return Err("commands without replies"),
             "multi" => self.transaction = Some(Vec::new()),
             "exec" | "discard" | "reset" => {
+                // Each member's fingerprint covers the whole transaction. Otherwise an equal command in a
+                // different transaction would look like a retry.
                 let members = self.transaction.take().unwrap_or_default();
                 let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
                 let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
@@ -288,7 +319,11 @@ impl Reader {
                     }
                 }
             }
-            _ => self.transaction.iter_mut().for_each(|members| members.push(position)),
+            _ => {
+                if let Some(members) = &mut self.transaction {
+                    members.push(position);
+                }
+            }
         }
         self.has_retried_script |= traffic.abandoned_scripts.contains(&command.fingerprint);
         let words: usize = command.words.iter().map(|word| 2 * size_of::<Bytes>() + word.len()).sum();
@@ -323,12 +358,15 @@ impl Reader {
         Ok(())
     }
 
+    /// Gives each queued command its part of the reply to the EXEC, DISCARD or RESET at position `end`.
     fn end_transaction(&mut self, traffic: &mut Traffic, at: Mono, end: usize, reply: &Value) {
         self.is_queueing = false;
         for (index, member) in std::mem::take(&mut self.queued).into_iter().enumerate() {
+            // A queued command is not executed before its EXEC arrives.
             traffic.commands[member].arrived = traffic.commands[end].arrived;
             let own = match (elements(reply).get(index), reply) {
                 (Some(own), _) | (None, own @ Value::Error(_)) => own.clone(),
+                // The transaction was discarded, or a watched key had changed.
                 (None, _) => {
                     traffic.commands[member].access = Access::None;
                     Value::Simple("not executed".to_owned())
@@ -338,13 +376,20 @@ impl Reader {
         }
     }
 
+    /// Stores the reply of a command, and follows the command's effect on the state of the connection.
     fn complete(&mut self, traffic: &mut Traffic, at: Mono, position: usize, mut reply: Value) {
         let command = &mut traffic.commands[position];
         match (command.name, &mut reply) {
+            // A failed command changes no state, and the checkers need the replies of these reads in full.
             (_, Value::Error(_)) | ("mget" | "hmget" | "hgetall" | "xread" | "xrange" | "xrevrange", _) => {}
+            // The program has asked for the end of the connection, so that end is not a failure.
             ("quit", _) => traffic.connections[self.connection].closed = Some(at),
             ("select", _) => self.database = command.number(1).unwrap_or_default() as u32,
-            ("reset", _) => (self.database, self.has_pushes, self.subscribed) = Default::default(),
+            ("reset", _) => {
+                self.database = 0;
+                self.has_pushes = false;
+                self.subscribed = BTreeMap::new();
+            }
             (_, Value::Array(elements)) if !matches!(command.access, Access::Write | Access::Script) => {
                 elements.truncate(ELEMENTS_KEPT);
                 elements.shrink_to_fit();
@@ -352,7 +397,11 @@ impl Reader {
             _ => {}
         }
         let bytes = normalize(&mut reply);
-        (command.database, command.replied, command.reply) = (self.database, Some(at), Some(reply));
+        // The database is set again, because a pipelined SELECT may have succeeded since the command was
+        // sent.
+        command.database = self.database;
+        command.replied = Some(at);
+        command.reply = Some(reply);
         if command.access == Access::Script {
             traffic.script_answered(at, position);
         }
@@ -360,13 +409,17 @@ impl Reader {
         self.replies.ends(position);
     }
 
-    /// Follows the subscriptions. Messages are no replies, and of a command's confirmations only the last is one.
+    /// Returns whether the value completes the first waiting command, and keeps track of the subscriptions.
+    /// Messages are not replies. A command gets one confirmation for each channel, and only the last counts
+    /// as its reply.
     fn is_reply(&mut self, traffic: &mut Traffic, at: Mono, value: &Value) -> bool {
         let is_push = matches!(value, Value::Push(_));
         let [Value::Bulk(kind), channel, ..] = elements(value) else { return !is_push };
         let first = self.waiting.front().map(|position| (*position, &traffic.commands[*position]));
         let subscribes =
             !self.subscribed.is_empty() || first.is_some_and(|(_, it)| it.name.ends_with("subscribe"));
+        // An ordinary array may begin with a word such as `message` too. It belongs to Pub/Sub only on a
+        // RESP2 connection that subscribes.
         if !is_push && (self.has_pushes || !subscribes) {
             return true;
         }
@@ -383,7 +436,9 @@ impl Reader {
                 (known, Some((command, _))) if kind == family => {
                     self.subscribed.insert(key, known.unwrap_or(traffic.subscriptions.len()));
                     let subscription = Subscription { channel: channel.clone(), command, revoked: None };
-                    traffic.subscriptions.extend(known.is_none().then_some(subscription));
+                    if known.is_none() {
+                        traffic.subscriptions.push(subscription);
+                    }
                 }
                 (Some(known), None) => traffic.subscriptions[known].revoked = Some(at),
                 _ => {}
@@ -392,6 +447,7 @@ impl Reader {
         let Some((_, command)) = asked else { return false };
         self.confirmed += 1;
         match command.words.len() - 1 {
+            // An UNSUBSCRIBE without channels is complete when no subscription of its kind is left.
             0 => !self.subscribed.keys().any(|(other, _)| *other == family),
             channels => self.confirmed == channels,
         }

@@ -1,4 +1,8 @@
-//! What a command does to a queue of jobs: a list, a sorted set that is popped, a stream, or a queue of BullMQ.
+//! What a command does to a queue of jobs: a list, a sorted set that is popped, a stream, or a queue of
+//! BullMQ.
+//!
+//! The scripts of BullMQ are recognized by the suffixes of their keys. Besides `:meta`, a script that adds a
+//! job has `:id`, and one that takes a job has `:limiter`.
 
 use bytes::Bytes;
 use squall_resp::Value;
@@ -10,12 +14,12 @@ use super::{Access, Command, elements, pairs};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Job {
     pub(crate) queue: Bytes,
-    /// Its payload, or its ID.
+    /// The job's payload, or its ID.
     pub(crate) name: Bytes,
 }
 
 impl Job {
-    /// Whether putting it again means the same job, and no equal one.
+    /// Whether the name is unique, so that a second put queues the same job again rather than an equal one.
     pub(crate) fn has_identity(&self) -> bool {
         self.name.starts_with(CELERY_MESSAGE.as_bytes())
     }
@@ -38,17 +42,20 @@ fn heads(list: &Value) -> impl Iterator<Item = &Bytes> {
 }
 
 impl Command {
-    /// What precedes the suffix in one of its keys.
+    /// The first of the command's keys that has this suffix, without the suffix.
     fn key_before(&self, suffix: &str) -> Option<Bytes> {
         self.keys.iter().find_map(|key| Some(key.slice(..key.strip_suffix(suffix.as_bytes())?.len())))
     }
 
-    /// The queue of a BullMQ script that has this key.
+    /// The name of the queue, if the command is a script of BullMQ and has a key with this suffix.
     pub(crate) fn bullmq_queue(&self, suffix: &str) -> Option<Bytes> {
-        (self.access == Access::Script).then(|| self.key_before(":meta").and(self.key_before(suffix)))?
+        if self.access != Access::Script {
+            return None;
+        }
+        self.key_before(":meta").and(self.key_before(suffix))
     }
 
-    /// Whether it is a script whose meaning is not known. That of BullMQ's is.
+    /// Whether the command is a script of unknown meaning, which is any script but those of BullMQ.
     pub(crate) fn is_foreign_script(&self) -> bool {
         self.access == Access::Script && self.key_before(":meta").or(self.key_before(":stalled")).is_none()
     }
@@ -61,7 +68,7 @@ impl Command {
         )
     }
 
-    /// The queues from which it asks for a job.
+    /// The queues from which the command asks for a job.
     pub(crate) fn polled_queues(&self) -> Vec<Bytes> {
         match self.name {
             // A worker of BullMQ waits for a marker, and then takes the job with a script.
@@ -73,12 +80,14 @@ impl Command {
         }
     }
 
-    /// The jobs that the server has queued for it.
+    /// The jobs that the server has queued for this command.
     pub(crate) fn jobs_put(&self) -> Vec<Job> {
-        let (Some(reply), Some(key)) = (self.result(), self.keys.first()) else { return Vec::new() };
+        let Some(reply) = self.result() else { return Vec::new() };
+        let Some(key) = self.keys.first() else { return Vec::new() };
         match self.name {
             "lpush" | "rpush" => jobs(key, self.words.iter().skip(2)),
             "zadd" if *reply != Value::Integer(0) => {
+                // Options such as NX come before the first score.
                 let first = (2..self.words.len()).find(|at| self.number(*at).is_some()).unwrap_or(0);
                 jobs(key, pairs(&self.words[first..]).map(|(_, member)| member))
             }
@@ -87,9 +96,10 @@ impl Command {
         }
     }
 
-    /// The jobs that the server has handed out for it.
+    /// The jobs that the server has handed out in its reply, whether or not that reply has arrived.
     pub(crate) fn jobs_taken(&self) -> Vec<Job> {
-        let (Some(reply), Some(key)) = (self.result(), self.keys.first()) else { return Vec::new() };
+        let Some(reply) = self.result() else { return Vec::new() };
+        let Some(key) = self.keys.first() else { return Vec::new() };
         match (self.name, elements(reply)) {
             ("blpop" | "brpop" | "bzpopmin" | "bzpopmax", [Value::Bulk(queue), job, ..]) => {
                 jobs(queue, text(job))

@@ -24,11 +24,11 @@ const LOOKS_FOR_JOBS: [&str; 11] = [
     "srandmember",
     "spop",
 ];
-/// It then takes them with one of these.
+/// A loop that polls removes the jobs that it has found with one of these commands.
 const REMOVES_JOBS: [&str; 6] = ["zrem", "lrem", "ltrim", "srem", "spop", "xdel"];
 
-/// The routines of the program's last process. A command that mostly follows the reply to another one is no routine of its
-/// own: whether it is sent depends on that reply.
+/// The routines of the program's last process. A command that mostly follows the reply to another one is not
+/// a routine of its own, because whether it is sent depends on that reply.
 pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
     let started = traffic.starts.last().copied().unwrap_or_default();
     let mut replies = Vec::new();
@@ -60,6 +60,7 @@ pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
         }
         let last = positions[positions.len() - 1];
         let until = times[times.len() - 1];
+        // A pause with a failure in it shows a timeout or a backoff, and not the routine's pace.
         let undisturbed = times.windows(2).filter(|pair| !failures.any_between(pair[0], pair[1]));
         let longest_pause = undisturbed.map(|pair| pair[1].since(pair[0])).max().unwrap_or_default();
         found.push(Activity {
@@ -78,7 +79,8 @@ pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
     found
 }
 
-/// `None` for the commands by which a program subscribes or takes jobs, because those are activities of their own.
+/// The name that all repetitions of a routine share. `None` for the commands by which a program subscribes or
+/// takes jobs, because those are activities of their own.
 fn routine_name(command: &Command) -> Option<Vec<u8>> {
     if command.name.ends_with("subscribe") || !command.polled_queues().is_empty() {
         return None;
@@ -103,6 +105,8 @@ fn follows_a_reply(replies: &[Mono], sent: Mono) -> bool {
     earlier.last().is_some_and(|at| sent.since(*at) <= REACTION_MAX)
 }
 
+/// The queue in which the command looks for jobs. `drained` has the keys from which the program removes
+/// elements. Without that condition, a loop that only monitors a queue would count as its consumer.
 fn polled_queue(traffic: &Traffic, command: &Command, drained: &BTreeSet<&Bytes>) -> Option<Bytes> {
     let key = command.keys.first()?;
     let polls = if command.access == Access::Script {
@@ -113,8 +117,8 @@ fn polled_queue(traffic: &Traffic, command: &Command, drained: &BTreeSet<&Bytes>
     polls.then(|| key.clone())
 }
 
-/// The times at which a program met a failure, in order: a connection that broke or was refused, an error, or a reply that
-/// was late or missing.
+/// The times at which a program met a failure, in order: a connection that broke or was refused, an error, or
+/// a reply that was late or missing.
 struct Failures(Vec<Mono>);
 
 impl Failures {
