@@ -16,7 +16,7 @@ use crate::measures::amount::Seconds;
 use crate::run::run_record::RunRecord;
 use crate::traffic::{Access, Command, Connection, Script, Traffic};
 
-/// These reply with 0 if they have changed nothing.
+/// The write commands that reply with 0 if they have changed nothing.
 const COUNTING_CHANGES: [&str; 14] = [
     "del",
     "unlink",
@@ -37,27 +37,30 @@ const COUNTING_CHANGES: [&str; 14] = [
 /// A key in a database of a replica set.
 pub(super) type Key<'a> = (&'a [u8], u32, &'a str);
 
+/// A command that accesses data or channels at a node, together with what became of it.
 pub(super) struct Call<'a> {
     pub(super) command: &'a Command,
     pub(super) id: OpId,
     pub(super) program: usize,
     pub(super) link: &'a Connection,
-    /// The replica set, if the scenario has independent ones.
+    /// The node's replica set, if the scenario has independent ones, and otherwise empty. Equal keys in
+    /// independent replica sets are unrelated.
     pub(super) home: &'a str,
     pub(super) execution: Execution<'a>,
-    /// The server has executed it, and it may have changed data.
+    /// Whether the server has executed the command, and the command may have changed data.
     pub(super) has_written: bool,
-    /// The program has got its result, and no WAIT after it has failed.
+    /// Whether the program has received the result, and the next WAIT on the connection has not failed.
     pub(super) is_confirmed: bool,
 }
 
+/// The calls of a run, and what else the checkers need to judge and explain them.
 pub(super) struct Calls<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) record: &'a RunRecord,
     pub(super) lineage: Lineage<'a>,
-    /// In the order in which they were sent.
+    /// The calls of all programs, in the order in which they were sent.
     pub(super) all: Vec<Call<'a>>,
-    /// The number of each program's first command. They follow the operations of simulated clients.
+    /// The ID of each program's first command. These IDs follow those of the operations of simulated clients.
     first_ids: Vec<u64>,
 }
 
@@ -86,12 +89,12 @@ impl<'a> Call<'a> {
         matches!(self.access, Access::Write | Access::Script)
     }
 
-    /// Whether it has no reply, but may have reached the server.
+    /// Whether the command has no reply, but may have reached the server.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.reply.is_none() && (self.arrived.is_some() || !self.link.is_tapped)
     }
 
-    /// The value of a counter, or the length of a list, before and after it.
+    /// The value of a counter or the length of a list before and after the command, if the command raised it.
     fn growth(&self) -> Option<(i64, i64)> {
         let &Value::Integer(after) = self.result()? else { return None };
         let step = match self.name {
@@ -112,17 +115,22 @@ pub(super) fn add_operation(
     (invoked, completed): (Mono, Option<Mono>),
     outcome: Outcome,
 ) -> u64 {
-    let (id, client, node) = (OpId(history.len() as u64 + 1), String::new(), String::new());
+    let id = OpId(history.len() as u64 + 1);
+    let client = String::new();
+    let node = String::new();
     history.push(Operation { id, client, node, key, action, sends: 1, invoked, completed, outcome });
     id.0
 }
 
+/// Groups the items by a key. Within a group they keep their order.
 pub(super) fn grouped<K: Ord, T>(
     items: impl IntoIterator<Item = T>,
     key: impl Fn(&T) -> K,
 ) -> BTreeMap<K, Vec<T>> {
     let mut groups: BTreeMap<K, Vec<T>> = BTreeMap::new();
-    items.into_iter().for_each(|item| groups.entry(key(&item)).or_default().push(item));
+    for item in items {
+        groups.entry(key(&item)).or_default().push(item);
+    }
     groups
 }
 
@@ -137,6 +145,7 @@ impl<'a> Calls<'a> {
             calls.add_program(number);
         }
         calls.all.sort_by_key(|call| (call.sent, call.id));
+        // Several sites add to a counter concurrently, so its values would not show what a primary took over.
         if scenario.sites.is_empty()
             && calls.all.iter().any(|it| it.has_written && it.execution.fate == Fate::Unknown)
         {
@@ -146,11 +155,14 @@ impl<'a> Calls<'a> {
     }
 
     fn add_program(&mut self, program: usize) {
-        let (traffic, scenario) = (self.traffic(program), self.scenario);
+        let traffic = self.traffic(program);
+        let scenario = self.scenario;
         let is_split = scenario.has_independent_primaries();
         let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.as_str());
         let homes: BTreeMap<_, _> =
             nodes.map(|node| (node, if is_split { scenario.replica_set_of(node) } else { "" })).collect();
+        // The commands are visited backwards, so that each write knows the result of the WAIT after it. A
+        // program whose WAIT has failed was warned, so the loss of that write breaks no promise.
         let mut has_wait_failed = vec![false; traffic.connections.len()];
         for (position, command) in traffic.commands.iter().enumerate().rev() {
             if matches!(command.name, "wait" | "waitaof") {
@@ -162,6 +174,8 @@ impl<'a> Calls<'a> {
             };
             let begun = command.arrived.unwrap_or(command.sent);
             let to = command.replied.unwrap_or(begun);
+            // A blocking command takes effect when it is served. Earlier writes during its wait are not its
+            // own.
             let from = if command.blocks_for.is_some() { to } else { begun };
             let execution = self.lineage.execution(&link.peer, link.port, from, to);
             self.all.push(Call {
@@ -177,10 +191,13 @@ impl<'a> Calls<'a> {
         }
     }
 
+    /// Whether the reply allows that the command has changed data. A write without an effect, such as a SET
+    /// NX that was refused, must not be counted as lost.
     fn looks_like_a_change(&self, command: &Command) -> bool {
         match (command.access, command.result()) {
             (Access::Script, Some(_)) => self.script(command).is_none_or(|script| script.writes),
             (Access::Write, Some(Value::Null)) => {
+                // These commands return the old value, so nil does not mean that they were refused.
                 command.name == "getset" || command.name == "set" && command.option("GET").is_some()
             }
             (Access::Write, Some(Value::Integer(0))) => !COUNTING_CHANGES.contains(&command.name),
@@ -189,21 +206,30 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// Where the lineage leaves doubts, a key that only grows shows at which value the next primary took it over.
-    /// A primary's writes survive up to a point, so that also settles those of other keys.
+    /// Settles unknown fates by keys that only grow. Such a key shows at which value the next primary took it
+    /// over:
+    ///
+    /// 1. The old primary replies 41, 42 and 43 to three increments.
+    /// 2. After a failover, the new primary replies 42 to its first increment.
+    /// 3. So it began at 41: the first increment was kept, and the other two were lost.
+    ///
+    /// A primary's writes survive up to one point in time, so this also settles its writes to other keys.
     fn settle_by_counters(&mut self) {
         let writes = || self.all.iter().filter(|call| call.has_written);
+        // A flush or an eviction resets a counter too, and would be mistaken for lost writes.
         if writes().any(|call| call.has_unknown_keys()) || self.evicting_node().is_some() {
             return;
         }
-        let (mut kept_until, mut lost_since) =
-            (BTreeMap::<Term<'_>, Mono>::new(), BTreeMap::<Term<'_>, Mono>::new());
+        let mut kept_until: BTreeMap<Term<'_>, Mono> = BTreeMap::new();
+        let mut lost_since: BTreeMap<Term<'_>, Mono> = BTreeMap::new();
         for uses in
             grouped(writes().flat_map(|call| call.all_keys().map(move |key| (key, call))), |it| it.0).values()
         {
             let steps =
                 uses.iter().map(|(_, call)| Some((call.execution.term?, call.growth()?, call.execution)));
+            // A single write of another kind may have lowered the value, so the key then proves nothing.
             let steps = steps.collect::<Option<Vec<_>>>().unwrap_or_default();
+            // The heir is the term of the last write, and `base` is the value that it found.
             let heirs = steps.iter().filter(|(term, ..)| steps.last().is_some_and(|last| last.0 == *term));
             let Some(&(heir, (base, _), first)) = heirs.min_by_key(|step| step.1) else { continue };
             let mut limit = base;
@@ -215,11 +241,13 @@ impl<'a> Calls<'a> {
             earlier.sort_by_key(|steps| std::cmp::Reverse(steps[0].2.at));
             for steps in earlier {
                 for &&(term, (_, after), Execution { at, .. }) in &steps {
-                    match after <= limit {
-                        true => kept_until.entry(term).and_modify(|it| *it = at.max(*it)).or_insert(at),
-                        false => lost_since.entry(term).and_modify(|it| *it = at.min(*it)).or_insert(at),
-                    };
+                    if after <= limit {
+                        kept_until.entry(term).and_modify(|it| *it = at.max(*it)).or_insert(at);
+                    } else {
+                        lost_since.entry(term).and_modify(|it| *it = at.min(*it)).or_insert(at);
+                    }
                 }
+                // A write of a still earlier term has survived only if this term took it over too.
                 limit = steps.iter().map(|step| step.1.0).fold(limit, i64::min);
             }
         }
@@ -272,6 +300,7 @@ impl<'a> Calls<'a> {
         OpId(self.first_ids[program] + position as u64)
     }
 
+    /// What the command's script may do, if any program has sent its text.
     pub(super) fn script(&self, command: &Command) -> Option<Script> {
         let sha: &Bytes = command.words.get(1)?;
         self.record.programs.iter().find_map(|program| program.traffic.scripts.get(sha).copied())
@@ -285,6 +314,8 @@ impl<'a> Calls<'a> {
         self.step_at(call.program, (call.id.0 - self.first_ids[call.program]) as usize, remark)
     }
 
+    /// The command at `position` as a step of an explanation. A blocking command is listed at the time of its
+    /// reply, so that a job is not shown as taken before it was queued.
     pub(super) fn step_at(&self, program: usize, position: usize, remark: &str) -> Step {
         let command = &self.traffic(program).commands[position];
         let node = &self.traffic(program).connections[command.connection].peer;
@@ -311,7 +342,9 @@ impl<'a> Calls<'a> {
         faults.map(|fault| self.step_of(fault)).collect()
     }
 
-    /// The fault or order that is nearest to this time, if it is near. One that concerns these machines comes first.
+    /// The fault or order that most likely explains an event at this time. It must begin less than a second
+    /// after the event, and must not have ended long before. One that concerns these machines is preferred,
+    /// and then the nearest.
     pub(super) fn cause(&self, time: Mono, machines: &[&str]) -> Option<Step> {
         const NEAR_SECONDS: u64 = 30;
         let faults = self.record.injected_faults.iter();

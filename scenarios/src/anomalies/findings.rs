@@ -11,14 +11,14 @@ use crate::run::run_record::RunRecord;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
-    /// In the order of the run's programs.
+    /// The findings of each program, in the order of the run's programs.
     pub(crate) programs: Vec<ProgramFindings>,
-    /// The gravest kinds first.
+    /// The anomalies of all programs, with the gravest kinds first.
     pub(crate) anomalies: Vec<Anomaly>,
     pub(crate) excuses: Excuses,
-    /// A measure depends on the same seed without faults, which the record lacks.
+    /// Whether a measure depends on the run of the same seed without faults, which the record lacks.
     pub(crate) needs_comparison: bool,
-    /// That run would show whether some harm needs no fault.
+    /// Whether a run without faults would show if some of the harm needs no fault.
     pub(crate) has_harm_to_compare: bool,
     /// The measures whose harm also occurs without faults, each with the sentence that says so.
     pub(crate) needs_no_fault: BTreeMap<&'static str, &'static str>,
@@ -27,10 +27,10 @@ pub(crate) struct Findings {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProgramFindings {
     pub(crate) machine: String,
-    /// By the name of the measure. Those that are zero are left out.
+    /// The program's figures, by the name of the measure. Those that are zero are left out.
     pub(crate) figures: BTreeMap<&'static str, Amount>,
     pub(crate) not_judged: Vec<String>,
-    /// Set if it is a service that no node has ever served. The run fails with these words.
+    /// The message with which the run fails, if the program is a service that no node has ever served.
     pub(crate) never_served: Option<String>,
 }
 
@@ -40,13 +40,14 @@ pub(crate) struct Anomaly {
     pub(crate) measure: &'static str,
     pub(crate) program: usize,
     pub(crate) title: String,
-    /// By time.
+    /// The events that show one case, in the order of time.
     pub(crate) steps: Vec<Step>,
     /// What follows from the steps, and what helps.
     pub(crate) conclusion: &'static str,
     pub(crate) operations: Vec<OpId>,
 }
 
+/// One line of an explanation: a command, a fault, or another event.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Step {
     pub(crate) at: Mono,
@@ -61,7 +62,7 @@ impl Step {
     }
 }
 
-/// `1 job`, `2 jobs`
+/// A count with its noun, such as `1 job` or `2 jobs`.
 pub(super) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
@@ -88,13 +89,16 @@ impl Findings {
         }
     }
 
+    /// Reports `count` cases that a checker could not decide. `why` continues the sentence after the noun.
     pub(super) fn not_judged(&mut self, program: usize, count: usize, noun: &str, why: &str) {
         self.count(program, "unjudged-traffic", count);
-        self.programs[program]
-            .not_judged
-            .extend((count > 0).then(|| format!("{} {why}", counted(count, noun))));
+        if count > 0 {
+            self.programs[program].not_judged.push(format!("{} {why}", counted(count, noun)));
+        }
     }
 
+    /// Adds an anomaly. Its steps are sorted and deduplicated, since several calls can lead to the same
+    /// fault.
     pub(super) fn report(&mut self, mut anomaly: Anomaly) {
         anomaly.steps.sort_by_key(|step| (step.at, step.operation));
         let mut told = BTreeSet::new();
@@ -116,6 +120,7 @@ impl Findings {
         chosen.filter_map(|program| program.figures.get(measure).copied()).reduce(Amount::together)
     }
 
+    /// The operations that show the harm of a measure at the chosen machines.
     pub(crate) fn proof(&self, measure: &str, is_chosen: impl Fn(&str) -> bool) -> Vec<OpId> {
         let fits = |anomaly: &&Anomaly| {
             anomaly.measure == measure && is_chosen(&self.programs[anomaly.program].machine)

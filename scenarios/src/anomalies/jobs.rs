@@ -1,5 +1,5 @@
-//! Jobs that were lost, or delivered twice. A job is lost if its put is, if the server popped it for a reply that
-//! never arrived, or if its queue was evicted.
+//! Jobs that were lost, or delivered twice. A job is lost if the write that queued it is lost, if the server
+//! popped it for a reply that never arrived, or if its queue was evicted.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -35,14 +35,16 @@ struct Life<'c, 'a> {
     missed: Option<&'c Call<'a>>,
 }
 
-/// The jobs with one name in one queue, by their positions.
+/// The jobs with one name in one queue, as positions in the list of lives. Equal payloads cannot be told
+/// apart, so a take is matched with the oldest job that still waits.
 #[derive(Default)]
 struct Namesakes {
     waiting: VecDeque<usize>,
     all: Vec<usize>,
 }
 
-/// `stranded` has the claims that are already known to be harm.
+/// Reports lost and repeated jobs. `retries` has the commands that repeat an earlier one, and so queue no new
+/// job. `stranded` has the claims that are already reported as harm.
 pub(super) fn check(
     calls: &Calls<'_>,
     retries: &BTreeSet<OpId>,
@@ -55,18 +57,21 @@ pub(super) fn check(
     }
     name_other_consumers(calls, findings);
     name_unfinished(calls, &lives, stranded, findings);
-    let (mut history, mut data, mut by_put) = (Vec::new(), FinalData::default(), BTreeMap::new());
+    let mut history = Vec::new();
+    let mut data = FinalData::default();
+    let mut by_put = BTreeMap::new();
     for life in &lives {
-        let (put, is_acknowledged) = (life.puts[0], life.puts.iter().any(|put| put.is_confirmed));
+        let put = life.puts[0];
+        let is_acknowledged = life.puts.iter().any(|put| put.is_confirmed);
         findings.count(put.program, "acknowledged-jobs", usize::from(is_acknowledged));
-        life.deliveries.iter().take(1).for_each(|first| findings.count(first.program, "deliveries", 1));
-        let (key, outcome) = (
-            by_put.len().to_string(),
-            if is_acknowledged { Outcome::Done(Answer::Acknowledged) } else { Outcome::Pending },
-        );
+        if let Some(first) = life.deliveries.first() {
+            findings.count(first.program, "deliveries", 1);
+        }
+        let key = by_put.len().to_string();
+        let outcome = if is_acknowledged { Outcome::Done(Answer::Acknowledged) } else { Outcome::Pending };
         let id = add_operation(&mut history, key.clone(), Action::Put, (put.sent, put.answered), outcome);
         for take in &life.deliveries {
-            // As a pop, so that the checker names a repeated claim, too.
+            // Each delivery is entered as a pop, so that the checker reports a repeated claim too.
             add_operation(
                 &mut history,
                 key.clone(),
@@ -75,6 +80,8 @@ pub(super) fn check(
                 Outcome::Done(Answer::Taken(Some(id))),
             );
         }
+        // An undelivered job is not missing while a copy of it is still queued. Each surviving put has added
+        // a copy, and a pop whose reply was lost has removed one.
         let is_queued = life.missed.is_none()
             && life.puts.iter().filter(|put| !put.is_lost()).count() > usize::from(life.dropped.is_some());
         data.undelivered.insert(key, Vec::from_iter(is_queued.then_some(id)));
@@ -105,9 +112,17 @@ pub(super) fn check(
     }
 }
 
-/// Only lists and sorted sets that programs change by nothing but puts and takes whose results are known.
+/// Marks the jobs that were evicted with their queue:
+///
+/// 1. A put queues the job, and no failover or restart loses that write.
+/// 2. No command takes the job.
+/// 3. A later request finds the queue empty.
+///
+/// This proves an eviction only for lists and sorted sets that programs change by nothing but puts and takes
+/// with known results. Any other write may have removed the job on purpose.
 fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
-    let (mut in_vain, mut edited) = (BTreeMap::<Key<'a>, Vec<&Call<'a>>>::new(), BTreeSet::new());
+    let mut empty_polls: BTreeMap<Key<'a>, Vec<&Call<'a>>> = BTreeMap::new();
+    let mut edited = BTreeSet::new();
     for call in calls.all.iter().filter(|call| call.is_write()) {
         let polled = if call.access == Access::Write && !call.name.starts_with('x') {
             call.polled_queues()
@@ -122,7 +137,9 @@ fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
             edited.extend(call.all_keys());
         } else if call.result().is_some() && call.execution.fate == Fate::Kept && call.jobs_taken().is_empty()
         {
-            call.all_keys().take(polled.len()).for_each(|key| in_vain.entry(key).or_default().push(call));
+            for key in call.all_keys().take(polled.len()) {
+                empty_polls.entry(key).or_default().push(call);
+            }
         }
     }
     for life in
@@ -131,12 +148,13 @@ fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
         let put = life.puts[0];
         let key =
             put.all_keys().next().filter(|key| put.execution.fate == Fate::Kept && !edited.contains(key));
-        let polls = key.and_then(|key| in_vain.get(&key)).map_or(&[][..], Vec::as_slice);
+        let polls = key.and_then(|key| empty_polls.get(&key)).map_or(&[][..], Vec::as_slice);
         life.missed = polls.get(polls.partition_point(|poll| Some(poll.sent) <= put.replied)).copied();
     }
 }
 
-/// Ways of consuming that can lose entries, and in which no job is followed.
+/// Reports as not judged the removals whose reply was lost and whose jobs this checker does not follow: SPOP,
+/// or a read and a removal such as LRANGE with LTRIM.
 fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
     let mut unseen = BTreeSet::new();
     let mut doubts = Vec::new();
@@ -160,7 +178,7 @@ fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
     }
 }
 
-/// Jobs that may never be done, although the server has handed them out.
+/// Reports as not judged the jobs that may never be done, although the server has handed them out.
 fn name_unfinished(
     calls: &Calls<'_>,
     lives: &[Life<'_, '_>],
@@ -254,6 +272,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
         .flat_map(|call| &call.keys)
         .collect();
     for (program, scripts) in grouped(scripts, |call| call.program) {
+        // The filter uses `|` so that a key leaves both sets at once, and is not counted a second time.
         let count = scripts
             .iter()
             .flat_map(|call| &call.keys)
@@ -265,6 +284,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
         let why = "that a script changes, for lost or repeated jobs";
         findings.not_judged(program, count.max(takes_jobs.into()), "queue", why);
     }
+    // Without a view of the server's end, it is unknown whether an unanswered pop has removed a job.
     let is_unseen = |call: &&Call<'_>| {
         !call.link.is_tapped
             && call.reply.is_none()
@@ -277,11 +297,14 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
     queues
 }
 
+/// Matches the takes of these queues with their puts, and returns what happened to each job.
 fn lives<'c, 'a>(
     calls: &'c Calls<'a>,
     queues: &BTreeSet<Bytes>,
     retries: &BTreeSet<OpId>,
 ) -> Vec<Life<'c, 'a>> {
+    // A put counts from its earliest possible time and a take from its latest, so that no job seems to be
+    // taken before it was queued.
     let mut events = Vec::new();
     for call in calls.all.iter().filter(|call| !queues.is_empty() && call.is_write()) {
         events.extend(call.jobs_put().into_iter().map(|job| (Some(call.sent), false, job, call)));
@@ -289,9 +312,14 @@ fn lives<'c, 'a>(
     }
     events.retain(|(_, _, job, _)| queues.contains(&job.queue));
     events.sort_by_key(|(at, is_take, ..)| (*at, *is_take));
-    let (mut lives, mut names) = (Vec::<Life<'c, 'a>>::new(), BTreeMap::<_, Namesakes>::new());
+    let mut lives: Vec<Life<'c, 'a>> = Vec::new();
+    let mut names = BTreeMap::<_, Namesakes>::new();
     for (_, is_take, job, call) in events {
         let Namesakes { waiting, all } = names.entry((job.clone(), call.database, call.home)).or_default();
+        // A job whose put was lost exists only in the term of that put. Otherwise a loss would be missed:
+        // 1. A job is queued, and lost in a failover.
+        // 2. An equal job is queued at the new primary, and delivered.
+        // 3. The delivery is credited to the first job, which hides its loss.
         let is_there = |life: &usize| {
             lives[*life].puts.iter().any(|put| {
                 !put.is_lost() || call.execution.term.is_none() || put.execution.term == call.execution.term
@@ -307,6 +335,7 @@ fn lives<'c, 'a>(
                 continue;
             }
             let next = waiting.iter().position(is_there).and_then(|at| waiting.remove(at));
+            // If no such job waits, the take repeats the delivery of an earlier one.
             let Some(life) = next.or_else(|| all.iter().copied().rfind(is_there)).map(|at| &mut lives[at])
             else {
                 continue;
@@ -317,10 +346,13 @@ fn lives<'c, 'a>(
             match call.answered {
                 None if call.pops() => life.dropped = Some(call),
                 None => life.stranded = Some(call),
-                Some(_) => life.deliveries.extend((!is_other_group).then_some(call)),
+                Some(_) if is_other_group => {}
+                Some(_) => life.deliveries.push(call),
             }
             continue;
         }
+        // An equal payload is normally a new job, whose delivery is not a repetition. It is the same job if
+        // BullMQ returns the ID of one that still waits, if the name is unique, or if the put is a retry.
         let is_same = |last: &usize| match call.access {
             Access::Script => waiting.back() == Some(last) && is_there(last),
             _ => job.has_identity() || retries.contains(&call.id),

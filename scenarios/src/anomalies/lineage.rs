@@ -1,7 +1,9 @@
-//! Which writes are in the final data, whatever their commands were. The final dataset is followed back through each
-//! promotion and restart. What a primary executed after its successor's copy was made is lost.
+//! Which writes are in the final data, whatever their commands were. The final dataset is followed back
+//! through each promotion and restart. What a primary executed after its successor's copy was made is lost.
 //!
-//! Of real servers only samples exist. They leave a time around each such cut in which a write's fate is unknown.
+//! Real servers are only sampled, which leaves the exact moment of each such copy open. So the data is
+//! followed twice, with the earliest and with the latest possible moments. A write on which the two passes
+//! disagree has an unknown fate.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +17,10 @@ use crate::nodes::offset_log::PING_BYTES;
 use crate::run::run_record::RunRecord;
 
 const FOR_EVER: Mono = Mono(u64::MAX);
+/// The most steps by which a dataset is followed back. If they do not suffice, no write is called lost.
 const HOPS_MAX: usize = 10_000;
 
+/// Whether the final data descends from the data on which a command was executed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Fate {
     Kept,
@@ -30,18 +34,20 @@ pub(super) type Term<'a> = (&'a str, usize);
 /// Where and when a command was executed.
 #[derive(Clone, Copy)]
 pub(super) struct Execution<'a> {
-    /// `None` at a replica, or if it is not known.
+    /// The term of the primary that executed the command. `None` at a replica, or if the term is not known.
     pub(super) term: Option<Term<'a>>,
     pub(super) at: Mono,
     pub(super) may_have_written: bool,
     pub(super) fate: Fate,
 }
 
+/// The versions of one node's dataset, in the order of time.
 #[derive(Default)]
 struct Track {
     versions: Vec<Version>,
     /// The positions at which the process or its role changes.
     turns: Vec<usize>,
+    /// Whether the versions come from the log of a simulated node, rather than from samples.
     is_exact: bool,
     proxy_port: u16,
 }
@@ -50,15 +56,18 @@ struct Track {
 #[derive(Default)]
 struct Ancestry<'a> {
     kept_until: BTreeMap<Term<'a>, Mono>,
-    /// It could not be followed further back than this.
+    /// The time beyond which the data could not be followed back. No earlier write is called lost.
     known_since: Mono,
 }
 
 pub(super) struct Lineage<'a> {
     tracks: BTreeMap<&'a str, Track>,
+    /// The writes that are certainly in the final data.
     surely: Ancestry<'a>,
+    /// The writes that may be in the final data.
     possibly: Ancestry<'a>,
-    /// A shard may have handed all its slots to others.
+    /// Whether slots may have moved. A shard that has handed all its slots to others may be the ancestor of
+    /// no final dataset, although its writes have survived.
     has_migrations: bool,
 }
 
@@ -76,6 +85,7 @@ impl Track {
         let [.., before, after] = &self.versions[..=position] else { return false };
         after.is_primary
             && match before.position.zip(after.position) {
+                // The periodic PING to the replicas advances the offset without any write.
                 Some(((_, was), (_, is))) => is > was && is - was != PING_BYTES,
                 None => before.unsaved_changes != after.unsaved_changes,
             }
@@ -117,15 +127,19 @@ impl<'a> Lineage<'a> {
             scenario.is_managed() || scenario.cluster.is_some() && !scenario.operator.is_empty();
         let mut lineage =
             Lineage { tracks, surely: Ancestry::default(), possibly: Ancestry::default(), has_migrations };
-        [lineage.surely, lineage.possibly] = [false, true].map(|is_generous| {
+        let ancestry_of_final_data = |is_generous: bool| {
             let mut ancestry = Ancestry::default();
-            record
-                .final_datasets
-                .iter()
-                .for_each(|last| lineage.follow(&last.node, is_generous, &mut ancestry));
+            for last in &record.final_datasets {
+                lineage.follow(&last.node, is_generous, &mut ancestry);
+            }
             ancestry
-        });
-        // Another site may have got a write that its own site has lost.
+        };
+        let surely = ancestry_of_final_data(false);
+        let possibly = ancestry_of_final_data(true);
+        lineage.surely = surely;
+        lineage.possibly = possibly;
+        // No write can be called lost without final data. Nor can it with sites, because another site may
+        // have received a write that its own site has lost.
         if record.final_datasets.is_empty() || !scenario.sites.is_empty() {
             lineage.possibly.known_since = FOR_EVER;
         }
@@ -139,26 +153,37 @@ impl<'a> Lineage<'a> {
         else {
             return;
         };
-        let (mut position, mut until, mut offset) = (last.versions.len() - 1, FOR_EVER, None);
+        let mut position = last.versions.len() - 1;
+        let mut until = FOR_EVER;
+        let mut offset = None;
         for _ in 0..HOPS_MAX {
             let track = &self.tracks[node];
-            let (version, mut first) = (track.versions[position], track.first_of_term(position));
+            let version = track.versions[position];
+            let mut first = track.first_of_term(position);
             if version.is_primary {
                 let kept = ancestry.kept_until.entry((node, first)).or_default();
                 *kept = until.max(*kept);
+                // A replica may have received more between its last sample and its promotion. Its first
+                // offset as a primary is an upper bound for that.
                 offset =
                     track.versions[first].position.map(|it| it.1).filter(|_| is_generous && !track.is_exact);
             } else {
                 let copied = version.position.map(|(id, own)| (id, *offset.get_or_insert(own)));
                 let before = if track.is_exact { version.at } else { FOR_EVER };
-                if let Some(source) = copied.and_then(|copied| self.source(copied, before, is_generous)) {
-                    (node, position, until) = source;
+                let source = copied.and_then(|copied| self.source(copied, before, is_generous));
+                if let Some((primary, copied_version, copied_until)) = source {
+                    node = primary;
+                    position = copied_version;
+                    until = copied_until;
                     continue;
                 }
+                // No primary is known as the source, so the search goes on where the replica got this
+                // replication ID.
                 let id = |at: usize| track.versions[at].position.map(|it| it.0);
                 first = (first..position).rfind(|at| id(*at) != id(position)).map_or(first, |at| at + 1);
             }
-            let (earlier, loaded) = (&track.versions[..first], track.versions[first]);
+            let earlier = &track.versions[..first];
+            let loaded = track.versions[first];
             // Keys that have expired meanwhile change the digest, but a snapshot may carry its offset.
             let stored =
                 |it: &Version| it.position.map(|it| it.1).filter(|offset| track.is_exact && *offset > 0);
@@ -171,10 +196,17 @@ impl<'a> Lineage<'a> {
                     .or_else(by_offset)
             };
             if earlier.last().is_some_and(|it| it.start == loaded.start) {
-                (position, until) = (first - 1, FOR_EVER);
+                // The process is the same, so it has carried its data over in memory.
+                position = first - 1;
+                until = FOR_EVER;
             } else if let Some(same) = same() {
-                (position, until, offset) = (same, earlier[same].at, None);
+                // The node has restarted with an earlier version, and lost the writes after that version.
+                position = same;
+                until = earlier[same].at;
+                offset = None;
             } else {
+                // A first start or an empty dataset has no ancestor. Any other data is of unknown origin, and
+                // may contain earlier writes.
                 if first > 0 && loaded.digest != Some(0) {
                     ancestry.known_since = ancestry.known_since.max(loaded.at);
                 }
@@ -184,7 +216,9 @@ impl<'a> Lineage<'a> {
         ancestry.known_since = FOR_EVER;
     }
 
-    /// The version of a primary that a replica at this offset has, and until when that has all of the primary's writes.
+    /// Finds the version of a primary that a replica with this replication ID and offset has copied. Returns
+    /// the primary, the position of the version, and the time until which the copy has all of the primary's
+    /// writes.
     fn source(
         &self,
         (id, offset): (u64, u64),
@@ -205,7 +239,9 @@ impl<'a> Lineage<'a> {
         sources.max_by_key(|(.., until)| *until)
     }
 
-    /// A node has executed a command between these times. At `proxy-port`, any primary may have.
+    /// The execution of a command that a node has handled between these times. A command to `proxy-port` may
+    /// have been forwarded to any primary, so its fate is known only if it is the same at all that wrote in
+    /// that time.
     pub(super) fn execution(&self, node: &'a str, port: u16, from: Mono, to: Mono) -> Execution<'a> {
         let unknown = Execution { term: None, at: to, may_have_written: true, fate: Fate::Unknown };
         if port == 0 || self.tracks.get(node).is_none_or(|track| track.proxy_port != port) {
@@ -219,18 +255,23 @@ impl<'a> Lineage<'a> {
 
     fn execution_at(&self, node: &'a str, from: Mono, to: Mono) -> Option<Execution<'a>> {
         let track = self.tracks.get(node)?;
-        let (versions, last) = (&track.versions, track.count_until(to).checked_sub(1)?);
+        let versions = &track.versions;
+        let last = track.count_until(to).checked_sub(1)?;
         let (position, at, may_have_written) = if track.is_exact {
             match (versions.partition_point(|it| it.at < from)..=last).find(|at| track.has_grown(*at)) {
                 Some(grown) => (grown, versions[grown].at, true),
                 None => (last, from, false),
             }
         } else {
+            // The role may have changed between two samples, so the nearer one that shows a primary is taken.
             let around =
                 [last, last + 1].into_iter().filter(|at| versions.get(*at).is_some_and(|it| it.is_primary));
             (around.min_by_key(|at| versions[*at].at.0.abs_diff(to.0))?, to, true)
         };
-        let term = versions[position].is_primary.then(|| (node, track.first_of_term(position)))?;
+        if !versions[position].is_primary {
+            return None;
+        }
+        let term = (node, track.first_of_term(position));
         let is_in = |ancestry: &Ancestry<'_>| ancestry.kept_until.get(&term).map(|until| at <= *until);
         let fate = match (is_in(&self.surely), is_in(&self.possibly)) {
             (Some(true), _) => Fate::Kept,

@@ -1,5 +1,14 @@
-//! Locks with two holders. A lock is a key that is taken with SET NX or a script like it, and that has the name of one
-//! or is deleted by those who took it. A hold ends with its release, its lease or its process.
+//! Locks with two holders. A lock is a key that is taken with SET NX or a script like it, and that either is
+//! named like a lock or is deleted by those who took it.
+//!
+//! A **hold** is the time in which a program believes that it has the lock. It lasts until the release, even
+//! beyond the lease, since otherwise this harm would be missed:
+//!
+//! 1. A holder stands still until its lease has ended.
+//! 2. Another program takes the lock.
+//! 3. The first holder finishes its work, and only then sends its release.
+//!
+//! A hold without a release ends with its lease or its process.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,12 +32,13 @@ struct Hold<'c, 'a> {
     taken: &'c Call<'a>,
     lease_end: Mono,
     release: Option<&'c Call<'a>>,
-    /// When its program took the lock again, or somebody cleared it.
+    /// When the holder's process took the lock again, or somebody else deleted it.
     superseded: Option<Mono>,
-    /// When it asked for an extension, and was told that the lock is gone.
+    /// When the holder asked for an extension, and was told that the lock is gone.
     deposed: Option<Mono>,
 }
 
+/// Whether the server has granted a lock to this call.
 fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     match (call.name, call.result()) {
         ("set", Some(Value::Simple(_))) => call.option("NX").is_some(),
@@ -42,12 +52,12 @@ fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     }
 }
 
-/// The value that marks the holder.
+/// The value that marks the holder. A script is expected in the form `EVALSHA sha 1 key token milliseconds`.
 fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
     taken.command.words.get(if taken.access == Access::Script { 4 } else { 2 })
 }
 
-/// Scripts take the milliseconds after the token.
+/// The time for which the call takes the lock. A script has it in milliseconds, after the token.
 fn lease(call: &Call<'_>) -> Option<Nanos> {
     if call.access == Access::Script { call.duration(5, 1e6) } else { call.time_to_live() }
 }
@@ -66,10 +76,14 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     });
     let gets = calls.all.iter().filter(|call| call.name == "get").flat_map(|call| &call.keys);
     let gets = grouped(gets.filter(|key| taken.contains(key)), |key| *key);
-    let (mut holds, mut intervals, mut unread) = (Vec::new(), Vec::new(), Vec::new());
+    let mut holds = Vec::new();
+    let mut intervals = Vec::new();
+    let mut unread = Vec::new();
     for (number, ((key, _), uses)) in
         grouped(uses, |(key, call)| (*key, call.database)).into_iter().enumerate()
     {
+        // A lock at several independent primaries, as in Redlock, is held by a majority. Two grants at single
+        // nodes would be mistaken for two holders.
         if !taken.contains(key) || uses.iter().any(|(_, call)| call.home != uses[0].1.home) {
             unread.push(uses[0].1.program);
             continue;
@@ -91,7 +105,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         }
         for hold in own {
             findings.count(hold.taken.program, "acquired-locks", 1);
-            let (from, until) = (hold.taken.answered.unwrap_or_default(), hold.end(calls));
+            let from = hold.taken.answered.unwrap_or_default();
+            let until = hold.end(calls);
             intervals.push(LockHold {
                 lock: number.to_string(),
                 from,
@@ -107,7 +122,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     report_overlaps(calls, &holds, &intervals, findings);
 }
 
-/// The holder of an interval is the position of its hold.
+/// Reports each overlap under the program that took the lock second. The `holder` of an interval is the
+/// position of its hold in `holds`.
 fn report_overlaps(
     calls: &Calls<'_>,
     holds: &[Hold<'_, '_>],
@@ -130,9 +146,9 @@ fn report_overlaps(
         steps.push(
             calls.step(other.taken, &format!("takes it too; both hold it for {}", Amount::Time(length))),
         );
-        steps.extend(
-            (one.lease_end <= one.end(calls)).then(|| Step::event(one.lease_end, holder, "its lease ends")),
-        );
+        if one.lease_end <= one.end(calls) {
+            steps.push(Step::event(one.lease_end, holder, "its lease ends"));
+        }
         steps.extend(one.release.map(|call| calls.step(call, "releases it only now")));
         let name = other.taken.keys.first().map(|key| shown(key)).unwrap_or_default();
         findings.report(Anomaly {
@@ -154,7 +170,8 @@ fn report_overlaps(
 fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>>) -> Vec<Hold<'c, 'a>> {
     let mut holds: Vec<Hold<'c, 'a>> = Vec::new();
     // The last hold of each process, and of each token.
-    let (mut of_process, mut of_token) = (BTreeMap::new(), BTreeMap::new());
+    let mut of_process = BTreeMap::new();
+    let mut of_token = BTreeMap::new();
     for call in writes {
         let process = (call.program, calls.traffic(call.program).process_at(call.sent));
         if acquires(calls, call) && call.is_confirmed {
@@ -169,10 +186,13 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
         let is_script = call.access == Access::Script;
         let deletes = matches!(call.name, "del" | "unlink" | "getdel" | "delex" | "delifeq")
             || is_script && calls.script(call).is_none_or(|script| script.deletes);
+        // Several threads of one process may use the lock, so a token identifies the hold better than the
+        // process does.
         let by_token = call.words.iter().skip(3).find_map(|word| of_token.get(&(process, Some(word))));
         let own = by_token.or(of_process.get(&process)).copied().filter(|own| holds[*own].release.is_none());
         let is_granted = call.is_confirmed && !matches!(call.result(), Some(Value::Null | Value::Integer(0)));
         match own.map(|own| &mut holds[own]) {
+            // Even a release that fails shows that the program has finished its work.
             Some(hold) if deletes => hold.release = Some(call),
             Some(hold) if is_granted => {
                 // Scripts that extend a lease take its milliseconds, or have them in their text.
@@ -186,10 +206,9 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
                 hold.deposed.get_or_insert(call.sent);
             }
             None if deletes && is_granted => {
-                holds
-                    .last_mut()
-                    .into_iter()
-                    .for_each(|hold| hold.superseded = hold.superseded.or(Some(call.sent)));
+                if let Some(hold) = holds.last_mut() {
+                    hold.superseded = hold.superseded.or(Some(call.sent));
+                }
             }
             _ => {}
         }
@@ -198,6 +217,7 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
 }
 
 impl Hold<'_, '_> {
+    /// Whether the holder has crashed before `time`, and left a lock that nothing will remove.
     fn is_orphaned_at(&self, calls: &Calls<'_>, time: Mono) -> bool {
         let is_for_good =
             self.lease_end == Mono(u64::MAX) && self.release.is_none() && self.superseded.is_none();
@@ -206,10 +226,17 @@ impl Hold<'_, '_> {
             && calls.crashes(self.taken.program).any(|at| (self.taken.sent..time).contains(&at))
     }
 
-    /// A program that is not served may be done, and unable to say so. One that is served works until its release.
+    /// When the program stopped relying on the lock. A program that is served works until its release. For
+    /// one that cannot connect, the hold ends at the first failed dial, which prevents a false accusation:
+    ///
+    /// 1. The holder finishes its work, but cannot connect to send the release.
+    /// 2. The lease ends, and another program takes the lock.
+    /// 3. The first program connects at last, and its late release suggests that it has worked until then.
     fn end(&self, calls: &Calls<'_>) -> Mono {
-        let (program, since) = (&calls.record.programs[self.taken.program], self.taken.sent);
-        let (dials, commands) = (&program.traffic.failed_dials, &program.traffic.commands);
+        let program = &calls.record.programs[self.taken.program];
+        let since = self.taken.sent;
+        let dials = &program.traffic.failed_dials;
+        let commands = &program.traffic.commands;
         let refused = dials.get(dials.partition_point(|dial| dial.begun < since)).map(|dial| dial.begun);
         if let Some(release) = self.release {
             let has_waited = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
@@ -224,7 +251,8 @@ impl Hold<'_, '_> {
             .into_iter()
             .flatten()
             .fold(self.lease_end.min(program.ended), Mono::min);
-        // A holder that finds another token in the key does not delete it.
+        // A holder may compare the token before it deletes the key. If it finds another token or gets no
+        // reply, it sends no release, so that GET marks the end of its work.
         let mut later =
             commands[commands.partition_point(|it| it.sent <= since)..].iter().take_while(|it| it.sent < end);
         let token = token(self.taken).cloned().map(Value::Bulk);

@@ -1,8 +1,12 @@
-//! Lost updates: a program reads a string or the field of a hash, another client updates it, and the program then writes a
-//! value that it has computed from the old one.
+//! Lost updates of a string or of the field of a hash:
 //!
-//! The traffic does not show what a value was computed from. So a program counts as updating a value only if it reads the
-//! value before most of its writes, and if those writes follow from the reads by their amounts or by their timing.
+//! 1. A program reads the value.
+//! 2. Another client updates it.
+//! 3. The program writes a value that it has computed from the old one.
+//!
+//! The traffic does not show what a value was computed from. So a program counts as updating a value only if
+//! it reads the value before most of its writes, and if those writes follow from the reads by their amounts
+//! or by their timing.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +122,8 @@ fn number(value: Option<&Bytes>) -> Option<f64> {
     std::str::from_utf8(value?).ok()?.parse().ok()
 }
 
-/// The updates among one process's uses of a place. There are none if its writes do not seem to depend on its reads.
+/// The updates among one process's uses of a place. There are none if its writes do not seem to depend on its
+/// reads.
 fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
     let mut updates = Vec::new();
     let mut unused_reads: Vec<&Use<'c, 'a>> = Vec::new();
@@ -148,7 +153,8 @@ fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
         }
         last_write = Some(current.call.sent);
     }
-    // A process that writes only after a miss fills a cache, and one that mostly reads has other reasons for its reads.
+    // A process that writes only after a miss fills a cache, and one that mostly reads has other reasons for
+    // its reads. Neither must be accused of overwriting an update.
     let hits = updates.iter().filter(|update| update.read.value.is_some()).count();
     let reads_to_write = hits * 2 >= writes && unused_reads.len() <= updates.len();
     let amounts = updates.iter().filter_map(|update| {
@@ -165,7 +171,8 @@ fn overwrites(update: &Update<'_, '_>, other: &Use<'_, '_>) -> bool {
     let is_between = read.call.replied < other.call.replied;
     let is_at_one_primary =
         [read, other].iter().all(|it| it.call.execution.term == write.call.execution.term);
-    // Two equal texts leave what either client wanted. Two equal numbers have counted once instead of twice.
+    // If both clients wrote the same text, the result is what each wanted. If they wrote the same number, a
+    // counter has advanced once instead of twice.
     let differs = other.value != write.value || number(write.value.as_ref()).is_some();
     is_between && is_at_one_primary && other.value != read.value && differs
 }

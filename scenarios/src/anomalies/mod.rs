@@ -1,5 +1,33 @@
-//! Judges the traffic of the user's programs, without assertions. Commands are translated into the operations that the
-//! checkers of simulated clients read. Each anomaly is explained by the few commands that show it.
+//! Judges the traffic of the user's programs, without assertions. `docs/testing/checkers.md` describes the
+//! results, and the module `traffic` defines the terms of the record.
+//!
+//! A checker can fail in two ways: it can accuse a correct program, or miss real harm. Where the traffic
+//! cannot decide a case, the checker reports it as not judged.
+//!
+//! # Terms
+//!
+//! - A **call** is a command that accesses data or channels at a node, together with what became of it.
+//! - A call is **acknowledged** if its result has reached the program, and **confirmed** if, in addition, the
+//!   next WAIT on its connection has not failed. It is **in doubt** if no reply was seen although it may have
+//!   reached the server.
+//! - A **term** is the time in which one process of a node was a primary. It is unrelated to the terms of
+//!   Raft.
+//! - The **fate** of a call says whether the final data descends from the data on which the call was
+//!   executed. It is kept, lost or unknown.
+//! - A **measure** is a named figure that a scenario can bound, such as `lost-writes`.
+//! - An **anomaly** stands for the cases of one kind of harm in one program. Its **steps** are the few
+//!   commands and events that show one of these cases.
+//! - An **order** is an action of the scenario's operator, such as a promotion. **Trouble** is a fault or an
+//!   order.
+//!
+//! # The normal course
+//!
+//! 1. The final data is followed back through each promotion and restart (`lineage`).
+//! 2. The commands of all programs become calls, each with its term and its fate (`calls`).
+//! 3. Each checker looks for one kind of harm, and adds to the [`Findings`]. Several of them translate calls
+//!    into the operations that the checkers of simulated clients read.
+//! 4. If a question is left, the findings ask for a run of the same seed without faults. That run shows
+//!    whether an activity was meant to end, and which harm needs no fault (`without_faults`).
 
 mod calls;
 mod findings;
@@ -23,6 +51,7 @@ use crate::run::run_record::RunRecord;
 use calls::{Calls, grouped};
 pub(crate) use findings::{Anomaly, Findings};
 
+/// Judges a run, and compares it with the run without faults if the record has one.
 pub(crate) fn find(scenario: &Scenario, record: &RunRecord) -> Findings {
     let mut findings = check(scenario, record);
     findings.has_harm_to_compare = without_faults::has_harm_to_compare(record, &findings);
@@ -38,6 +67,7 @@ fn check(scenario: &Scenario, record: &RunRecord) -> Findings {
         return findings;
     }
     let calls = Calls::of(scenario, record);
+    // Anomalies are reported in the order of these checkers, which puts the gravest kinds first.
     silence::check(&calls, &mut findings);
     locks::check(&calls, &mut findings);
     let retries = retries::check(&calls, &mut findings);
@@ -52,6 +82,7 @@ fn check(scenario: &Scenario, record: &RunRecord) -> Findings {
     findings
 }
 
+/// Reports the traffic that no checker could read, so that it is not mistaken for traffic without harm.
 fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
     for (number, program) in calls.record.programs.iter().enumerate() {
         let mut unread: BTreeMap<_, Vec<_>> = BTreeMap::new();

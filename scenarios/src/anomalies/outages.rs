@@ -1,5 +1,9 @@
-//! How long each program was not served: by a shard, or by another program. Failed connections count, as do errors
-//! that say that a node cannot serve, replies that are late or missing, and statuses of HTTP from 500 on.
+//! How long each program was not served: by a shard, or by another program. Failed connections count, as do
+//! errors that say that a node cannot serve, replies that are late or missing, and HTTP statuses from 500 on.
+//!
+//! A **service** is a set of machines that can serve in each other's place. A **lane** holds one program's
+//! attempts at one service. Lanes are judged separately, so that a healthy shard does not hide another's
+//! outage.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +19,18 @@ use crate::traffic::{Access, Command, HTTP, shown};
 
 const CONCLUSION: &str = "Unless an error says otherwise, time beyond the fault or the failover is the \
     client's own: its timeouts, its backoff, or a connection that it kept.";
-/// Errors of a server that works.
+/// The prefixes of the errors with which a working server rejects a wrong request. They are not an outage.
 const ANSWERS: [&str; 6] = ["ERR", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "NOGROUP", "NOPROTO"];
 /// A program that closes a connection sooner has not waited for the reply.
 const TIMEOUT_MIN: Nanos = Nanos::from_millis(50);
-/// An outage is unended if attempts still fail this long after its beginning, and after the last fault or failover.
+/// An outage is unended if attempts still fail this long after its beginning, and after the last fault or
+/// failover.
 const UNENDED_FROM: Nanos = Nanos::from_secs(3);
-const TOLD_FROM: Nanos = Nanos::from_secs(1);
+/// An outage is explained only if it is this much longer than those already explained for the program. That
+/// leaves out short ones, and keeps one outage from being explained under several measures.
+const EXPLAINED_FROM: Nanos = Nanos::from_secs(1);
 
+/// A command, a dial or an HTTP request, with the time for which the program waited for it.
 #[derive(Clone, Copy)]
 struct Attempt<'a> {
     peer: &'a str,
@@ -35,11 +43,11 @@ struct Attempt<'a> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Its position.
+    /// A command, with its position.
     Command(usize),
-    /// The port.
+    /// An attempt to connect, with the port.
     Dial(u16),
-    /// The status of the response, if there was one.
+    /// An HTTP request, with the status of its response if there was one.
     Http(Option<u16>),
 }
 
@@ -52,6 +60,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             .failed_dials
             .iter()
             .filter(|dial| !dial.was_only_slow && dial.begun >= calls.record.begin);
+        // A dial that had only just begun when the program ended has not failed.
         findings.count(
             number,
             "failed-connections",
@@ -62,14 +71,16 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         findings.programs[number].never_served = never_served(calls, number, &attempts);
         attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
         let lanes = grouped(attempts, |attempt| &services[attempt.peer]);
-        let (mut told, mut has_unended) = (Nanos::ZERO, false);
+        let mut longest_explained = Nanos::ZERO;
+        let mut has_unended = false;
         for (measure, what, only_writes) in
             [("longest-outage", "was not served", false), ("longest-write-outage", "could not write", true)]
         {
             let outages: Vec<_> = lanes.values().filter_map(|lane| outage(lane, only_writes)).collect();
             let last = outages.iter().find_map(|(_, lane)| Some((unended(calls, lane)?, lane)));
             if let Some((last, lane)) = last.filter(|_| !has_unended && has_run_to_its_end) {
-                (told, has_unended) = (told.max(last.length()), true);
+                longest_explained = longest_explained.max(last.length());
+                has_unended = true;
                 findings.count(number, "unended-outages", 1);
                 findings.report(explain(calls, number, ["unended-outages", what], &last, lane));
             }
@@ -77,17 +88,20 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
                 continue;
             };
             findings.longest(number, measure, outage.length());
-            if outage.length() >= told + TOLD_FROM {
-                told = outage.length();
+            if outage.length() >= longest_explained + EXPLAINED_FROM {
+                longest_explained = outage.length();
                 findings.report(explain(calls, number, [measure, what], outage, lane));
             }
         }
     }
 }
 
-/// A service with a wrong address or password has not been tested. Failures during a fault do not show that.
+/// The failure message for a background program that has tried the nodes and was never served, as with a
+/// wrong address or password. Such a program has not been tested. Its first attempt must have failed before
+/// the first fault, since otherwise the fault may be the cause.
 fn never_served(calls: &Calls<'_>, number: usize, attempts: &[Attempt<'_>]) -> Option<String> {
-    let (record, nodes) = (calls.record, &calls.scenario.nodes);
+    let record = calls.record;
+    let nodes = &calls.scenario.nodes;
     let mut at_nodes = attempts.iter().filter(|it| nodes.iter().any(|node| node.get_ref().name == it.peer));
     if !record.programs[number].is_background || at_nodes.clone().any(|attempt| attempt.is_served) {
         return None;
@@ -100,6 +114,7 @@ fn never_served(calls: &Calls<'_>, number: usize, attempts: &[Attempt<'_>]) -> O
     ))
 }
 
+/// The outage after the last served attempt of a lane, if it has outlasted all trouble by [`UNENDED_FROM`].
 fn unended(calls: &Calls<'_>, lane: &[Attempt<'_>]) -> Option<Outage> {
     let failed = lane.rsplit(|attempt| attempt.is_served).next()?;
     let (from, to) = (failed.first()?.from, failed.iter().map(|attempt| attempt.to).max()?);
@@ -108,12 +123,15 @@ fn unended(calls: &Calls<'_>, lane: &[Attempt<'_>]) -> Option<Outage> {
 
 /// For each machine other than sentinels, a name that it shares with those that can serve in its place.
 fn services(calls: &Calls<'_>) -> BTreeMap<String, String> {
-    let (scenario, is_split) = (calls.scenario, calls.scenario.has_independent_primaries());
+    let scenario = calls.scenario;
+    let is_split = scenario.has_independent_primaries();
     let nodes = scenario.nodes.iter().map(|node| &node.get_ref().name);
     let mut services: BTreeMap<_, _> = nodes
         .map(|node| (node.clone(), if is_split { scenario.replica_set_of(node) } else { "" }.to_owned()))
         .collect();
     let has_proxy = calls.record.datasets.values().any(|node| node.proxy_port > 0);
+    // A proxy serves the keys of all shards, and a managed cluster assigns its nodes itself. In both cases, a
+    // node's name does not tell the shard.
     if let Some(spec) = scenario.cluster.filter(|_| !has_proxy && !scenario.is_managed()) {
         services.extend(
             spec.member_names().into_iter().zip((0..spec.primaries).map(|shard| shard.to_string()).cycle()),
@@ -138,6 +156,7 @@ fn dials_and_requests(program: &ProgramRun) -> Vec<Attempt<'_>> {
         }
         let end = link.broken.or(link.closed).filter(|end| *end < program.ended);
         if link.unreadable != Some(HTTP) {
+            // The replies of other protocols cannot be read, so an established connection counts as served.
             add(&link.peer, (link.opened, link.opened), true, Kind::Dial(link.port));
         } else if let Some(end) = end.filter(|_| link.statuses.is_empty()) {
             add(&link.peer, (link.opened, end), false, Kind::Http(None));
@@ -146,8 +165,10 @@ fn dials_and_requests(program: &ProgramRun) -> Vec<Attempt<'_>> {
     attempts
 }
 
+/// All attempts of a program that show whether it was served.
 fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
-    let (traffic, mut attempts) = (&program.traffic, dials_and_requests(program));
+    let traffic = &program.traffic;
+    let mut attempts = dials_and_requests(program);
     for (position, command) in traffic.commands.iter().enumerate() {
         let link = &traffic.connections[command.connection];
         let mut add = |from: Mono, to: Mono, is_served| {
@@ -162,6 +183,8 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
         };
         let is_redirected =
             command.error().is_some_and(|error| error.starts_with("MOVED") || error.starts_with("ASK"));
+        // A redirection neither begins nor ends an outage, but one that never arrives is a missing reply. On
+        // an unreadable connection, a reply may have arrived without being recorded.
         let says_nothing = match command.answered {
             Some(_) => is_redirected || command.is_routine_error(),
             None => link.unreadable.is_some(),
@@ -177,6 +200,8 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
             if !is_refusal(command) && command.replied.is_none_or(|at| at > arrived) {
                 add(command.sent, arrived, true);
             }
+            // A command that has blocked is late only from its timeout, its reply or the end of its
+            // connection. Otherwise the wait at an empty queue would count as an outage.
             if command.replied != Some(arrived) {
                 due = [command.due(), command.replied, link.peer_closed, link.broken]
                     .into_iter()
@@ -196,6 +221,8 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
     attempts
 }
 
+/// Whether the reply says that the node cannot serve. READONLY is looked for anywhere in the text, because
+/// the error of a script may wrap it.
 fn is_refusal(command: &Command) -> bool {
     command.error().is_some_and(|error| {
         error.contains("READONLY")
@@ -204,7 +231,14 @@ fn is_refusal(command: &Command) -> bool {
     })
 }
 
-/// The longest outage, and the attempts that count. A handshake or PING ends none while real work still fails.
+/// The longest outage of a lane, and the attempts that count for it.
+///
+/// A handshake or PING does not count if the real work before or after it fails. Otherwise a long outage
+/// would be split into short ones:
+///
+/// 1. A write gets READONLY from a former primary.
+/// 2. The client reconnects to the same node, and its handshake succeeds.
+/// 3. The next write gets READONLY again.
 fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<Attempt<'a>>)> {
     let is_work = |attempt: &Attempt<'_>| match attempt.access {
         Access::Write | Access::Script => true,
@@ -215,7 +249,9 @@ fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<At
     if only_writes && work.is_empty() {
         return None;
     }
-    let (mut done, mut counted, mut history) = (0_usize, Vec::new(), Vec::new());
+    let mut done = 0_usize;
+    let mut counted = Vec::new();
+    let mut history = Vec::new();
     for attempt in lane {
         let is_failing = work[done.saturating_sub(1)..work.len().min(done + 1)].contains(&false);
         done += usize::from(is_work(attempt));

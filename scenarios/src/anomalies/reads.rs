@@ -1,5 +1,6 @@
-//! Stale reads of strings, counters and fields of hashes. Values are not unique, so each read is attributed to the latest
-//! write that could explain it. A write whose value is not known, such as a script, explains any.
+//! Stale reads of strings, counters and fields of hashes. Values are not unique, so each read is attributed
+//! to the latest write that could explain it, which never makes a fresh read look stale. A write whose value
+//! is not known, such as a script, can explain any read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,32 +19,41 @@ const CONCLUSION: &str = "The write was acknowledged before the read began, but 
 
 /// A key, the field of a hash, and its value.
 pub(super) type Cell<'a> = (&'a Bytes, Option<&'a Bytes>, Option<Bytes>);
-/// When a write was over at the latest, and its number in the history.
+/// A write that may explain a read: when it was over at the latest, and its number in the history.
 type Candidate = Option<(Mono, u64)>;
 
+/// What the writes so far have done to one key.
 #[derive(Default)]
 struct KeyState<'c, 'a> {
+    /// The registers of a hash by their fields. A string has one register, under `None`.
     fields: BTreeMap<Option<&'a Bytes>, Register<'c, 'a>>,
+    /// The latest write whose value is not known.
     opaque: Candidate,
+    /// The latest deletion of the whole key.
     deleted: Candidate,
+    /// The earliest time at which the key may have expired.
     expires: Option<Mono>,
     last_write: Option<&'c Call<'a>>,
 }
 
+/// A string, or one field of a hash.
 #[derive(Default)]
 struct Register<'c, 'a> {
-    /// Its key in the history.
+    /// The register's key in the history.
     name: String,
+    /// The latest write of each value.
     values: BTreeMap<Option<Bytes>, Candidate>,
     acknowledged: Vec<&'c Call<'a>>,
 }
 
+/// Translates calls into a history of registers, for the checker of simulated clients.
 #[derive(Default)]
 struct Registers<'c, 'a> {
     keys: BTreeMap<Key<'a>, KeyState<'c, 'a>>,
+    /// The latest write that may have changed any key, such as FLUSHALL.
     flushed: Candidate,
     history: Vec<Operation>,
-    /// By the number of a read: its call, and the last write that was acknowledged before it.
+    /// For the number of each read, its call and the last write that was acknowledged before it.
     reads: BTreeMap<u64, (&'c Call<'a>, &'c Call<'a>)>,
     may_evict: bool,
     has_wrong_clocks: bool,
@@ -61,6 +71,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     };
     let writes = calls.all.iter().filter(|call| call.has_written || call.is_write() && call.is_in_doubt());
     let mut events: Vec<&Call<'_>> = writes.chain(reads()).collect();
+    // A read may have seen any write that was sent before its reply arrived, so all of those come first.
     events.sort_by_key(|call| if call.is_write() { Some(call.sent) } else { call.answered });
     let mut doubtful = Vec::new();
     for call in events {
@@ -109,7 +120,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     }
 }
 
-/// A primary knows its own writes.
+/// Whether the node that served the read may have lacked the write. A primary has all writes of its term.
 fn may_miss(read: &Call<'_>, write: &Call<'_>) -> bool {
     read.execution.term.is_none() || read.execution.term != write.execution.term
 }
@@ -126,6 +137,7 @@ impl<'c, 'a> Registers<'c, 'a> {
                 (call.sent, call.answered),
                 outcome,
             );
+            // A write without an answer may have taken effect at any later time.
             Some((call.answered.unwrap_or(Mono(u64::MAX)), id))
         };
         if call.has_unknown_keys() {
@@ -137,6 +149,7 @@ impl<'c, 'a> Registers<'c, 'a> {
         let cells = written(call);
         for key in call.all_keys() {
             let Some(state) = self.keys.get_mut(&key) else { continue };
+            // With a wrong clock, a key can expire at any time after it got a time to live.
             let expiry = call
                 .time_to_live()
                 .map(|time| call.sent + if self.has_wrong_clocks { Nanos::ZERO } else { time });
@@ -148,7 +161,9 @@ impl<'c, 'a> Registers<'c, 'a> {
                 state.deleted = state.deleted.max(add(""));
                 for register in state.fields.values_mut() {
                     add(&register.name);
-                    register.acknowledged.extend(call.is_confirmed.then_some(call));
+                    if call.is_confirmed {
+                        register.acknowledged.push(call);
+                    }
                 }
             }
         }
@@ -158,11 +173,13 @@ impl<'c, 'a> Registers<'c, 'a> {
             let register = state.fields.entry(field).or_insert_with(fresh);
             let latest = register.values.entry(value).or_default();
             *latest = add(&register.name).max(*latest);
-            register.acknowledged.extend(call.is_confirmed.then_some(call));
+            if call.is_confirmed {
+                register.acknowledged.push(call);
+            }
         }
     }
 
-    /// Returns whether the read can be judged.
+    /// Adds the read to the history if it may have missed a write. Returns whether the read can be judged.
     fn read(&mut self, call: &'c Call<'a>) -> bool {
         let cells = returned(call);
         for (key, field, value) in cells.iter().flatten() {
@@ -174,6 +191,8 @@ impl<'c, 'a> Registers<'c, 'a> {
             let may_be_gone = self.may_evict
                 || state.opaque.is_some()
                 || state.expires.is_some_and(|at| Some(at) <= call.answered);
+            // A miss proves nothing if the key may have been evicted, deleted by a script, or expired. Nor
+            // does a value that no recorded write explains, since its age is unknown.
             let seen = match value {
                 None if !may_be_gone => seen.max(state.deleted),
                 Some(_) if seen.is_some() => seen,
@@ -189,6 +208,8 @@ impl<'c, 'a> Registers<'c, 'a> {
             );
             self.reads.insert(id, (call, last));
         }
+        // Where values cannot be compared, a read is doubtful only if its node may have had other data than
+        // the writer's: the node is not known as a primary, or one of the two has lost its data.
         let is_doubtful = |state: &KeyState<'_, '_>| {
             let is_apart = |write: &Call<'_>| {
                 may_miss(call, write) && (call.execution.term.is_none() || call.is_lost() || write.is_lost())
@@ -213,6 +234,7 @@ pub(super) fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
     let words = &call.command.words;
     let (key, rest) = words[1..].split_first()?;
     Some(match call.name {
+        // With GET, the reply is the old value, and not the OK that shows that a conditional SET has written.
         "set" if call.option("GET").is_some() => return None,
         "set" | "setnx" | "getset" => vec![(key, None, rest.first().cloned())],
         "setex" | "psetex" => vec![(key, None, rest.get(1).cloned())],
@@ -234,7 +256,8 @@ pub(super) fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
 
 /// The values that a read has returned, if it reads registers.
 pub(super) fn returned<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
-    let (words, reply) = (&call.command.words, call.command.result()?);
+    let words = &call.command.words;
+    let reply = call.command.result()?;
     let (key, fields) = words[1..].split_first()?;
     Some(match call.name {
         "get" | "hget" => vec![(key, fields.first(), value_of(reply))],

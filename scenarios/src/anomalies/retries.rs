@@ -1,7 +1,12 @@
-//! Writes that were applied twice: the reply was lost, the program sent the command again, and both are in the final data.
+//! Writes that were applied twice:
 //!
-//! On the wire, a retry of `INCR n` looks like the program's next `INCR n`. Such a pair counts as doubled only if the
-//! program never repeats that command otherwise, or if the second comes too early for its steady pace.
+//! 1. The server executes a write, but the reply is lost.
+//! 2. The program sends the command again, on another connection.
+//! 3. Both executions are in the final data.
+//!
+//! On the wire, a retry of `INCR n` looks like the program's next `INCR n`. Such a pair counts as doubled
+//! only if the program never repeats that command otherwise, or if the second comes too early for its steady
+//! pace.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,14 +22,18 @@ const DOUBLED: &str = "A command without a reply may have been executed. Give ea
     server checks, or turn off the client's retries for it.";
 const POSSIBLY_DOUBLED: &str = "If the second command is a retry and both took effect, the write counts \
     twice. The traffic does not show that for certain: equal writes look alike, and a script may be idempotent.";
-/// Fewer pauses are no steady pace.
+/// The fewest pauses from which a steady pace is inferred.
 const PAUSES_MIN: usize = 5;
 
-/// Returns the commands that are surely retries.
+/// Reports the doubled and possibly doubled writes, and returns the commands that are surely retries.
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId> {
     let is_open = |call: &Call<'_>| call.answered.is_none() && (call.has_written || call.is_in_doubt());
-    let suspects: BTreeSet<u64> =
-        calls.all.iter().filter(|call| is_open(call) && adds(call)).map(|call| call.fingerprint).collect();
+    let suspects: BTreeSet<u64> = calls
+        .all
+        .iter()
+        .filter(|call| is_open(call) && is_cumulative(call))
+        .map(|call| call.fingerprint)
+        .collect();
     let equal =
         calls.all.iter().filter(|call| suspects.contains(&call.fingerprint) && call.error().is_none());
     let sender = |call: &&Call<'_>| {
@@ -35,45 +44,54 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
             call.home.to_owned(),
         )
     };
-    let (mut retries, mut found) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut retries = BTreeSet::new();
+    let mut found = BTreeMap::<_, Vec<_>>::new();
     for equal in grouped(equal, sender).values() {
         let is_unique = equal.iter().filter(|call| call.answered.is_some()).count() <= 1;
-        let (pace, mut open) = (steady_pause(equal), VecDeque::<&Call<'_>>::new());
+        let pace = steady_pause(equal);
+        // The unanswered commands that have not been paired with a retry yet, oldest first.
+        let mut open = VecDeque::<&Call<'_>>::new();
         for &second in equal.iter().filter(|call| call.result().is_some() || call.is_in_doubt()) {
             let given_up = |first: &Call<'_>| {
                 calls.traffic(first.program).abandoned(first).filter(|at| *at <= second.sent)
             };
+            // An equal command on the same connection is pipelined. One that is sent while the first still
+            // waits may come from another thread, unless the program never repeats the command otherwise.
             let follows = |first: &&Call<'_>| {
                 first.connection != second.connection && (is_unique || given_up(first).is_some())
             };
             let first = open.front().copied().filter(|first| follows(first) && !second.is_lost());
-            open.drain(..usize::from(first.is_some()));
-            open.extend((is_open(second) && !second.is_lost()).then_some(second));
+            if first.is_some() {
+                open.pop_front();
+            }
+            if is_open(second) && !second.is_lost() {
+                open.push_back(second);
+            }
             let Some(first) = first.filter(|_| second.has_written) else { continue };
             let is_early =
                 given_up(first).zip(pace).is_some_and(|(at, pace)| second.sent.since(at).0 < pace.0 / 4 * 3);
             let is_retry = is_unique || is_early;
-            retries.extend(is_retry.then_some(second.id));
+            if is_retry {
+                retries.insert(second.id);
+            }
             let has_effect = has_effect_again(calls, first, second);
             if has_effect != Some(false) {
-                // A server does not answer a client that has gone.
+                // A server does not answer a client that has gone. The first command may thus have run
+                // without any reply, which only the node's own log of writes shows.
                 let has_run = first.has_written
                     || first.arrived.is_some() && calls.lineage.shows_write(&first.execution);
                 let are_kept =
                     has_run && [first, second].iter().all(|call| call.execution.fate == Fate::Kept);
-                found
-                    .entry((!(is_retry && are_kept && has_effect.is_some()), first.program))
-                    .or_default()
-                    .push((first, second));
+                let is_certain = is_retry && are_kept && has_effect.is_some();
+                found.entry((!is_certain, first.program)).or_default().push((first, second));
             }
         }
     }
     for ((is_unsure, program), pairs) in found {
         let Some(&(first, second)) = pairs.iter().min_by_key(|(first, _)| first.sent) else { continue };
-        let (measure, verb, conclusion) = match is_unsure {
-            false => ("doubled-writes", "doubled", DOUBLED),
-            true => ("possibly-doubled-writes", "may have doubled", POSSIBLY_DOUBLED),
-        };
+        let measure = if is_unsure { "possibly-doubled-writes" } else { "doubled-writes" };
+        let verb = if is_unsure { "may have doubled" } else { "doubled" };
+        let conclusion = if is_unsure { POSSIBLY_DOUBLED } else { DOUBLED };
         findings.count(program, measure, pairs.len());
         let mut steps =
             vec![calls.step(first, ""), calls.step(second, "the same command, on a new connection")];
@@ -85,8 +103,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
     retries
 }
 
-/// Whether executing it twice may differ from executing it once.
-fn adds(call: &Call<'_>) -> bool {
+/// Whether executing the command twice may differ from executing it once.
+fn is_cumulative(call: &Call<'_>) -> bool {
     match call.name {
         _ if call.follows_reset => false,
         "xadd" | "ts.add" => call.option("*").is_some(),
@@ -102,14 +120,19 @@ fn adds(call: &Call<'_>) -> bool {
     }
 }
 
+/// Whether the repetition has changed the data again, or `None` if that is not known. A script may be
+/// idempotent, so it is judged by the digests of the data before and after it.
 fn has_effect_again(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>) -> Option<bool> {
     if second.access != Access::Script {
         return Some(true);
     }
     if second.bullmq_queue(":id").is_some() {
+        // BullMQ replies with the job's ID, so an equal reply means that no second job was added.
         return Some(first.reply != second.reply);
     }
+    // The network may have delayed the first command until after its retry.
     let later = if first.execution.at > second.execution.at { first } else { second };
+    // A changed digest proves nothing about the script if another write was executed at the same time.
     let is_alone = || {
         !calls
             .all

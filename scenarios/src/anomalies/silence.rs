@@ -1,5 +1,5 @@
-//! Consumers, subscribers and periodic work that a fault has ended, although their program is alive. What the same seed
-//! does without faults decides whether an activity was meant to go on.
+//! Consumers, subscribers and periodic work that a fault has ended, although their program is alive. What the
+//! same seed does without faults decides whether an activity was meant to go on.
 
 use squall_clock::Nanos;
 
@@ -23,21 +23,23 @@ const GIVEN_UP: &str = "The program is alive, but never asked again. Its output 
     ended the loop or thread.";
 const BUSY: &str = "The program met an error after its last job, and never asked again. If a job can take \
     this long, raise `within` of [recovery].";
-/// A program that ends by itself gets this long to listen again, or as long as the trouble lasted, for its backoff.
+/// The least time that a program which ends by itself gets to listen again. If the trouble lasted longer, the
+/// program gets that long, to allow for its backoff.
 const GRACE_MIN: Nanos = Nanos::from_secs(10);
 
 /// What became of an activity that has stopped.
 enum Judgement {
-    /// Nothing suggests that a fault has ended it.
+    /// Nothing suggests that a fault has ended the activity.
     Harmless,
     /// The run is too short to tell, or could not be compared.
     Doubtful,
     /// Another program does the work in its place.
     HandedOver,
-    /// It goes on without faults. A routine that polls a queue has become a worker here.
+    /// The activity goes on in the run without faults. A routine that polls a queue is given as a worker.
     EndedByFault(Activity),
 }
 
+/// The activities of a run, and those of the same seed without faults if that has been played.
 struct Comparison<'c, 'a> {
     calls: &'c Calls<'a>,
     with_faults: Activities<'a>,
@@ -67,7 +69,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
                 Judgement::EndedByFault(activity) => ended.push(activity),
             }
         }
-        // The routines of a consumer's loop end with it, and say nothing more.
+        // The routines of a consumer's loop end with that loop. Reporting them would count one harm twice.
         if ended.iter().any(|activity| activity.role != Role::Routine) {
             ended.retain(|activity| activity.role != Role::Routine);
         }
@@ -89,6 +91,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
 }
 
 impl Comparison<'_, '_> {
+    /// Decides whether a fault has ended an activity of program `number`. Sets `needs_comparison` if that
+    /// takes a run without faults which the record lacks.
     fn judge(&self, number: usize, activity: &Activity, findings: &mut Findings) -> Judgement {
         let record = self.calls.record;
         let program = &record.programs[number];
@@ -100,6 +104,8 @@ impl Comparison<'_, '_> {
         let is_suspect = is_consumer && activity.has_failed();
         let undecided = if is_suspect { Judgement::Doubtful } else { Judgement::Harmless };
 
+        // The silence counts only from the end of all trouble, since the program may have had no server
+        // before.
         let calm = self.calls.calm();
         let silence = program.ended.since(calm.max(activity.until));
         let has_missed_work = silence >= GRACE_MIN.max(calm.since(activity.until))
@@ -107,6 +113,7 @@ impl Comparison<'_, '_> {
         let had_time = silence >= patience(self.calls.scenario) || has_missed_work;
         let mut lasting_faults = record.injected_faults.iter().filter(|fault| fault.until.is_none());
         let is_held_up = lasting_faults.any(|fault| fault.machines == [program.machine.as_str()]);
+        // A program is not to blame while a fault still holds it up, or if the nodes have never recovered.
         if is_held_up || record.recovered.is_none() || !had_time && !is_suspect {
             return undecided;
         }
@@ -121,6 +128,8 @@ impl Comparison<'_, '_> {
         if !lasts {
             return Judgement::Harmless;
         }
+        // A standby does the work only in the run with faults. A fellow worker that does it in both runs
+        // replaces nobody, and must not excuse the silence.
         let has_taken_over = |machine: &str| {
             self.with_faults.goes_on(machine, activity) && !without_faults.goes_on(machine, activity)
         };
@@ -135,7 +144,8 @@ impl Comparison<'_, '_> {
     }
 }
 
-/// Whether a routine still waits for its last reply, or for a connection. It has not ended then, but has an outage.
+/// Whether a routine still waits for its last reply, or has dialed in the second half of its silence. Such a
+/// routine has not ended, but has an outage.
 fn is_still_trying(program: &ProgramRun, routine: &Activity) -> bool {
     let traffic = &program.traffic;
     let last = &traffic.commands[routine.command];
@@ -144,7 +154,8 @@ fn is_still_trying(program: &ProgramRun, routine: &Activity) -> bool {
     waits || traffic.failed_dials.last().is_some_and(|dial| dial.begun > halfway)
 }
 
-/// A routine that polls a queue in either run is a worker of that queue.
+/// Turns a routine that polls a queue in either run into a worker of that queue. Both runs count, because the
+/// run with faults may have ended the loop before it removed its first job.
 fn as_consumer(activity: &Activity, undisturbed: &Activity) -> Activity {
     match activity.polled_queue.as_ref().or(undisturbed.polled_queue.as_ref()) {
         Some(queue) => Activity { role: Role::Worker, name: queue.clone(), ..activity.clone() },
@@ -174,6 +185,7 @@ fn names(group: &[Activity]) -> String {
     format!("`{}`{more}", shown(&group[0].name))
 }
 
+/// The anomaly for a program's stopped activities of one role. The first of them serves as the example.
 fn explain(calls: &Calls<'_>, number: usize, group: &[Activity]) -> Anomaly {
     let program = &calls.record.programs[number];
     let machine = &program.machine;

@@ -1,4 +1,8 @@
-//! Entries of a stream that a reader has skipped, because it began again at `$` and not at the last ID that it got.
+//! Entries of a stream that a reader has skipped:
+//!
+//! 1. The reader's XREAD returns or fails.
+//! 2. Another client adds an entry.
+//! 3. The reader begins again at `$` and not at the last ID that it got, so it never sees that entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +18,16 @@ use crate::traffic::shown;
 
 const CONCLUSION: &str = "`$` means the entries that are added from now on. Use it for the first XREAD \
     only, and then pass the last ID that the program has got.";
-/// A reader that asks again this soon after a reply is in a loop. After a longer pause, it may follow the stream anew.
+/// A reader that asks again this soon after a reply is in a loop. After a longer pause, it may mean to follow
+/// the stream anew.
 const LOOP_PAUSE_MAX: Nanos = Nanos::from_secs(1);
 
 struct Skip<'c, 'a> {
     /// The last XREAD that had reached a server before the entry was added.
     before: &'c Call<'a>,
+    /// The XADD of the skipped entry.
     added: &'c Call<'a>,
-    /// The XREAD that began at `$` after it.
+    /// The XREAD that began at `$` after the entry was added.
     resumed: &'c Call<'a>,
 }
 
@@ -34,9 +40,13 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     }
     let mut added: BTreeMap<Key<'_>, Vec<&Call<'_>>> = BTreeMap::new();
     for call in calls.all.iter().filter(|call| call.name == "xadd" && call.has_written && !call.is_lost()) {
-        call.all_keys().for_each(|stream| added.entry(stream).or_default().push(call));
+        for stream in call.all_keys() {
+            added.entry(stream).or_default().push(call);
+        }
     }
-    added.values_mut().for_each(|entries| entries.sort_by_key(|call| call.replied));
+    for entries in added.values_mut() {
+        entries.sort_by_key(|call| call.replied);
+    }
 
     let mut skips = Vec::new();
     for ((program, stream), reads) in readers {
@@ -73,6 +83,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     }
 }
 
+/// When the read reached the server, which is the moment that `$` stands for.
 fn reached(read: &Call<'_>) -> Mono {
     read.arrived.unwrap_or(read.sent)
 }
@@ -94,6 +105,8 @@ fn gaps<'c, 'a>(
     for pair in reads.windows(2) {
         let previous = pair[0];
         let next = pair[1];
+        // A failed read does not move the beginning of the gap, or the entries that were added during a
+        // series of failures would be missed.
         if previous.is_acknowledged() || last_served.is_none() && previous.arrived.is_some() {
             last_served = Some(previous);
         }

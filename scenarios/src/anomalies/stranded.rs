@@ -1,4 +1,8 @@
-//! Jobs that a server keeps for a consumer which never finishes them, and that nobody else gets.
+//! Jobs that a server keeps for a consumer which never finishes them, and that nobody else gets:
+//!
+//! 1. A consumer claims a job, for example with XREADGROUP or LMOVE.
+//! 2. The reply is lost, or the consumer crashes before it confirms the job.
+//! 3. Nothing hands the job out again within the time that queues get for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +21,7 @@ const PENDING: &str = "The entry stays pending until a consumer confirms it. Rea
 const SET_ASIDE: &str = "The server keeps the job for its consumer, so something has to queue it again. If \
     the queue does that later than this, raise `within` of [recovery].";
 
-/// Returns the commands that have claimed the stranded jobs.
+/// Reports the stranded jobs, and returns the commands that have claimed them.
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId> {
     let programs = &calls.record.programs;
     let traffic: Vec<&Traffic> = programs.iter().map(|program| &*program.traffic).collect();
@@ -34,6 +38,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
         let Some(&call) = by_id.get(&calls.id(claim.program, claim.command)) else { continue };
         let waited = end.since(claim.at.max(calls.calm()));
         let is_overdue = waited >= redelivery_time(calls.scenario) && !is_watched(calls, claim, waited);
+        // A claim that a failover or a restart has undone holds no job back.
         if is_overdue && call.execution.fate == Fate::Kept {
             stranded.push((claim, call, waited));
         }
@@ -64,7 +69,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
     stranded.iter().map(|(_, call, _)| call.id).collect()
 }
 
-/// Whether some program looks for idle entries of the group, and may only be waiting until this one is old enough.
+/// Whether some program looks for idle entries of the group, and may only be waiting until this one is old
+/// enough.
 fn is_watched(calls: &Calls<'_>, claim: &OpenClaim, waited: Nanos) -> bool {
     let mut later = calls.all.iter().rev().take_while(|call| call.sent > claim.at);
     later.any(|call| {

@@ -1,5 +1,5 @@
-//! The comparison with the same seed without faults. It tells an activity that a fault has ended from one that was meant to
-//! end, and shows which harm needs no fault.
+//! The comparison with the same seed without faults. It tells an activity that a fault has ended from one
+//! that was meant to end, and shows which harm needs no fault.
 
 use squall_clock::Nanos;
 
@@ -28,8 +28,8 @@ pub(super) fn has_harm_to_compare(record: &RunRecord, findings: &Findings) -> bo
     record.first_trouble().is_some() && measures.any(|measure| POSSIBLE_WITHOUT_FAULTS.contains(&measure))
 }
 
-/// Marks the harm that needs no fault. Where the run had faults, the example is taken from the run without them, since
-/// the run's own example may owe something to a fault.
+/// Marks the harm that needs no fault. Where the run had faults, the example is taken from `calm`, the
+/// findings without them, since the run's own example may owe something to a fault.
 pub(super) fn explain_harm(record: &RunRecord, calm: Option<&Findings>, findings: &mut Findings) {
     for anomaly in findings.anomalies.iter_mut().filter(|it| POSSIBLE_WITHOUT_FAULTS.contains(&it.measure)) {
         if record.first_trouble().is_none() {
@@ -50,7 +50,7 @@ pub(super) fn explain_harm(record: &RunRecord, calm: Option<&Findings>, findings
 /// What each program does in a run, and whether it still does so at its end.
 pub(super) struct Activities<'a> {
     record: &'a RunRecord,
-    /// In the order of the run's programs.
+    /// The activities of each program, in the order of the run's programs.
     by_program: Vec<Vec<Activity>>,
 }
 
@@ -66,7 +66,8 @@ impl<'a> Activities<'a> {
         &self.by_program[program]
     }
 
-    /// The activity of this machine that corresponds to one of another run, and whether it lasts until the machine's end.
+    /// The activity of this machine that corresponds to one of another run, and whether it lasts until the
+    /// machine's end.
     pub(super) fn counterpart(&self, machine: &str, wanted: &Activity) -> Option<(&Activity, bool)> {
         let program = self.record.programs.iter().position(|program| program.machine == machine)?;
         // A process that was restarted may have drawn other IDs.
@@ -81,8 +82,8 @@ impl<'a> Activities<'a> {
     }
 }
 
-/// Whether an activity is so regular without faults that this much silence cannot be one of its pauses. The pauses of a
-/// routine may be random, as when callers ask for it, so it needs a wider margin.
+/// Whether an activity is so regular without faults that this much silence cannot be one of its pauses. The
+/// pauses of a routine may be random, as when callers ask for it, so a routine needs a wider margin.
 pub(super) fn is_too_long_for_a_pause(silence: Nanos, undisturbed: &Activity) -> bool {
     let margin = if undisturbed.role == Role::Routine { 4 } else { 1 };
     silence.0 > undisturbed.longest_pause.0.saturating_mul(margin)

@@ -9,7 +9,8 @@ const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or 
     `appendfsync always` in a restart.";
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
-    // A pop that is undone shows as a job that is delivered twice.
+    // Takes are left to the checker of jobs, where a pop that is undone shows as a job that is delivered
+    // twice.
     let acknowledged = calls
         .all
         .iter()
@@ -40,6 +41,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             "lost-window",
             times().max().unwrap_or_default().since(times().min().unwrap_or_default()),
         );
+        // The example stays within one term, so that one failover or restart explains all of its steps.
         let last = lost.iter().rfind(|call| call.execution.term == first.execution.term).unwrap_or(first);
         let witness = calls.all.iter().find(|call| {
             call.sent > last.sent
