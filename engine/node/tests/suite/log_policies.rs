@@ -305,3 +305,34 @@ fn a_wait_for_the_log_ends_with_the_log() {
         matches!(world.reply(writer), Some(Value::Error(error)) if error.contains("appendonly is disabled"))
     );
 }
+
+#[test]
+fn a_shutdown_waits_for_a_running_append_and_its_sync() {
+    let (mut world, client) = logged(&[]);
+    let operator = world.connect();
+    world.held = vec![DiskQueue::Log, DiskQueue::LogSync];
+    assert_eq!(world.try_call(client, &["SET", "k", "1"]), None);
+    world.try_call(operator, &["SHUTDOWN"]);
+    for next in [DiskQueue::Log, DiskQueue::LogSync] {
+        assert_eq!(world.exit, None, "before {next:?}");
+        world.held.retain(|queue| *queue != next);
+        world.settle();
+    }
+    assert_eq!(world.exit, Some(0));
+}
+
+#[test]
+fn a_log_that_is_switched_off_after_a_failed_append_has_no_gap() {
+    let (mut world, first) = logged(&[]);
+    let second = world.connect();
+    let operator = world.connect();
+    world.held = vec![DiskQueue::Log];
+    world.try_call(first, &["SET", "first", "1"]);
+    world.try_call(second, &["SET", "second", "1"]);
+    world.disk.fail_at = Some(world.disk.log.len());
+    world.held.clear();
+    world.settle();
+    assert_eq!(world.call(operator, &["CONFIG", "SET", "appendonly", "no"]), ok());
+    let is_logged = |key| world.disk.files.values().any(|file| String::from_utf8_lossy(file).contains(key));
+    assert_eq!(is_logged("first"), is_logged("second"));
+}

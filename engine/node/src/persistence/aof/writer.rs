@@ -201,6 +201,10 @@ impl Writer {
 
     /// Writes and syncs the rest, and closes the files. No client waits for it.
     pub fn close(self, effects: &mut Effects) {
+        // Later commands must not follow a failed append. The file would load, with a gap in its history.
+        if matches!(self.appending, Appending::Cutting { .. } | Appending::Waiting { .. }) {
+            return self.abandon(effects);
+        }
         for mut target in self.files {
             target.end_group(self.position);
             let file = target.file;
@@ -362,7 +366,9 @@ impl Writer {
     /// Whether the whole log is durable, annotations included.
     pub fn is_durable(&self) -> bool {
         let target = self.files.back().expect("there is always a file");
-        self.files.len() == 1 && target.recorded.is_empty() && target.size_bytes == target.synced_bytes
+        // The data of a running append is no longer recorded, and not yet a part of the file's size.
+        let is_written = target.recorded.is_empty() && matches!(self.appending, Appending::Idle);
+        self.files.len() == 1 && is_written && target.size_bytes == target.synced_bytes
     }
 
     /// Syncs everything, now and from now on.
