@@ -135,11 +135,7 @@ impl Subsystems {
                 self.group_state.publish(engine);
             }
             GroupEvent::Write(record) => self.write_record(engine, record),
-            GroupEvent::Follow(primary) => {
-                let is_member = state.group.records().iter().any(|(record, ..)| record.term > Term(0));
-                self.replication.follow_member(engine, &mut self.effects, primary, is_member);
-                self.group_state.publish(engine);
-            }
+            GroupEvent::Follow(primary) => self.follow_elected(engine, primary),
             GroupEvent::Detach => {
                 self.replication.await_primary(engine, &mut self.effects);
                 self.group_state.publish(engine);
@@ -150,6 +146,14 @@ impl Subsystems {
             }
             GroupEvent::Log { level, message } => self.effects.log(level, message),
         }
+    }
+
+    /// Makes this member a replica of the primary that its group has elected.
+    fn follow_elected(&mut self, engine: &mut Engine, primary: Address) {
+        let Some(state) = self.group_state.running() else { return };
+        let is_member = state.group.records().iter().any(|(record, ..)| record.term > Term(0));
+        self.replication.follow_member(engine, &mut self.effects, primary, is_member);
+        self.group_state.publish(engine);
     }
 
     /// Appends a record of the protocol to this primary's replication stream.
@@ -195,6 +199,18 @@ impl Subsystems {
     pub fn end_stream_of_group(&mut self, engine: &mut Engine) {
         if self.group_state.is_configured() && !self.group_state.leads() && self.is_up {
             self.replication.await_primary(engine, &mut self.effects);
+        }
+    }
+
+    /// Undoes [`Self::end_stream_of_group`] when the shutdown is cancelled. The protocol asks a member to follow
+    /// each primary only once, so this one would otherwise get no writes until the next election.
+    pub fn resume_stream_of_group(&mut self, engine: &mut Engine) {
+        let primary = self.group_state.running().and_then(|state| state.group.primary());
+        if let Some(address) = primary.map(|member| member.address.clone())
+            && !self.group_state.leads()
+            && self.replication.awaits_primary()
+        {
+            self.follow_elected(engine, address);
         }
     }
 

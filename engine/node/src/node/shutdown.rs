@@ -327,6 +327,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
             .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
+    subsystems.resume_stream_of_group(engine);
     subsystems.effects.wake_all_clients(engine);
 }
 

@@ -47,6 +47,11 @@ impl Replication {
         self.serve(engine, effects);
     }
 
+    /// Whether this member has followed nobody since [`Self::await_primary`].
+    pub fn awaits_primary(&self) -> bool {
+        matches!(self.upstream, Upstream::Awaited { .. })
+    }
+
     /// Follows the elected primary. `is_member` tells whether this server has had the group's data before.
     pub fn follow_member(
         &mut self,
