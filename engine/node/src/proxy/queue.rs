@@ -203,6 +203,13 @@ pub(super) struct Round {
     pub covers_slots: bool,
     /// The version of the routes by which the parts were made. `None` until they are.
     pub version: Option<u64>,
+    /// The writes that primaries have executed in the previous round. A primary that still has the same slots
+    /// does not get its part again:
+    ///
+    /// 1. FLUSHALL empties one shard, while another one is down.
+    /// 2. Other clients write to the first shard.
+    /// 3. Each further round would delete their keys, for as long as the other shard stays down.
+    pub executed: Vec<Part>,
 }
 
 /// How the replies to the parts of a gather become the client's reply.

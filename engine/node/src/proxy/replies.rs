@@ -317,7 +317,9 @@ impl Proxy {
             return Ok(gather);
         };
         round.version = None;
-        gather.parts.clear();
+        let is_write = round.covers_slots && round.template.repeat != Repeat::Always;
+        round.executed =
+            gather.parts.drain(..).filter(|part| is_write && part.state.reply().is_some()).collect();
         if client.note_failure(engine) {
             gather.give_up(timed_out(engine));
             return Ok(gather);

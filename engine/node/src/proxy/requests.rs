@@ -573,7 +573,7 @@ impl<N: Surroundings> Request<'_, N> {
 
 /// A request for every primary.
 pub(super) fn round(template: Part, covers_slots: bool, finish: Finish) -> Kind {
-    let round = Some(Round { template, covers_slots, version: None });
+    let round = Some(Round { template, covers_slots, version: None, executed: Vec::new() });
     Kind::Gather(Box::new(Gather { parts: Vec::new(), finish, deadline: None, round }))
 }
 

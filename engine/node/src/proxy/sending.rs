@@ -140,7 +140,7 @@ impl Proxy {
     /// no owner.
     fn begin_round(&self, kind: &mut Kind) {
         let Kind::Gather(gather) = kind else { return };
-        let Some(Round { template, covers_slots, version }) = &mut gather.round else { return };
+        let Some(Round { template, covers_slots, version, executed }) = &mut gather.round else { return };
         if self.routes.primaries.is_empty() || *covers_slots && !self.routes.has_all_slots() {
             return;
         }
@@ -151,7 +151,11 @@ impl Proxy {
                 put_number(&mut request, OWNS, primary.slots);
             }
             request.put_slice(&template.request);
-            Part::of(Target::Server(*server), template.lane, template.repeat, request.freeze())
+            let target = Target::Server(*server);
+            match executed.iter().position(|part| part.target == target && part.request == request) {
+                Some(position) => executed.swap_remove(position),
+                None => Part::of(target, template.lane, template.repeat, request.freeze()),
+            }
         };
         gather.parts = self.routes.primaries.iter().map(part).collect();
     }

@@ -529,3 +529,17 @@ fn a_worker_that_is_killed_or_released_takes_no_job() {
         assert_eq!(producer.ask(mesh, &format!("LLEN {queue}")), "1");
     }
 }
+
+#[test]
+fn a_flush_that_waits_for_one_shard_empties_the_others_only_once() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, C);
+    assert_eq!(client.ask(mesh, "MSET a old b old"), "OK");
+    mesh.isolate(B);
+    client.send(mesh, "FLUSHALL");
+    assert_eq!(client.receive(mesh, Nanos::from_millis(500)), "");
+    assert_eq!(order(mesh, A, "SET b new NX"), "OK");
+    mesh.servers[B].isolated = false;
+    assert_eq!(client.receive(mesh, seconds(3)), "OK");
+    assert_eq!(client.ask(mesh, "MGET a b"), "[nil new]");
+}
