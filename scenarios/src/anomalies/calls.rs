@@ -17,7 +17,7 @@ use crate::run::run_record::RunRecord;
 use crate::traffic::{Access, Command, Connection, Script, Traffic};
 
 /// The write commands that reply with 0 if they have changed nothing.
-const COUNTING_CHANGES: [&str; 14] = [
+const COUNTING_CHANGES: &[&str] = &[
     "del",
     "unlink",
     "setnx",
@@ -30,7 +30,18 @@ const COUNTING_CHANGES: [&str; 14] = [
     "lrem",
     "expire",
     "pexpire",
+    "expireat",
+    "pexpireat",
+    "persist",
+    "renamenx",
+    "smove",
+    "lpushx",
+    "rpushx",
     "xack",
+    "xdel",
+    "xtrim",
+    "zremrangebylex",
+    "zremrangebyrank",
     "zremrangebyscore",
 ];
 

@@ -95,6 +95,7 @@ fn uses_by_place<'c, 'a>(calls: &'c Calls<'a>) -> BTreeMap<Place<'a>, Vec<Use<'c
     for call in &calls.all {
         if call.access == Access::Read && call.is_acknowledged() {
             for (key, field, value) in returned(call).into_iter().flatten() {
+                // The next holder of a lock replaces its token on purpose. Locks have a checker of their own.
                 if !has_lock_name(key) {
                     places.entry((call.key(key), field)).or_default().push(Use { call, value });
                 }

@@ -127,8 +127,9 @@ fn has_effect_again(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>) -> O
         return Some(true);
     }
     if second.bullmq_queue(":id").is_some() {
-        // BullMQ replies with the job's ID, so an equal reply means that no second job was added.
-        return Some(first.reply != second.reply);
+        // BullMQ replies with the job's ID, so an equal reply means that no second job was added. If a server
+        // died before it replied, the ID is not known.
+        return Some(first.reply.as_ref()? != second.reply.as_ref()?);
     }
     // The network may have delayed the first command until after its retry.
     let later = if first.execution.at > second.execution.at { first } else { second };

@@ -83,6 +83,7 @@ fn is_watched(calls: &Calls<'_>, claim: &OpenClaim, waited: Nanos) -> bool {
             "xpending" => call.option("IDLE").and_then(|at| call.duration(at + 1, 1e6)),
             _ => return false,
         };
+        // The program may look only once in each idle time, and so take twice as long.
         idle.is_none_or(|idle| idle.0 * 2 > waited.0)
     })
 }

@@ -101,10 +101,19 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
         let taken = command.jobs_taken();
         // An ID in a request for jobs only says where to read on, and confirms nothing.
         let named = command.words.iter().skip(2).filter(|_| command.polled_queues().is_empty());
+        // Nobody has got a job whose reply was lost, so a write of other keys has its name only by chance.
+        let is_unrelated = |claim: &OpenClaim| {
+            let claimed_by = &programs[claim.program].commands[claim.command];
+            claimed_by.answered.is_none()
+                && command.access == Access::Write
+                && claimed_by.keys.iter().all(|key| !command.keys.contains(key))
+        };
         for name in named.chain(taken.iter().map(|job| &job.name)) {
             if let Some(claims) = open.get_mut(name) {
                 // Each consumer group has its own pending entries, so one group settles nothing for another.
-                claims.retain(|claim| group.is_some() && claim.group.as_ref() != group);
+                claims.retain(|claim| {
+                    (group.is_some() && claim.group.as_ref() != group) || is_unrelated(claim)
+                });
                 if claims.is_empty() {
                     open.remove(name);
                 }

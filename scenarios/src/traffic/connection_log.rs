@@ -308,11 +308,19 @@ impl Reader {
                 let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
                 let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
                 let mut cleared = BTreeSet::new();
+                let mut removed = BTreeSet::new();
                 for member in members {
                     let member = &mut traffic.commands[member];
                     member.fingerprint = mix(whole, member);
-                    member.follows_reset = matches!(&member.keys[..], [key] if cleared.contains(key));
-                    if matches!(member.name, "del" | "unlink" | "lrem" | "set" | "setex" | "psetex")
+                    if let ([key], Some(element)) = (&member.keys[..], member.words.last()) {
+                        // LREM undoes only the push of the element that it names.
+                        let place = (key.clone(), element.clone());
+                        member.follows_reset = cleared.contains(key) || removed.contains(&place);
+                        if member.name == "lrem" {
+                            removed.insert(place);
+                        }
+                    }
+                    if matches!(member.name, "del" | "unlink" | "set" | "setex" | "psetex")
                         && member.option("NX").is_none()
                     {
                         cleared.extend(member.keys.iter().cloned());

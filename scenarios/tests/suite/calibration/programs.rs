@@ -132,6 +132,8 @@ fn of_retries() -> Vec<Calibration> {
             .program("1100 a RPUSH l x; 1500 a close; 3100 a RPUSH l x; 6000 a PING")
             .exactly("doubled-writes", 1),
         in_transaction("DEL l"),
+        in_transaction("LREM l 1 x"),
+        in_transaction("LREM l 1 y").exactly("doubled-writes", 1),
         in_transaction("DEL other").exactly("doubled-writes", 1),
         counting(1_500).exactly("doubled-writes", 1),
         counting(1_600).exactly("possibly-doubled-writes", 1),
@@ -268,6 +270,8 @@ fn of_unfinished_jobs() -> Vec<Calibration> {
         deaf_service(&format!("500 {read} >; 2000 {read} >; 2100 a XACK x g 2-1"))
             .exactly("stranded-jobs", 1),
         deaf_service("1100 a LMOVE q mine LEFT LEFT; 1300 a close").exactly("stranded-jobs", 1),
+        deaf_service("1100 a LMOVE q mine LEFT LEFT; 1300 a close; 2000 a SET other one")
+            .exactly("stranded-jobs", 1),
         deaf_service(&format!("1100 {fetch}; 1300 a close"))
             .exactly("stranded-jobs", 1)
             .exactly("unjudged-traffic", 1),
