@@ -25,6 +25,8 @@ pub(crate) struct Author<'a> {
     config: &'a Config,
     /// Whether the command puts only what is missing, as SET NX does.
     only_creates: bool,
+    /// Whether an effect has put a value since this was last reset.
+    pub has_put: bool,
     writer: Writer,
 }
 
@@ -43,6 +45,7 @@ impl SiteData<'_> {
             minus_zeros: &mut site.minus_zeros,
             config: &self.data.config,
             only_creates: site.only_creates,
+            has_put: false,
             writer: range.writer?,
         })
     }
@@ -78,6 +81,7 @@ impl<'a> Author<'a> {
             minus_zeros: &mut Vec::new(),
             config: &data.config,
             only_creates: false,
+            has_put: false,
             writer,
         });
         scratch.state.seal().expect("an effect was written")
@@ -106,6 +110,7 @@ impl<'a> Author<'a> {
     #[inline]
     pub fn note(&mut self, key: Key<'_>, change: Change<'_>) {
         self.open_batch();
+        self.has_put |= matches!(change, Change::Put { .. });
         if self.only_creates {
             self.note_condition(key, change);
         }

@@ -494,6 +494,7 @@ impl Author<'_> {
         if before.kind.is_none() && !self.begin(key) && before.expired.is_none() {
             self.note(key, Change::DropExpiry);
         }
+        self.has_put = false;
         match call.part {
             // The time follows below. A time in the past has deleted the key, which is sent as a delete.
             Part::Expiry => _ = entry?,
@@ -560,6 +561,10 @@ impl Author<'_> {
                 Some(_) => self.prolong(key, expires),
                 None => self.note(key, Change::Expire(expires)),
             },
+            // A value outlasts a concurrent delete, and a cache that has evicted the key knows its time no more.
+            Some(Some(deadline_ms)) if self.has_put && self.has_generations() => {
+                self.note(key, Change::SeenDeadline(deadline_ms))
+            }
             Some(_) => {}
         }
         Some(())

@@ -64,6 +64,7 @@ impl Resolver<'_> {
                 now_ms: now.0,
                 is_hidden: entry.is_expired(now),
                 has_expired_at_home: self.home.is_some_and(|home| has_expired(home, key, None)),
+                has_any_evicted: shared.beside.evictions.is_anywhere(),
                 stable_elsewhere: self.stable_elsewhere,
             };
             for resolution in state.versions.resolve(contest, circumstances) {

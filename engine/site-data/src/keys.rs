@@ -162,6 +162,7 @@ impl Keys<'_> {
             | Change::Unite { .. }
             | Change::IfMissing { .. }
             | Change::ExpiryCancelled { .. }
+            | Change::SeenDeadline(_)
             | Change::Flush
             | Change::WithinSite(_) => return,
         };

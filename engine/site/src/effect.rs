@@ -164,6 +164,9 @@ pub enum Change<'a> {
         kind: Kind,
         element: &'a [u8],
     },
+    /// Says when the key into which the preceding effects have put values expires at their author, in Unix
+    /// milliseconds. It changes no time, and serves a site that has forgotten the key.
+    SeenDeadline(u64),
     /// Makes the cancellation of an expiry of the key or of a field permanent. Its author has seen the value
     /// come back, and is about to prolong it.
     ExpiryCancelled {
@@ -223,7 +226,13 @@ impl<'a> Change<'a> {
 
     /// Whether the change only tells how other effects merge, and changes no key by itself.
     pub fn is_remark(self) -> bool {
-        matches!(self, Change::Unite { .. } | Change::IfMissing { .. } | Change::ExpiryCancelled { .. })
+        matches!(
+            self,
+            Change::Unite { .. }
+                | Change::IfMissing { .. }
+                | Change::SeenDeadline(_)
+                | Change::ExpiryCancelled { .. }
+        )
     }
 
     /// Whether the change refers to particular earlier batches, and so means nothing without their versions.
@@ -377,6 +386,10 @@ impl<'a> Effect<'a> {
                 out.list(field, |out, field| out.string(field));
                 expiry.write(out);
             }
+            Change::SeenDeadline(deadline_ms) => {
+                out.push(24);
+                out.number(deadline_ms);
+            }
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
@@ -448,6 +461,7 @@ impl<'a> Effect<'a> {
             23 => {
                 Change::ExpiryCancelled { field: from.option(Reader::string)?, expiry: Version::read(from)? }
             }
+            24 => Change::SeenDeadline(from.number()?),
             8 => Change::Flush,
             9 => Change::WithinSite(from.string()?),
             11 => Change::Edit {

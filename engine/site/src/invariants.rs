@@ -71,7 +71,7 @@ impl LastValues {
                 continue;
             }
             let Some(batch) = ledger.batch(writer, number) else { continue };
-            let Some(effect) = batch.effects().last() else { continue };
+            let Some(effect) = batch.effects().filter(|it| !it.change.is_remark()).last() else { continue };
             let (kind, element, merging) = match effect.change {
                 Change::Set { .. } => (Kind::String, &b""[..], Merging::Newest),
                 Change::Put { kind, element, merging, .. } => (kind, element, merging),

@@ -3,7 +3,7 @@
 use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
-use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start};
+use crate::sites::{assert_at_rest, assert_says, flat, heal, say, sites, start};
 
 /// Two sites, of which the first has a replica.
 fn cache_and_store() -> Mesh {
@@ -198,4 +198,23 @@ fn sites_that_have_joined_each_other_say_how_to_go_on() {
     start(mesh, A, 2);
     heal(mesh);
     assert_eq!([say(mesh, B, "GET k"), say(mesh, B, "SET k w")], ["v", "OK"]);
+}
+
+#[test]
+fn a_late_write_of_an_evicted_key_never_shows_in_its_successor() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "HSET session first 1; EXPIRE session 4");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, B, "HSET session late 1");
+    evict(mesh);
+    mesh.run(seconds(4));
+    // The long value delays the delete, so the late write arrives before its site can expire it.
+    say(mesh, A, &format!("SET filler {}; HSET session new 1", "x".repeat(20_000)));
+    mesh.servers[A].isolated = false;
+    for _ in 0..3_000 {
+        mesh.step(100);
+        assert_eq!(mesh.ask(A, &["HKEYS", "session"]).as_ref().map(flat).as_deref(), Some("new"));
+    }
+    assert_at_rest(mesh, &[A, B]);
 }

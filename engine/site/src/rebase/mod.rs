@@ -253,7 +253,7 @@ impl Rebaser {
         if self.leaves_out_expired(effect, out) {
             return true;
         }
-        if matches!(change, Change::IfMissing { .. }) {
+        if change.is_remark() {
             return false;
         }
         if self.prolongs_too_late(effect, out) {

@@ -48,6 +48,8 @@ pub struct Circumstances<'a> {
     pub is_hidden: bool,
     /// The site is adding its writes to a dataset that it has received, and the key has expired in its own.
     pub has_expired_at_home: bool,
+    /// Some site is a cache that has evicted keys.
+    pub has_any_evicted: bool,
     /// The batches whose versions another site may have dropped.
     pub stable_elsewhere: &'a VersionVector,
 }
@@ -120,7 +122,8 @@ impl Versions {
         for row in self.keys.iter() {
             let Form::General(versions) = &row.form else { continue };
             let Some(generations) = &versions.generations else { continue };
-            let has_late_writes = generations.list.iter().any(|generation| generation.life == Life::Late);
+            let has_late_writes =
+                generations.list.iter().any(|generation| matches!(generation.life, Life::Late { .. }));
             if has_late_writes
                 && has_expired_at_home(row.key())
                 && let Some(cause) = versions.value_versions().next()
@@ -292,8 +295,21 @@ impl KeyVersions {
         match generation.life {
             Life::Current => None,
             Life::Ended { deadline_ms, .. } => deadline_ms,
-            Life::Late if circumstances.has_expired_at_home => Some(0),
-            Life::Late => {
+            Life::Late { .. } if circumstances.has_expired_at_home => Some(0),
+            // A cache ends a key without knowing its deadline, so the author's word has to do:
+            //
+            // 1. During a partition, nyc adds a field to a session, and fra evicts that session.
+            // 2. The session expires. fra creates a new one, and first deletes what other sites may still have.
+            // 3. nyc's field outlasts that delete, and would show in the new session.
+            //
+            // Without caches it is not safe. fra may have made a list persistent before it popped the last
+            // element, and then nyc's element has to stay. nyc sees both writes, and decides.
+            Life::Late { seen_deadline_ms: Some(deadline_ms) }
+                if circumstances.has_any_evicted && deadline_ms <= circumstances.now_ms =>
+            {
+                Some(0)
+            }
+            Life::Late { .. } => {
                 let first_write = generation.origins.iter().next()?;
                 self.history.as_ref()?.was_too_late(first_write).then_some(0)
             }

@@ -82,7 +82,10 @@ pub(super) struct Generation {
 pub(super) enum Life {
     Current,
     /// Its writes have arrived after the end of the key to which their author added them.
-    Late,
+    Late {
+        /// The latest deadline that their authors had seen for that key, if they have told one.
+        seen_deadline_ms: Option<u64>,
+    },
     /// A delete or an expiry has ended it, but concurrent writes have outlasted that.
     Ended {
         by: Version,
@@ -164,7 +167,7 @@ impl Generations {
             has_missed |= !generation.is_known_to(author.knew);
         }
         if !has_joined {
-            self.list.push(Generation::begun_by(author, Life::Late));
+            self.list.push(Generation::begun_by(author, Life::Late { seen_deadline_ms: None }));
         }
         has_missed || !has_joined
     }
@@ -184,7 +187,10 @@ impl Generations {
             generation.reach.write(out);
             match generation.life {
                 Life::Current => out.number(0),
-                Life::Late => out.number(1),
+                Life::Late { seen_deadline_ms } => {
+                    out.number(1);
+                    out.time(seen_deadline_ms);
+                }
                 Life::Ended { by, deadline_ms } => {
                     out.number(2);
                     by.write(out);
@@ -202,7 +208,7 @@ impl Generations {
             let reach = VersionVector::read(from)?;
             let life = match from.number()? {
                 0 => Life::Current,
-                1 => Life::Late,
+                1 => Life::Late { seen_deadline_ms: from.time()? },
                 2 => Life::Ended { by: Version::read(from)?, deadline_ms: from.option(Reader::number)? },
                 _ => return None,
             };
@@ -262,6 +268,18 @@ impl KeyVersions {
         }
         generations.period = period;
         true
+    }
+
+    /// Notes the deadline of a [`Change::SeenDeadline`] for the late writes of its batch.
+    pub(super) fn note_seen_deadline(&mut self, author: Author<'_>, deadline_ms: u64) {
+        let Some(generations) = &mut self.generations else { return };
+        for generation in &mut generations.list {
+            if let Life::Late { seen_deadline_ms } = &mut generation.life
+                && generation.reach.has(author.version)
+            {
+                *seen_deadline_ms = (*seen_deadline_ms).max(Some(deadline_ms));
+            }
+        }
     }
 
     /// Whether an effect leaves the key with values or times outside the one generation that it has had so far.

@@ -258,6 +258,7 @@ impl KeyVersions {
             Change::ProlongField { .. }
             | Change::IfMissing { .. }
             | Change::ExpiryCancelled { .. }
+            | Change::SeenDeadline(_)
             | Change::WithinSite(_) => {}
             Change::GenerationExpired { .. }
             | Change::FieldValuesExpired { .. }
@@ -477,6 +478,7 @@ impl<S: Store> Merge<'_, S> {
             Change::ProlongField { .. }
             | Change::IfMissing { .. }
             | Change::ExpiryCancelled { .. }
+            | Change::SeenDeadline(_)
             | Change::WithinSite(_) => {}
             Change::GenerationExpired { .. }
             | Change::FieldValuesExpired { .. }

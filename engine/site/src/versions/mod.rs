@@ -487,7 +487,7 @@ impl Versions {
         let key = effect.key;
         let period = self.period;
         match effect.change {
-            Change::WithinSite(_) => {}
+            Change::WithinSite(_) | Change::SeenDeadline(_) => {}
             Change::Flush => self.note_flush(key.db, version, seen),
             change if change.is_about_field_expiry() || self.follows_expiries(key) => {
                 self.note_in_history(key, change, version, seen)
@@ -540,6 +540,11 @@ impl Versions {
             }
             Change::WithinSite(_) => {}
             Change::IfMissing { .. } if !self.follows_expiries(key) => {}
+            Change::SeenDeadline(deadline_ms) => {
+                if self.has_several_generations(key) {
+                    self.edit(key, |versions| versions.note_seen_deadline(author, deadline_ms));
+                }
+            }
             Change::Expired(stamp) if self.add_small_expiry(key, stamp, author, seen, || store.save(key)) => {
                 store.delete(key)
             }
