@@ -98,7 +98,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
 
 /// The failure message for a background program that has tried the nodes and was never served, as with a
 /// wrong address or password. Such a program has not been tested. Its first attempt must have failed before
-/// the first fault, since otherwise the fault may be the cause.
+/// the first fault, since otherwise the fault may be the cause. A foreground program is exempt, because its
+/// own exit status tells whether it has worked.
 fn never_served(calls: &Calls<'_>, number: usize, attempts: &[Attempt<'_>]) -> Option<String> {
     let record = calls.record;
     let nodes = &calls.scenario.nodes;

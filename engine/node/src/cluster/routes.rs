@@ -25,6 +25,8 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
         let owner =
             if node.id == me.id { SlotOwner::ThisNode } else { SlotOwner::OtherNode(numbers[&node.id]) };
         let has_slots = !node.slots.is_empty();
+        // A change of a search index goes to these primaries. It must fail without an owner of slots, whose keys
+        // would be missing from the index. A failed primary without slots has none, and catches up later.
         if node.id != me.id && (has_slots || node.is_primary() && node.has_joined() && !node.is_failed()) {
             routing.other_primaries.push(((node.host.clone(), node.ports.client), has_slots));
         }

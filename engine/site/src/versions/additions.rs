@@ -166,6 +166,9 @@ impl Additions {
     }
 
     /// Whether the key shows this kind, and the author had seen a value of the element if there is one.
+    ///
+    /// Only such a value can be the one that has come back. Any other is a concurrent write, which the author's
+    /// command could not have found, so the two have to merge by the usual rules.
     fn shows_seen_value<S: Store>(
         &mut self,
         merge: &mut Merge<'_, S>,

@@ -229,7 +229,8 @@ impl KeyVersions {
                 let mut element = Element::of(version, merging, period);
                 // Edits will change the value in the store, so its first content has to be copied now.
                 element.hold(|| if kind == Kind::Whole { Some(Content::of(bytes)) } else { None });
-                // If this creation replaces an emptied value, members of that value may still arrive.
+                // If this creation replaces an emptied value, members that other sites have added to that value
+                // would vanish with it. They are remembered as orphans (see `orphans.rs`), to be added again.
                 if merging == Merging::First
                     && let Some(old) = self.elements.get_mut(&(kind, name.into()))
                 {
