@@ -82,6 +82,25 @@ fn an_expiry_takes_a_few_hundred_bytes_also_after_a_restart() {
 /// `B` merges for a moment every ten seconds.
 #[test]
 fn a_slow_site_is_waited_for_as_long_as_it_takes_batches() {
+    let mesh = &mut sites(2);
+    mesh.run(seconds(5));
+    // Nothing moves between the sites meanwhile, so the log grows far beyond its later limit.
+    for _ in 0..400 {
+        mesh.ask(A, &["SET", "filler", &"x".repeat(10_000)]).expect("a reply");
+    }
+    mesh.ask(A, &["CONFIG", "SET", "site-log-max-size", "1mb"]).expect("a reply");
+    // The link carries 100 kB a second. After 20 s, a site that took nothing would have been given up.
+    for _ in 0..20_000 {
+        mesh.step(100);
+    }
+    assert_eq!(mesh.ask(A, &["SET", "later", "1"]), None, "the write waits");
+    reconcile(mesh);
+    assert_eq!(late_reply(mesh, A), "OK");
+    assert_eq!(figure(mesh, B, "site_copies"), 0);
+}
+
+#[test]
+fn a_site_that_pauses_again_and_again_is_waited_for_with_one_warning() {
     let mesh = &mut limited(2);
     say(mesh, B, "CLIENT PAUSE 10000 WRITE");
     let mut rounds = 0;
