@@ -23,6 +23,8 @@ use crate::site::{SiteData, SiteRange};
 
 /// The number of entries that a site which is short of memory examines at a time.
 const EVICTION_SWEEP_ENTRIES: usize = 64;
+/// The number of expired fields that such a site removes at a time.
+const EVICTED_FIELDS_MAX: usize = 16;
 /// The approximate memory that the tentative expiry of a field takes.
 const FIELD_HISTORY_BYTES: usize = 1_200;
 
@@ -179,9 +181,9 @@ impl SiteData<'_> {
         keys
     }
 
-    /// Frees memory by dropping some keys that have expired here, although another site may have prolonged
-    /// them. Their checkpoints count for `site-log-max-size`, and not for `maxmemory`. Returns false if there
-    /// are no such keys, or if a range takes no writes.
+    /// Frees memory by dropping some keys or fields that have expired here, although another site may have
+    /// prolonged them. Their checkpoints count for `site-log-max-size`, and not for `maxmemory`. Returns false
+    /// if there are none, or if a range takes no writes.
     pub fn evict_expired(&mut self) -> bool {
         if !self.site.may_write_everywhere() {
             return false;
@@ -192,6 +194,13 @@ impl SiteData<'_> {
             expired.iter().for_each(|name| self.evict_expired_key(Key { db, name }));
             if !expired.is_empty() {
                 self.data.observer.changes.clear();
+                return true;
+            }
+            let now = self.data.now.unix_ms();
+            if let Some(name) = self.key_with_expired_fields(db, now)
+                && self.select_range_of(Key { db, name: &name })
+                && self.remove_expired_fields(Key { db, name: &name }, now, EVICTED_FIELDS_MAX) > 0
+            {
                 return true;
             }
         }

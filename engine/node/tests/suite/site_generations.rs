@@ -293,3 +293,47 @@ fn namesakes_that_keep_expiring_each_other_have_a_short_history() {
     heal(mesh);
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_replaced_field_does_not_return_when_the_newer_value_ends_early() {
+    for end in ["HEXPIRE h 1 FIELDS 1 f", "HDEL h f"] {
+        let mesh = &mut sites(2);
+        mesh.isolate(A);
+        say(mesh, A, "HSETEX h EX 900 FIELDS 1 f old");
+        mesh.run(Nanos::from_millis(10));
+        say(mesh, B, "HSETEX h EX 900 FIELDS 1 f new");
+        // `B` sends its write. It merges nothing during the pause, and its restart drops what it has received.
+        say(mesh, B, "CLIENT PAUSE 10000 WRITE");
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, A, "HGET h f"), "new");
+        mesh.isolate(A);
+        start(mesh, B, 2);
+        assert_eq!(say(mesh, B, end), "1");
+        mesh.run(seconds(4));
+        reconcile(mesh);
+        assert_eq!(say(mesh, A, "HGET h f"), "nil", "{end}");
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn writes_with_nx_at_two_sites_both_yield_to_a_prolonged_value() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "SET n 50 EX 4; HSETEX h EX 4 FIELDS 1 f 50");
+    heal(mesh);
+    mesh.isolate(A);
+    mesh.isolate(B);
+    say(mesh, A, "EXPIRE n 900; HEXPIRE h 900 FIELDS 1 f");
+    for (at, lifetime) in [(B, 900), (C, 800)] {
+        mesh.run(seconds(3));
+        say(mesh, at, &format!("SET n 0 NX EX {lifetime}; INCR n"));
+        say(mesh, at, &format!("HSETEX h FNX EX {lifetime} FIELDS 1 f 0; HINCRBY h f 1"));
+    }
+    // The two new values meet before the old one comes back.
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(4));
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "HGET h f")], ["52", "52"]);
+    assert_at_rest(mesh, &[A, B, C]);
+}

@@ -144,3 +144,15 @@ fn a_link_that_breaks_for_a_moment_is_no_absence() {
     reconcile(mesh);
     assert_eq!([say(mesh, A, "GET total"), mesh.info(B, "site_copies")], ["1", "0"]);
 }
+
+#[test]
+fn expired_fields_make_room_while_a_site_is_away() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    repeat(mesh, A, 400, "'HSETEX', n % 40, 'EX', 3, 'FIELDS', 1, n, string.rep('x', 10000)");
+    assert!(say(mesh, A, "CONFIG SET maxmemory 3mb; INCR count").starts_with("OOM"));
+    mesh.run(seconds(5));
+    assert_eq!(say(mesh, A, "INCR count"), "1");
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+}

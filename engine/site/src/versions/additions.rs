@@ -97,7 +97,7 @@ impl Additions {
             Change::Put { kind, element, .. } if self.yields(merge, if_missing.as_ref(), (kind, element)) => {
             }
             // The removal of a new value that has yielded would take the old value in its place.
-            Change::ValuesRemoved { kind: Kind::String, .. } if self.names_added_string(change) => {}
+            Change::ValuesRemoved { .. } if self.removes_added_value(change) => {}
             // The key has never expired, so its generation goes on.
             Change::Begin if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
                 merge.apply_as(change, Some(Event::Writes))
@@ -125,11 +125,11 @@ impl Additions {
         }
     }
 
-    /// Whether a change that takes only some values names a new string that does not exist in the replay.
-    fn names_added_string(&self, change: Change<'_>) -> bool {
-        let Some((_, context)) = change.narrowed() else { return false };
+    /// Whether a removal of only some values names a new value that does not exist in the replay.
+    fn removes_added_value(&self, change: Change<'_>) -> bool {
+        let Some((Change::Remove { kind, element }, context)) = change.narrowed() else { return false };
         let is_named = |version: &Version| context.of(version.writer) == version.number;
-        self.added.iter().any(|(version, kind, _)| *kind == Kind::String && is_named(version))
+        self.added.iter().any(|(version, of, name)| is_named(version) && *of == kind && **name == *element)
     }
 
     /// Whether a put was made with NX, and would have found the old value if its author had known of the

@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | one has passed, and another lives | an expiry of the one that has passed |
 //! | all live, with different deadlines | their union, so that the longer time counts at every site |
-//! | several values of a string live | a removal of those that the newest one hides |
+//! | several values of a string or a field live | a removal of those that the newest one hides |
 //! | all have passed, or all have one deadline | nothing |
 //!
 //! Each value of a hash field is a generation of its own. Every primary that merges the writes resolves their contest, so the
@@ -384,11 +384,13 @@ impl KeyVersions {
             }
             return Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context });
         }
-        // A field has the time of the value that it shows. A hidden value that lives longer goes now, or it would come back
-        // when a site that merges both later expires only the shown one.
-        let shown_until_ms =
-            values.iter().filter(|value| value.is_shown).map(|value| value.deadline_ms).min()?;
-        let context = context_of(&values, |value| !value.is_shown && value.deadline_ms > shown_until_ms)?;
+        // A field has the time of the value that it shows. The hidden values go now, or they would come back when a site
+        // that lacks them expires or deletes the shown one. The removal names only their own batches, by which a replay
+        // recognises a value that has yielded.
+        for value in &mut values {
+            value.time_by = None;
+        }
+        let context = context_of(&values, |value| !value.is_shown)?;
         Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context })
     }
 }
