@@ -5,7 +5,7 @@
 //! attempts at one service. Lanes are judged separately, so that a healthy shard does not hide another's
 //! outage.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 use squall_sim::{Action, Answer, Outcome};
@@ -29,6 +29,9 @@ const UNENDED_FROM: Nanos = Nanos::from_secs(3);
 /// An outage is explained only if it is this much longer than those already explained for the program. That
 /// leaves out short ones, and keeps one outage from being explained under several measures.
 const EXPLAINED_FROM: Nanos = Nanos::from_secs(1);
+/// A program ignores redirections if it has left them unheeded at this many times after all trouble. Fewer may
+/// only have come just before its end.
+const UNHEEDED_TIMES_MIN: usize = 3;
 
 /// A command, a dial or an HTTP request, with the time for which the program waited for it.
 #[derive(Clone, Copy)]
@@ -66,7 +69,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             "failed-connections",
             failed.filter(|dial| dial.begun + TIMEOUT_MIN < program.ended || dial.ended.is_some()).count(),
         );
-        let mut attempts = attempts(program);
+        let mut attempts = attempts(program, calls.calm());
         attempts.sort_by_key(|attempt| attempt.from);
         findings.programs[number].never_served = never_served(calls, number, &attempts);
         attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
@@ -166,9 +169,37 @@ fn dials_and_requests(program: &ProgramRun) -> Vec<Attempt<'_>> {
     attempts
 }
 
-/// All attempts of a program that show whether it was served.
-fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
+fn is_redirected(command: &Command) -> bool {
+    command.error().is_some_and(|error| error.starts_with("MOVED") || error.starts_with("ASK"))
+}
+
+/// The positions of the commands whose redirections the program ignores, as a client does that never refreshes
+/// its map of the slots. No later command with their key has fared differently.
+fn ignored_redirections(program: &ProgramRun, calm: Mono) -> BTreeSet<usize> {
+    let mut followed_keys = BTreeSet::new();
+    let mut ignored = BTreeSet::new();
+    let mut late_times = BTreeSet::new();
+    for (position, command) in program.traffic.commands.iter().enumerate().rev() {
+        let Some(key) = command.keys.first().filter(|_| command.answered.is_some()) else { continue };
+        if !is_redirected(command) {
+            followed_keys.insert(key);
+        } else if !followed_keys.contains(key) {
+            ignored.insert(position);
+            if command.sent > calm {
+                late_times.insert(command.sent);
+            }
+        }
+    }
+    if late_times.len() < UNHEEDED_TIMES_MIN {
+        ignored.clear();
+    }
+    ignored
+}
+
+/// All attempts of a program that show whether it was served. `calm` is the end of the last fault or failover.
+fn attempts(program: &ProgramRun, calm: Mono) -> Vec<Attempt<'_>> {
     let traffic = &program.traffic;
+    let ignored = ignored_redirections(program, calm);
     let mut attempts = dials_and_requests(program);
     for (position, command) in traffic.commands.iter().enumerate() {
         let link = &traffic.connections[command.connection];
@@ -182,12 +213,11 @@ fn attempts(program: &ProgramRun) -> Vec<Attempt<'_>> {
                 kind: Kind::Command(position),
             });
         };
-        let is_redirected =
-            command.error().is_some_and(|error| error.starts_with("MOVED") || error.starts_with("ASK"));
-        // A redirection neither begins nor ends an outage, but one that never arrives is a missing reply. On
-        // an unreadable connection, a reply may have arrived without being recorded.
+        // A redirection that is followed neither begins nor ends an outage, but one that never arrives is a
+        // missing reply. On an unreadable connection, a reply may have arrived without being recorded.
         let says_nothing = match command.answered {
-            Some(_) => is_redirected || command.is_routine_error(),
+            Some(_) if ignored.contains(&position) => false,
+            Some(_) => is_redirected(command) || command.is_routine_error(),
             None => link.unreadable.is_some(),
         };
         if says_nothing {

@@ -2,6 +2,7 @@
 //! same seed does without faults decides whether an activity was meant to go on.
 
 use squall_clock::Nanos;
+use squall_resp::Value;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step};
@@ -10,7 +11,7 @@ use crate::excuses::Excuse;
 use crate::measures::amount::Seconds;
 use crate::run::program::ProgramRun;
 use crate::traffic::activity::{Activity, Role, SLACK, patience};
-use crate::traffic::shown;
+use crate::traffic::{Command, shown};
 
 const DEAD_CONNECTION: &str = "The program still waits on a connection that leads nowhere. A read \
     timeout, a PING or TCP keepalive would tell it.";
@@ -98,7 +99,7 @@ impl Comparison<'_, '_> {
         let program = &record.programs[number];
         let as_consumer = as_consumer(activity, activity);
         let is_consumer = as_consumer.role != Role::Routine;
-        if !is_consumer && is_still_trying(program, activity) {
+        if !is_consumer && (is_still_trying(program, activity) || awaits_lock(program, activity)) {
             return Judgement::Harmless;
         }
         let is_suspect = is_consumer && activity.has_failed();
@@ -152,6 +153,26 @@ fn is_still_trying(program: &ProgramRun, routine: &Activity) -> bool {
     let waits = last.answered.is_none() && traffic.abandoned(last).is_none_or(|at| at >= program.ended);
     let halfway = routine.until + Nanos(program.ended.since(routine.until).0 / 2);
     waits || traffic.failed_dials.last().is_some_and(|dial| dial.begun > halfway)
+}
+
+/// Whether a routine works under a lock for which its program is still asking:
+///
+/// 1. A program takes the lock, but the reply is lost. So nobody releases it.
+/// 2. All programs go on asking, and do none of the work until the lease has run out.
+///
+/// A lock without a lease, or one whose lease should have ended during the silence, explains nothing.
+fn awaits_lock(program: &ProgramRun, routine: &Activity) -> bool {
+    let (earlier, later) = program.traffic.commands.split_at(routine.command + 1);
+    let asks_for_lock = |command: &&Command| command.name == "set" && command.option("NX").is_some();
+    let is_granted = |command: &Command| matches!(command.result(), Some(Value::Simple(_)));
+    let Some(held) = earlier.iter().rfind(asks_for_lock).filter(|it| is_granted(it)) else { return false };
+    let silence = program.ended.since(routine.until);
+    let halfway = routine.until + Nanos(silence.0 / 2);
+    let recent = later.iter().filter(|command| command.sent > halfway && command.keys == held.keys);
+    let mut attempts = recent.filter(asks_for_lock).peekable();
+    held.time_to_live().is_some_and(|lease| lease > silence)
+        && attempts.peek().is_some()
+        && !attempts.any(is_granted)
 }
 
 /// Turns a routine that polls a queue in either run into a worker of that queue. Both runs count, because the

@@ -101,6 +101,12 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
         let taken = command.jobs_taken();
         // An ID in a request for jobs only says where to read on, and confirms nothing.
         let named = command.words.iter().skip(2).filter(|_| command.polled_queues().is_empty());
+        // The push that wakes a blocked consumer is answered together with it, or even later.
+        let is_cause_of = |claim: &OpenClaim| {
+            command.arrived.is_some_and(|at| at <= claim.at)
+                && !command.jobs_put().is_empty()
+                && taken.is_empty()
+        };
         // Nobody has got a job whose reply was lost, so a write of other keys has its name only by chance.
         let is_unrelated = |claim: &OpenClaim| {
             let claimed_by = &programs[claim.program].commands[claim.command];
@@ -112,7 +118,9 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
             if let Some(claims) = open.get_mut(name) {
                 // Each consumer group has its own pending entries, so one group settles nothing for another.
                 claims.retain(|claim| {
-                    (group.is_some() && claim.group.as_ref() != group) || is_unrelated(claim)
+                    (group.is_some() && claim.group.as_ref() != group)
+                        || is_cause_of(claim)
+                        || is_unrelated(claim)
                 });
                 if claims.is_empty() {
                     open.remove(name);

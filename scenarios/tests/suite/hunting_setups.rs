@@ -186,3 +186,36 @@ fn the_bugs_of_the_example_applications_are_found_without_their_placed_faults() 
         assert!(is_found, "{name}");
     }
 }
+
+#[test]
+fn a_client_that_ignores_redirections_has_an_outage_that_never_ends() {
+    for (option, outages) in [("", 1), ("-c", 0)].into_iter().filter(|_| has("redis-cli --version")) {
+        let writer = format!("while true; do redis-cli {option} -h a1 set b 1; sleep 1; done");
+        let folder = project(&[
+            "cluster = { primaries = 3, replicas = 1 }",
+            &format!("program = [{{ background = true, run = '{writer}' }}]"),
+            "operator = [{ at = '1s', do = 'failover', node = 'b1' }]",
+            "faults.duration = '10s'",
+        ]);
+        assert_eq!(report(folder, &["s.toml"])["measures"]["unended-outages"], outages, "{option}");
+    }
+}
+
+#[test]
+fn work_that_waits_for_an_orphaned_lock_has_stopped_only_if_the_lock_has_no_lease() {
+    for (lease, loops) in [("ex 600", 0), ("", 1)].into_iter().filter(|_| has("redis-cli --version")) {
+        // The server is down when the lock should be released for the tenth time.
+        let worker = format!(
+            "while true; do if redis-cli -h a set lock me nx {lease} | grep -q OK; then \
+             sleep 0.5; redis-cli -h a set work 1; sleep 0.5; redis-cli -h a del lock; fi; sleep 1; done"
+        );
+        let folder = project(&[
+            "node = [{ name = 'a', config = { appendonly = 'yes' } }]",
+            &format!("program = [{{ background = true, run = '{worker}' }}]"),
+            "fault = [{ at = '18750ms', for = '700ms', fault = 'crash', node = 'a' }]",
+            "faults = { duration = '22s', jitter = '0s' }",
+        ]);
+        let run = report(folder, &["s.toml", "--no-replay-check"]);
+        assert_eq!(run["measures"]["stopped-loops"], loops, "{run}");
+    }
+}

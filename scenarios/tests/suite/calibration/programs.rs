@@ -272,6 +272,12 @@ fn of_unfinished_jobs() -> Vec<Calibration> {
         deaf_service("1100 a LMOVE q mine LEFT LEFT; 1300 a close").exactly("stranded-jobs", 1),
         deaf_service("1100 a LMOVE q mine LEFT LEFT; 1300 a close; 2000 a SET other one")
             .exactly("stranded-jobs", 1),
+        lasting(4)
+            .alone()
+            .fault(1_000, 400, "cut", "from = ['a'], to = ['s']")
+            .service("500 a BLMOVE q mine LEFT LEFT 0; 1300 a close")
+            .program("1100 a RPUSH q one")
+            .exactly("stranded-jobs", 1),
         deaf_service(&format!("1100 {fetch}; 1300 a close"))
             .exactly("stranded-jobs", 1)
             .exactly("unjudged-traffic", 1),
