@@ -156,3 +156,21 @@ fn expired_fields_make_room_while_a_site_is_away() {
     reconcile(mesh);
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_primary_that_starts_during_a_partition_keeps_its_versions_near_the_limit() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    start(mesh, A, 2);
+    say(mesh, A, "CONFIG SET site-log-max-size 1mb");
+    for _ in 0..20 {
+        mesh.send(A, &["EVAL", "for n = 1, 1500 do redis.call('ZINCRBY', 'z', 0.1, 'm') end", "0"]);
+        let is_answered = (0..40).any(|_| {
+            mesh.run(Nanos::from_millis(200));
+            mesh.reply(A).is_some()
+        });
+        assert!(is_answered);
+        let bytes = figure(mesh, A, "site_version_bytes");
+        assert!(bytes < 2 << 20, "{bytes}");
+    }
+}

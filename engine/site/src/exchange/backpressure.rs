@@ -87,6 +87,10 @@ impl Exchange {
         if log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max {
             return true;
         }
+        // A primary that has just started drops no versions, so nothing else would bound them meanwhile.
+        if self.memory.awaits_sites && self.memory.has_excess() {
+            return true;
+        }
         // Edits are dropped only after a batch that each absent site surely lacks (`is_excluded` in
         // `next_forcing_record`). If nothing was written since a site left, holding the clients back would
         // prevent the very write that ends the congestion.

@@ -72,6 +72,8 @@ pub(super) struct Memory {
     excess_ticks: u32,
     /// Whether versions may still be forced stable in this tick.
     may_force: bool,
+    /// Whether a new writer keeps all versions, because other sites may yet connect.
+    pub awaits_sites: bool,
 }
 
 impl Memory {
@@ -108,6 +110,7 @@ impl Memory {
     pub fn tick(&mut self, may_fork: bool, is_new: bool, has_heard_all: bool) {
         self.excess_ticks += u32::from(self.version_bytes > self.bytes_max && may_fork && !is_new);
         self.may_force = !is_new || has_heard_all;
+        self.awaits_sites = !self.may_force;
     }
 
     pub fn needs_fork(&self) -> bool {
