@@ -171,6 +171,11 @@ fn a_primary_hands_over_before_it_ends() {
         eventually("it can be followed", || server.client().ask(&["CLUSTER", "REPLICATE", &id]) == ok);
     }
     eventually("both follow", || first.info("connected_slaves").as_deref() == Some("2"));
+    // The replicas hear of each other only through the primary's gossip, which ends with it.
+    for (server, _) in &nodes[1..] {
+        let table = || server.client().text(&["CLUSTER", "NODES"]).expect("it lists its nodes");
+        eventually("the replicas know each other", || table().matches("slave").count() == 2);
+    }
     eventually("the cluster works", || first.ask(&["SET", "by-order", "1"]) == ok);
     assert!(first.try_ask(&["SHUTDOWN", "NOSAVE", "SAFE", "FAILOVER"]).is_none(), "it has ended");
 
