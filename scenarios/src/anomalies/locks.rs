@@ -39,7 +39,7 @@ struct Hold<'c, 'a> {
 }
 
 /// Whether the server has granted a lock to this call.
-fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
+pub(super) fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     match (call.name, call.result()) {
         ("set", Some(Value::Simple(_))) => call.option("NX").is_some(),
         ("setnx", Some(Value::Integer(1))) => true,
@@ -58,7 +58,7 @@ fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
 }
 
 /// The time for which the call takes the lock. A script has it in milliseconds, after the token.
-fn lease(call: &Call<'_>) -> Option<Nanos> {
+pub(super) fn lease(call: &Call<'_>) -> Option<Nanos> {
     if call.access == Access::Script { call.duration(5, 1e6) } else { call.time_to_live() }
 }
 

@@ -2,16 +2,16 @@
 //! same seed does without faults decides whether an activity was meant to go on.
 
 use squall_clock::Nanos;
-use squall_resp::Value;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step};
+use super::locks::{acquires, lease};
 use super::without_faults::{Activities, is_too_long_for_a_pause};
 use crate::excuses::Excuse;
 use crate::measures::amount::Seconds;
 use crate::run::program::ProgramRun;
 use crate::traffic::activity::{Activity, Role, SLACK, patience};
-use crate::traffic::{Command, shown};
+use crate::traffic::shown;
 
 const DEAD_CONNECTION: &str = "The program still waits on a connection that leads nowhere. A read \
     timeout, a PING or TCP keepalive would tell it.";
@@ -99,8 +99,11 @@ impl Comparison<'_, '_> {
         let program = &record.programs[number];
         let as_consumer = as_consumer(activity, activity);
         let is_consumer = as_consumer.role != Role::Routine;
-        if !is_consumer && (is_still_trying(program, activity) || awaits_lock(program, activity)) {
+        if !is_consumer && is_still_trying(program, activity) {
             return Judgement::Harmless;
+        }
+        if !is_consumer && awaits_lock(self.calls, number, activity) {
+            return Judgement::Doubtful;
         }
         let is_suspect = is_consumer && activity.has_failed();
         let undecided = if is_suspect { Judgement::Doubtful } else { Judgement::Harmless };
@@ -161,18 +164,21 @@ fn is_still_trying(program: &ProgramRun, routine: &Activity) -> bool {
 /// 2. All programs go on asking, and do none of the work until the lease has run out.
 ///
 /// A lock without a lease, or one whose lease should have ended during the silence, explains nothing.
-fn awaits_lock(program: &ProgramRun, routine: &Activity) -> bool {
-    let (earlier, later) = program.traffic.commands.split_at(routine.command + 1);
-    let asks_for_lock = |command: &&Command| command.name == "set" && command.option("NX").is_some();
-    let is_granted = |command: &Command| matches!(command.result(), Some(Value::Simple(_)));
-    let Some(held) = earlier.iter().rfind(asks_for_lock).filter(|it| is_granted(it)) else { return false };
+fn awaits_lock(calls: &Calls<'_>, number: usize, routine: &Activity) -> bool {
+    let program = &calls.record.programs[number];
+    let last_sent = program.traffic.commands[routine.command].sent;
+    let own_calls = || calls.all.iter().filter(|call| call.program == number);
+    let Some(held) = own_calls().rfind(|call| call.sent <= last_sent && acquires(calls, call)) else {
+        return false;
+    };
     let silence = program.ended.since(routine.until);
     let halfway = routine.until + Nanos(silence.0 / 2);
-    let recent = later.iter().filter(|command| command.sent > halfway && command.keys == held.keys);
-    let mut attempts = recent.filter(asks_for_lock).peekable();
-    held.time_to_live().is_some_and(|lease| lease > silence)
+    let asks_again =
+        |call: &&Call<'_>| call.sent > halfway && call.name == held.name && call.keys == held.keys;
+    let mut attempts = own_calls().filter(asks_again).peekable();
+    lease(held).is_some_and(|lease| lease > silence)
         && attempts.peek().is_some()
-        && !attempts.any(is_granted)
+        && !attempts.any(|call| acquires(calls, call))
 }
 
 /// Turns a routine that polls a queue in either run into a worker of that queue. Both runs count, because the
