@@ -292,6 +292,12 @@ impl Reconciler {
             let wins = is_carried && (is_newer || !unites);
             changes.lose(key, if wins { Loser::OtherSite } else { Loser::ThisSite }, data);
         }
+        let has_expired =
+            own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
+        let yields_as_expired = !is_carried && has_expired && their_change.is_some();
+        if only_one_lives || yields_as_expired {
+            changes.note_left_out(key, (self.writer, &own.home), now.0)?;
+        }
         if !is_carried {
             return Ok(());
         }
@@ -300,8 +306,6 @@ impl Reconciler {
         }
         // Finally, describe the key by the effects that would send it whole, and apply those that count.
         let (their_state, theirs) = changes.received.state_and_keys();
-        let has_expired =
-            own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
             Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
             None if entry.is_none() => author.note(key, Change::DELETE),

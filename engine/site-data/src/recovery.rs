@@ -14,8 +14,8 @@
 use rand_core::Rng;
 use squall_dataset::Dataset;
 use squall_site::{
-    Change, Key, Ledger, Loser, Merging, Present, Protocol, Rebase, Rebaser, Record, Recovery, SlotRange,
-    VersionVector, Writer, run_bytes,
+    Change, Effect, Key, Ledger, Loser, Merging, Present, Protocol, Rebase, Rebaser, Record, Recovery,
+    SlotRange, VersionVector, Writer, run_bytes,
 };
 
 use crate::contests::Resolver;
@@ -73,11 +73,12 @@ impl Stage {
             now_ms: data.now.unix_ms().0,
             has_expired: &|key, field| has_expired(data, key, field),
         };
-        // A slice with losses is never the last, because their values have to reach the disk first. The
-        // resolver's writer differs from `token`, which may adopt orphans and fork in the same slice.
+        // The resolver's writer differs from `token`, which may adopt orphans and fork in the same slice.
+        let resolver = *self.resolver.get_or_insert(Writer(token.0 ^ 1));
+        // A slice with losses is never the last, because their values have to reach the disk first.
         let has_all = catch_up((data, own), rebase, &mut self.rebaser, present, changes)?
             && !changes.has_losses()
-            && resolve_contests(*self.resolver.get_or_insert(Writer(token.0 ^ 1)), data, own, changes)?;
+            && resolve_contests(resolver, data, own, changes)?;
         if has_all && own.state.ledger.protocol >= Protocol::Third {
             let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
             their_keys.now = data.now;
@@ -89,6 +90,12 @@ impl Stage {
         }
         if !has_all || !forks {
             return Ok(has_all);
+        }
+        while let Some((db, name)) = self.rebaser.as_mut().and_then(Rebaser::take_left_out) {
+            changes.note_left_out(Key { db, name: &name }, (resolver, &own.home), present.now_ms)?;
+            if changes.is_full() {
+                return Ok(false);
+            }
         }
         // A fork has no log. Dropping it in slices first keeps the fork itself short.
         if !changes.drop_log()? {
@@ -163,6 +170,17 @@ impl<'a> Changes<'a> {
         self.bytes += record.batches().iter().map(|batch| batch.bytes.len()).sum::<usize>();
         self.made.push(record);
         Ok(())
+    }
+
+    /// Writes [`Change::LEFT_OUT_AS_EXPIRED`] for a key, as this writer of this site.
+    pub fn note_left_out(&mut self, key: Key<'_>, author: (Writer, &str), now_ms: u64) -> Result<(), String> {
+        // Replicas that run an earlier protocol could not read the effect.
+        if self.ledger().protocol < Protocol::Sixth {
+            return Ok(());
+        }
+        let effect = Effect { key, change: Change::LEFT_OUT_AS_EXPIRED };
+        let batch = self.received.shared.state.compose(author, now_ms, std::iter::once(effect));
+        self.make(Record::Batch(batch))
     }
 
     pub fn is_full(&self) -> bool {

@@ -112,7 +112,7 @@ impl ChangedKeys {
         // A flush names no key, and reaches every range of a cluster.
         for effect in batch.effects().filter(|it| it.change == Change::Flush || store.owns(it.key)) {
             let id = id_of(effect.key);
-            if effect.change.is_expiry() {
+            if effect.change.tells_of_expiry() {
                 self.raise(expiry_id(id), batch.version);
             }
             match effect.change {

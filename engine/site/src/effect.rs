@@ -211,6 +211,21 @@ impl<'a> Elements<'a> {
 impl<'a> Change<'a> {
     pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
     pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
+    /// Says that a fork has left out an expired generation of the key. It changes nothing, but the changed
+    /// keys note it as an expiry. Without it:
+    ///
+    /// 1. sgp creates a list, and fra adds to it. The list expires, and nyc creates one of that name.
+    /// 2. sgp brings its writes into nyc's dataset, and leaves its expired list out.
+    /// 3. fra rebases onto the result. It finds no expiry, takes nyc's list for sgp's with a longer time, and
+    ///    adds its expired element.
+    pub const LEFT_OUT_AS_EXPIRED: Change<'a> = Change::SeenDeadline(0);
+
+    /// Whether the change tells that the key, or one of its generations, has expired.
+    pub(crate) fn tells_of_expiry(self) -> bool {
+        self.is_expiry()
+            || matches!(self, Change::GenerationExpired { .. })
+            || self == Change::LEFT_OUT_AS_EXPIRED
+    }
 
     /// Whether the change deletes the whole key as expired.
     pub fn is_expiry(self) -> bool {

@@ -289,7 +289,9 @@ impl RangeWriter {
         {
             return;
         }
-        if let Err(reason) = engine.resolve_contests(self.slots, &self.exchange.stable_elsewhere()) {
+        let Some(ledger) = ledger(engine, self.slots) else { return };
+        let stable_elsewhere = self.exchange.stable_where_mergeable(ledger);
+        if let Err(reason) = engine.resolve_contests(self.slots, &stable_elsewhere) {
             effects.warning(format!("An expired key cannot be told from its namesake: {reason}"));
         }
     }

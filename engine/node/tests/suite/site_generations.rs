@@ -141,6 +141,51 @@ fn a_rebase_knows_what_its_site_had_seen_although_another_site_has_rebased_its_f
 }
 
 #[test]
+fn a_rebase_finds_a_stable_namesake_behind_a_later_change_of_it() {
+    let mesh = &mut limited(2);
+    mesh.isolate(A);
+    say(mesh, B, "INCRBY visits 100; EXPIRE visits 1");
+    mesh.run(seconds(4));
+    say(mesh, A, "INCR visits; EXPIRE visits 900");
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    say(mesh, A, "INCR visits; EXPIRE visits 900");
+    overflow_log(mesh, A);
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    assert_eq!(say(mesh, B, "GET visits"), "2");
+}
+
+#[test]
+fn a_late_write_stays_away_from_a_namesake_that_another_site_has_told_apart() {
+    // `C` comes together with `B` by merging, by rebasing, or by comparing keys.
+    in_parallel(vec![Path::Links, Path::FullOfEdits(B), Path::BothLogsFull], |path| {
+        let mesh = &mut limited(3);
+        mesh.isolate(B);
+        say(mesh, C, "RPUSH list old; EXPIRE list 2");
+        mesh.run(seconds(1));
+        mesh.isolate(A);
+        assert_eq!(say(mesh, A, "RPUSH list late"), "2");
+        mesh.run(seconds(4));
+        say(mesh, B, "RPUSH list new; EXPIRE list 900");
+        match path {
+            Path::FullOfEdits(at) => repeat(mesh, at, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'"),
+            Path::BothLogsFull => [B, C].into_iter().for_each(|at| overflow_log(mesh, at)),
+            _ => {}
+        }
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(30));
+        assert_eq!(say(mesh, C, "LRANGE list 0 -1"), "new", "{path:?}");
+        // The versions are forced stable, so `A` has to rebase.
+        mesh.isolate(C);
+        mesh.run(seconds(4));
+        repeat(mesh, B, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+        reconcile(mesh);
+        assert_at_rest(mesh, &[A, B, C]);
+        assert_eq!(say(mesh, A, "LRANGE list 0 -1"), "new", "{path:?}");
+    });
+}
+
+#[test]
 fn a_late_write_of_an_expired_session_does_not_outlast_its_delete() {
     in_parallel(PATHS.to_vec(), |path| {
         let mesh =

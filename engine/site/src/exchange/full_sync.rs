@@ -100,9 +100,26 @@ impl Exchange {
 
     /// The batches whose versions other sites have dropped. A write whose author has not seen them cannot be
     /// merged there.
-    pub fn stable_elsewhere(&self) -> VersionVector {
+    fn stable_elsewhere(&self) -> VersionVector {
         let mut stable = self.agreed_elsewhere.clone();
         self.peers.values().for_each(|peer| stable.unite(&peer.stable));
+        stable
+    }
+
+    /// The batches whose versions are dropped at the sites that can merge this site's next batch. A contest
+    /// among them must not be resolved again.
+    ///
+    /// A site with stable batches that this one lacks does not count, since a resolution is late there and
+    /// does no harm. If it counted:
+    ///
+    /// 1. fra resolves a contest between sgp's expired list and nyc's new one, and forces that stable.
+    /// 2. sgp comes back. It gets nyc's list from nyc, but fra's resolution only with a full sync.
+    /// 3. Until that has ended, sgp's clients would see the expired elements again.
+    pub fn stable_where_mergeable(&self, ledger: &Ledger) -> VersionVector {
+        let mut stable = self.agreed_elsewhere.clone();
+        for peer in self.peers.values().filter(|peer| ledger.seen.covers(&peer.stable)) {
+            stable.unite(&peer.stable);
+        }
         stable
     }
 

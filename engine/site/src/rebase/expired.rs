@@ -53,6 +53,8 @@ pub(super) struct OwnExpiries {
     beginnings: BTreeMap<Subject, Beginnings>,
     /// The keys whose expiry was left out, because the other sites have given them a longer time.
     outlived: BTreeSet<Subject>,
+    /// The keys of which a generation was left out, until the caller takes them.
+    left_out: Vec<(usize, Vec<u8>)>,
 }
 
 /// The batches that have begun the generations of one key or field, by writer and number.
@@ -165,6 +167,11 @@ impl Rebaser {
         true
     }
 
+    /// Takes the database and the name of a key whose creation was left out, because it has expired.
+    pub fn take_left_out(&mut self) -> Option<(usize, Vec<u8>)> {
+        self.own_expiries.left_out.pop()
+    }
+
     /// True if the effect belongs to a generation that has expired at this site, and is left out. If it creates a key whose
     /// namesake has expired at the other sites, an expiry of that one is written first.
     pub(super) fn leaves_out_expired<'a, S: Store>(
@@ -202,6 +209,9 @@ impl Rebaser {
                 let is_left_out = self.begin_beside(effect, stored_time, out);
                 let beginnings = self.own_expiries.beginnings.entry(subject(key, None)).or_default();
                 beginnings.add(out.version, &out.knew, is_left_out);
+                if is_left_out {
+                    self.own_expiries.left_out.push((key.db, key.name.to_vec()));
+                }
                 return is_left_out;
             }
             // An increment that found no field has begun one. Any other put may have replaced a value that both sides had.

@@ -193,6 +193,25 @@ impl Rebaser {
         !out.knew.covers(&out.state.ledger.agreed)
             || self.changed.newest(key, is_unseen).is_some()
             || out.store.head(key).is_none() && self.changed.may_have_deleted(key, is_unseen)
+            || self.may_have_hidden_change(key, out)
+    }
+
+    /// Whether a later change of the key may hide a stable one that the author had not seen:
+    ///
+    /// 1. While sgp is away, fra creates a counter, and forces that stable.
+    /// 2. fra increments the counter. That batch leaves the log without being stable, and takes the key's row.
+    /// 3. If the rebase took the key for unchanged, it would add sgp's expired counter of that name to fra's.
+    ///
+    /// A key that was begun after the stable batches holds nothing of theirs, and merges by its versions.
+    fn may_have_hidden_change<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
+        self.changed.newest(key, |last| self.may_hide_unseen(last, out)).is_some()
+            && out.state.versions.origins(key, 0, &self.onto).is_empty()
+    }
+
+    /// Whether `last` or an earlier batch of its writer is stable, and was not seen by the author. A row of the changed
+    /// keys has only a writer's last version, so it stands for any of these.
+    fn may_hide_unseen<S: Store>(&self, last: Version, out: &Rewrite<'_, S>) -> bool {
+        self.onto.of(last.writer).min(last.number) > out.knew.of(last.writer)
     }
 
     /// Whether the key may hold a write that the author had not seen, and no rebased effect has replaced it yet.
@@ -210,15 +229,12 @@ impl Rebaser {
     /// Whether one of those batches may have deleted the key as expired, which nothing can cancel any more.
     fn may_have_expired<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
         let is_unseen = |other| self.onto.has(other) && !out.knew.has(other);
-        // A row stands for many keys, and has only the last of a writer's expiries. One that has left the log without being
-        // stable may therefore hide an earlier one that is.
-        let may_hide_unseen =
-            |other: Version| self.onto.of(other.writer).min(other.number) > out.knew.of(other.writer);
         !out.knew.covers(&out.state.ledger.agreed)
-            || self.changed.may_have_expired(key, may_hide_unseen)
+            || self.changed.may_have_expired(key, |last| self.may_hide_unseen(last, out))
                 && (out.store.head(key).is_none()
                     || self.absent.contains(&(key.db, key.name.to_vec()))
-                    || self.changed.newest(key, is_unseen).is_some())
+                    || self.changed.newest(key, is_unseen).is_some()
+                    || self.may_have_hidden_change(key, out))
     }
 
     fn prolongs_too_late<S: Store>(&self, Effect { key, change }: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
