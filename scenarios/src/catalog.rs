@@ -9,7 +9,7 @@ use crate::format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm, power_cut_swarm,
-    proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm,
+    proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, threads,
 };
 use crate::report::recording::Recording;
 use crate::run::rehearsal::Rehearsal;
@@ -38,6 +38,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "chained-replicas",
     "drawn-faults",
     "io-threads",
+    "rounds",
     "shards-after-a-promotion",
     "group-primary-partition",
     "cluster-of-groups",
@@ -333,7 +334,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
     },
     GeneratedScenario {
         name: "shard-swarm",
-        title: "Each seed generates a server whose number of shards changes, or a cluster of such servers, clients and faults",
+        title: "Each seed generates servers with `shards`, alone, with replicas or in a cluster, clients and faults",
         is_clustered: false,
         draw: shard_swarm::draw,
     },
@@ -521,13 +522,15 @@ impl Source {
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
+                    threads::remove(&mut found.scenario);
                 }
                 let unknown = Rehearsal::default();
                 let rehearsal = self.rehearse(None).unwrap_or(&unknown);
                 found.with(additions, rehearsal, seed).expect("the additions have been checked").with_date()
             }
             Source::Generated(generated) => {
-                let scenario = (generated.draw)(seed);
+                let mut scenario = (generated.draw)(seed);
+                threads::add(seed, &mut scenario);
                 LoadedScenario {
                     name: generated.name.to_owned(),
                     text: scenario.to_toml(),

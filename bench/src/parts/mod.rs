@@ -18,12 +18,12 @@ pub mod proxy;
 mod scripts;
 mod search;
 mod series_and_filters;
-mod shards;
 mod site_expiry;
 pub mod sites;
 mod snapshot;
 mod soak;
 mod tails;
+mod threads;
 mod vectors;
 
 use std::time::Duration;
@@ -81,8 +81,9 @@ pub enum Part {
     Groups,
     /// CPU time through proxy-port, beside Twemproxy (`nutcracker`), which has to be installed, with the first peer
     Proxy,
-    /// Two and eight shards on two cores, beside one shard, and the peers with I/O threads
-    Shards,
+    /// Two and eight threads on two cores, beside one thread, and the peers with I/O threads
+    #[value(alias = "shards")]
+    Threads,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
     /// Merging concurrent writes of one key after a partition
@@ -167,7 +168,7 @@ impl Part {
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
             Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
-            Part::Shards => shards::columns(comparison),
+            Part::Threads => threads::columns(comparison),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
             Part::Soak => soak::COLUMNS.map(str::to_owned).to_vec(),
@@ -180,7 +181,7 @@ impl Part {
         match self {
             Part::Commands => commands::measure(comparison),
             Part::Memory => memory::measure(comparison),
-            Part::Shards => shards::measure(comparison),
+            Part::Threads => threads::measure(comparison),
             Part::Proxy => proxy::measure(comparison),
             Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),

@@ -22,6 +22,7 @@ use crate::state::acl::Acl;
 use crate::state::buffers::Buffers;
 use crate::state::command_log::CommandLog;
 use crate::state::command_renames::CommandRenames;
+use crate::state::confinement::Confinement;
 use crate::state::definition_versions::DefinitionVersions;
 use crate::state::eviction::EvictionState;
 use crate::state::hot_keys::HotKeys;
@@ -61,6 +62,8 @@ pub struct Engine {
     pub scripts: Scripts,
     pub tasks: Tasks,
     pub slow_reads: SlowReads,
+    /// Set while this is a private engine that runs a request on lent keys.
+    pub(crate) confinement: Option<Box<Confinement>>,
     pub acl: Acl,
     pub shared: SharedSettings,
     pub siblings: Siblings,
@@ -164,6 +167,7 @@ impl Engine {
             scripts: Scripts::default(),
             tasks: Tasks::default(),
             slow_reads: SlowReads::default(),
+            confinement: None,
             acl,
             shared: SharedSettings::default(),
             command_renames,
@@ -238,6 +242,10 @@ impl Engine {
     /// Tells clients what has changed since the last call.
     #[cold]
     pub(crate) fn deliver_notifications(&mut self) {
+        // A private engine has no clients. Its events go back with the keys.
+        if self.confinement.is_some() {
+            return;
+        }
         for notification in self.data.take_notifications() {
             match notification {
                 // The commands of the append-only file have raised theirs when they were new.

@@ -3,11 +3,10 @@
 //! Programs build [`Config`] with struct literals, so it cannot get another field, not even a private one. A parameter of
 //! this table keeps its value as text in `Config::stored`, and has a method in place of a field. That method parses the
 //! text at each call, so code that runs for every request should keep a copy of the value.
-#![allow(dead_code, unused_imports, reason = "only rows use them, and the table may be empty")]
 
 use crate::kinds::*;
-use crate::parameters::{BYTES, COUNT, LONG, POSITIVE, has_several_words};
-use crate::{Config, Parameter, Properties, Property};
+use crate::parameters::{COUNT, has_several_words};
+use crate::{Config, Parameter, Properties};
 
 /// Declares the table, and a method of `Config` for each row. A row has the same format as in `parameters.rs`.
 macro_rules! later_parameters {
@@ -24,7 +23,7 @@ macro_rules! later_parameters {
                 name: $name,
                 aliases: &[$($alias),*],
                 meaning: concat!($($meaning),*).trim_ascii(),
-                properties: Properties::of(&[$( $(Property::$property),+ )?]),
+                properties: Properties::of(&[$( $(crate::Property::$property),+ )?]),
                 has_several_words: has_several_words::<$type, _>(&$kind),
                 set: |config, words| {
                     let mut value = config.$method();
@@ -40,10 +39,8 @@ macro_rules! later_parameters {
 }
 
 later_parameters! {
-    // A row looks like this:
-    //
-    // /// Most keys that one call examines.
-    // scan_keys_max: u32 = 1000, "scan-max-keys", COUNT;
+    /// Estimated microseconds from which a request may run side by side with others, if `threads` is above 1; 0 takes every request that can. Squall only.
+    heavy_request_us_min: u32 = 10, "heavy-request-min-us", COUNT;
 }
 
 /// The value that was set, if any. A program can put any text into the public map, and an invalid one counts as not set.

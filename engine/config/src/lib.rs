@@ -3,7 +3,8 @@
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
-//! - `tls`: groups of parameters that are applied together; `shards`: several nodes in one server;
+//! - `tls`: groups of parameters that are applied together;
+//! - `threads`: their number, under its three names; `shards`: several nodes of a cluster in one server;
 //! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
@@ -27,6 +28,7 @@ mod series;
 mod shards;
 mod sites;
 mod stored;
+mod threads;
 mod tls;
 pub mod values;
 mod words;
@@ -119,10 +121,19 @@ impl Parameter {
     pub fn all() -> &'static [Parameter] {
         static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
             let mut all = [PARAMETERS, LATER, STORED].concat();
-            // A row of the table sets one field, which cannot hold a percentage.
-            for parameter in all.iter_mut().filter(|parameter| parameter.name == "maxmemory") {
-                parameter.set = memory_limit::set_maxmemory;
-                parameter.show = memory_limit::show_maxmemory;
+            // A row of the table sets one field, which cannot hold a percentage or `auto`.
+            for parameter in &mut all {
+                match parameter.name {
+                    "maxmemory" => {
+                        parameter.set = memory_limit::set_maxmemory;
+                        parameter.show = memory_limit::show_maxmemory;
+                    }
+                    "io-threads" => {
+                        parameter.set = threads::set_threads;
+                        parameter.show = threads::show_threads;
+                    }
+                    _ => {}
+                }
             }
             all
         });
@@ -144,10 +155,7 @@ impl Parameter {
 
     /// The current value, as CONFIG GET shows it.
     pub fn show(&self, config: &Config) -> String {
-        match config.shard {
-            Some(_) if self.name == "cluster-enabled" => (self.show)(&config.of_server()),
-            _ => (self.show)(config),
-        }
+        (self.show)(config)
     }
 
     /// Sets the value from the words of a line in redis.conf.

@@ -215,13 +215,13 @@ parameters! {
     syslog_ident: String = "redis".into(), "syslog-ident", Text, Immutable;
     /// Facility of syslog messages.
     syslog_facility: SyslogFacility = SyslogFacility::Local0, "syslog-facility", OneOf, Immutable;
-    /// Number of threads, including the command thread. The others do the clients' I/O and TLS.
-    io_threads: u32 = 1, "io-threads", Integer::within(1, 128);
-    /// Number of shards, each with a thread that executes commands; `auto` is one for each core. Squall only.
+    /// Number of threads, including the command thread; `auto` is one for each usable core. The others do the clients' I/O and TLS, and share heavy requests.
+    io_threads: u32 = 1, "io-threads" ("threads"), Integer::within(1, 128);
+    /// In a cluster, the number of nodes in this server, each with a thread. Elsewhere, another name for `threads`. Squall only.
     shards: Option<u16> = Some(1), "shards", ShardCount, Immutable;
     /// In a cluster, the first of the ports at which other nodes reach the shards; 0 is the one after `port`. Squall only.
     shards_port: u16 = 0, "shards-port", PORT, Immutable;
-    /// Elements from which a read runs off the command thread, if `io-threads` is above 1. Squall only.
+    /// Elements from which a read runs off the command thread, if `threads` is above 1. Squall only.
     slow_read_elements_min: u32 = 5_000, "slow-read-min-elements", Integer::from(1);
     /// Turn transparent huge pages off. With `no`, the server asks Linux for them.
     disable_thp: bool = true, "disable-thp", YesNo, Immutable;

@@ -1,5 +1,5 @@
-//! `shards`: one server that runs several nodes, each on a thread of its own. All have the server's configuration, and
-//! differ only in their [`Shard`].
+//! `shards` in a cluster: one server that runs several nodes, each on a thread of its own. All have the server's
+//! configuration, and differ only in their [`Shard`].
 
 use squall_store::{SLOT_COUNT, Slot};
 
@@ -13,7 +13,8 @@ const SHARDS_MAX: u16 = 128;
 pub struct Shard {
     pub index: u16,
     pub count: u16,
-    /// The server is in no cluster. Its shards have equal ranges of slots, and run no cluster protocol.
+    /// The node only reads the files that a standalone server of release 0.2.0 has kept for this shard. Such shards had
+    /// equal ranges of slots.
     pub has_fixed_slots: bool,
 }
 
@@ -49,7 +50,12 @@ impl Kind<Option<u16>> for ShardCount {
 }
 
 impl Config {
-    /// How many shards the server is to have on a machine with so many cores.
+    /// How many nodes the server runs. Outside a cluster there is one, whatever `shards` says.
+    pub fn node_count(&self) -> u16 {
+        if self.has_cluster_bus() { self.shards.unwrap_or(1) } else { 1 }
+    }
+
+    /// The value of `shards` on a machine with so many cores.
     pub fn shard_count(&self, cores: usize) -> u16 {
         self.shards.unwrap_or(cores.clamp(1, SHARDS_MAX.into()) as u16)
     }
@@ -71,7 +77,7 @@ impl Config {
         self.cluster_enabled && !self.has_fixed_slots()
     }
 
-    /// Whether this node is a shard of a server that is in no cluster.
+    /// See [`Shard::has_fixed_slots`].
     #[inline]
     pub fn has_fixed_slots(&self) -> bool {
         matches!(self.shard, Some(Shard { has_fixed_slots: true, .. }))
@@ -101,20 +107,18 @@ impl Config {
 
     /// Why this server cannot have several shards.
     pub(crate) fn shards_conflict(&self) -> Option<String> {
-        let reason = if self.shards == Some(1) {
+        let reason = if self.shards == Some(1) || !self.has_cluster_bus() {
             return None;
-        } else if self.io_threads > 1 {
-            "'io-threads': each shard does the I/O of its clients"
+        } else if self.may_have_threads() {
+            "'threads' or 'io-threads': each shard does the I/O of its clients"
         } else if !self.group_members.is_empty() || self.cluster_groups {
             "'group-members' or 'cluster-groups': each member of a group needs a process of its own"
         } else if !self.site_id.is_empty() {
             "'site-id': run such a site as a cluster of servers with one shard each"
-        } else if self.has_cluster_bus() {
-            return self.cluster_of_shards_conflict().map(|reason| format!("'shards' in a cluster {reason}"));
         } else {
-            return None;
+            return self.cluster_of_shards_conflict().map(|reason| format!("'shards' in a cluster {reason}"));
         };
-        Some(format!("'shards' cannot be combined with {reason}"))
+        Some(format!("'shards' in a cluster cannot be combined with {reason}"))
     }
 
     fn cluster_of_shards_conflict(&self) -> Option<String> {

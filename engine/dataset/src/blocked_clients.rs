@@ -84,6 +84,10 @@ impl BlockedClients {
         self.by_client.is_empty()
     }
 
+    pub(crate) fn has_key(&self, db: usize, key: &[u8]) -> bool {
+        self.by_key[db].contains_key(key)
+    }
+
     pub fn contains(&self, client: ClientId) -> bool {
         self.by_client.contains_key(&client)
     }

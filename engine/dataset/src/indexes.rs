@@ -32,6 +32,10 @@ impl Dataset {
         }
     }
 
+    pub(crate) fn may_be_indexed(&self, db: usize, key: &[u8]) -> bool {
+        db == INDEXED_DB && self.indexes.may_have(key)
+    }
+
     /// Brings the indexes up to date with all changes so far, and with the time.
     #[cold]
     pub fn catch_up_indexes(&mut self) {

@@ -12,6 +12,7 @@
 //! - `propagation`: the replication stream; `observer`, `edits`: typed changes; `journal`: the keys that have changed;
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
 //! - `items`: the flags and CAS numbers of Memcached's clients;
+//! - `lending`: keys on which another thread runs a request;
 //! - `indexes`, `cursors`: search.
 #![forbid(unsafe_code)]
 
@@ -34,6 +35,7 @@ pub mod hyperloglog;
 pub mod indexes;
 mod items;
 mod journal;
+pub mod lending;
 mod lookup;
 pub mod notifications;
 mod observer;

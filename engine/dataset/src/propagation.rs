@@ -77,6 +77,12 @@ struct PausedRequest {
     db: usize,
 }
 
+/// The effects of a request that has run on lent keys, in another dataset.
+pub(crate) struct LentEffects {
+    effects: Vec<PropagatedCommand>,
+    encoded: BytesMut,
+}
+
 /// One propagated command of the current request.
 #[derive(Clone, Copy)]
 struct PropagatedCommand {
@@ -301,6 +307,30 @@ impl Propagation {
         self.effects = paused.effects;
         (self.encoded, self.long_args) = (paused.encoded, paused.long_args);
         (self.mode, self.db) = (paused.mode, paused.db);
+    }
+
+    /// An empty stream that encodes commands as this one would next.
+    pub(crate) fn continuation(&self) -> Propagation {
+        let Propagation { feeds_replicas, feeds_aof, find_subject, stream_db, last_db, .. } = *self;
+        Propagation { feeds_replicas, feeds_aof, find_subject, stream_db, last_db, ..Propagation::default() }
+    }
+
+    /// Takes the effects of the current request, instead of appending them to this stream.
+    pub(crate) fn take_lent_effects(&mut self) -> LentEffects {
+        LentEffects { effects: std::mem::take(&mut self.effects), encoded: std::mem::take(&mut self.encoded) }
+    }
+
+    /// Appends such effects as one request in the database `db`.
+    pub(crate) fn append_lent_effects(&mut self, db: usize, lent: LentEffects) {
+        assert!(self.effects.is_empty(), "no other request is unfinished");
+        self.effects.extend(lent.effects.into_iter().map(|effect| PropagatedCommand { db, ..effect }));
+        self.encoded.extend_from_slice(&lent.encoded);
+        self.finish_request();
+    }
+
+    /// What was appended since [`Propagation::len`] was `len`. It must have no long argument.
+    pub fn appended_since(&self, len: usize) -> &[u8] {
+        &self.stream[len - self.earlier_bytes..]
     }
 
     /// Turns recording off if `pause` is true. Returns the value to pass to

@@ -44,6 +44,10 @@ impl Watches {
         self.by_client.is_empty()
     }
 
+    pub(crate) fn has_key(&self, db: usize, key: &[u8]) -> bool {
+        self.by_key[db].contains_key(key)
+    }
+
     pub fn heap_bytes(&self) -> usize {
         self.heap_bytes
     }

@@ -1,18 +1,19 @@
 //! Disk operations of the node. One task for each queue runs its operations one after another. The queues share the
 //! open files.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
 
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::{
-    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, FileId, OpenFor,
+    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, FileId, OpenFor,
 };
 
 use crate::driver::Driver;
 use crate::notify::Notify;
+use crate::shards::late_merge;
 
 type File<H> = <<H as Host>::Disk as Disk>::File;
 
@@ -21,8 +22,6 @@ pub(crate) struct DiskQueues<H: Host> {
     files: RefCell<BTreeMap<FileId, File<H>>>,
     /// Where relative paths start, within `dir`. Empty for `dir` itself.
     folder: String,
-    /// Requests that are waiting or running.
-    unfinished: Cell<usize>,
 }
 
 #[derive(Default)]
@@ -42,37 +41,28 @@ impl<H: Host> DiskQueues<H> {
             DiskQueue::Meta,
         ];
         let queues = disk_queues.into_iter().map(|queue| (queue, Queue::default())).collect();
-        DiskQueues { queues, files: RefCell::default(), folder, unfinished: Cell::new(0) }
+        DiskQueues { queues, files: RefCell::default(), folder }
     }
 
     pub fn request(&self, request: DiskRequest) {
         let queue = &self.queues[&request.queue];
         queue.requests.borrow_mut().push_back(request);
         queue.notify.notify();
-        self.unfinished.set(self.unfinished.get() + 1);
     }
 
     pub async fn execute(&self, host: &H, DiskRequest { ticket, op, .. }: DiskRequest) -> DiskDone {
-        let result = perform(host, self, ticket.owner, op).await;
-        DiskDone {
-            ticket,
-            result: result.map_err(|error| DiskError { kind: error.kind(), message: error.to_string() }),
-        }
-    }
-
-    /// Closes all files, unless a request is unfinished.
-    pub fn close_if_idle(&self) -> bool {
-        let is_idle = self.unfinished.get() == 0;
-        if is_idle {
-            self.files.take();
-        }
-        is_idle
+        done(ticket, perform(host, self, ticket.owner, op).await)
     }
 
     fn file(&self, id: FileId) -> io::Result<File<H>> {
         let open = self.files.borrow().get(&id).cloned();
         open.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the file is not open"))
     }
+}
+
+fn done(ticket: DiskTicket, result: io::Result<DiskResult>) -> DiskDone {
+    let result = result.map_err(|error| DiskError { kind: error.kind(), message: error.to_string() });
+    DiskDone { ticket, result }
 }
 
 pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
@@ -89,9 +79,14 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
             queue.notify.notified().await;
             continue;
         };
-        let done = driver.disk_queues.execute(&driver.host, request).await;
+        let done = if let DiskOp::Rename { from, to } = &request.op
+            && let Some(result) = late_merge::commit_with(&driver, from, to).await
+        {
+            done(request.ticket, result.map(|()| DiskResult::Done).map_err(io::Error::other))
+        } else {
+            driver.disk_queues.execute(&driver.host, request).await
+        };
         driver.turn_after_pause(|node, now| node.disk_done(done, now)).await;
-        driver.disk_queues.unfinished.set(driver.disk_queues.unfinished.get() - 1);
         // If operations finish at once, this task must not run without a break.
         driver.host.yield_now().await;
     }

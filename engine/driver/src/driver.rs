@@ -18,11 +18,11 @@ use crate::connection::{Connection, ConnectionKind};
 use crate::disk_queues::DiskQueues;
 use crate::listeners::{Held, Listeners};
 use crate::notify::{Either, Notify, select};
+use crate::shards::late_merge::LateMerge;
 use crate::shards::mailbox::{self, Mailboxes};
-use crate::shards::promotion::Succession;
 use crate::timer::Timer;
 use crate::tls;
-use crate::workers::{self, Workers};
+use crate::workers::{self, Lender, Workers};
 
 pub(crate) struct Driver<H: Host> {
     pub host: H,
@@ -35,11 +35,12 @@ pub(crate) struct Driver<H: Host> {
     links: RefCell<BTreeMap<LinkId, Rc<Notify>>>,
     /// Other threads, which serve the clients that are not in `clients`.
     pub workers: Workers,
+    pub lender: Lender,
     pub mailboxes: Mailboxes,
     pub listeners: Listeners,
-    /// Set while open ports pass to this driver, or from it.
-    pub held_listeners: RefCell<Option<Held<H>>>,
-    pub succession: Succession<H>,
+    /// The ports that were opened before the node existed, until it listens.
+    pub held_listeners: RefCell<Held<H>>,
+    pub late_merge: LateMerge,
     pub disk_queues: DiskQueues<H>,
     pub timer: Timer,
     pub bus_watchdog: BusWatchdog,
@@ -81,10 +82,11 @@ impl<H: Host> Driver<H> {
             clients: RefCell::default(),
             links: RefCell::default(),
             workers: Workers::default(),
+            lender: Lender::default(),
             mailboxes,
             listeners: Listeners::default(),
             held_listeners: RefCell::default(),
-            succession: Succession::new(),
+            late_merge: LateMerge::default(),
             disk_queues: DiskQueues::new(folder),
             timer: Timer::default(),
             bus_watchdog: BusWatchdog::default(),
@@ -174,10 +176,6 @@ impl<H: Host> Driver<H> {
                 Effect::CloseClient(id) if self.workers.close(id) => node.client_closed(id, now),
                 Effect::UseThreads(threads) => workers::resize(self, node, threads, now),
                 Effect::RunSlowReads => workers::run_slow_reads(self, node),
-                Effect::Exit { .. } if node.restart().is_some_and(|restart| restart.reshards) => {
-                    self.succession.has_begun.set(true);
-                    self.succession.notify.notify();
-                }
                 effect => self.perform(effect, now),
             }
         }
@@ -352,19 +350,8 @@ impl<H: Host> Driver<H> {
         }
     }
 
-    /// Asks all connections to end. True if there are no clients any more.
-    pub fn close_connections(&self) -> bool {
-        let clients = self.clients.borrow();
-        clients.values().chain(self.links.borrow().values()).for_each(|notify| notify.close());
-        clients.is_empty()
-    }
-
-    pub fn pause_for_good(&self) {
-        self.pause.until.set(Some(Mono(u64::MAX)));
-    }
-
     pub fn exit(&self, status: i32) {
-        self.pause_for_good();
+        self.pause.until.set(Some(Mono(u64::MAX)));
         self.exit.status.set(Some(status));
         self.workers.end();
         self.exit.notify.notify();

@@ -2,7 +2,7 @@
 //! network, disk and clocks, and decides nothing. The same driver runs on real sockets (the `squall-server` binary) and
 //! in the simulator.
 //!
-//! Everything runs on one thread, unless `io-threads` asks for more: [`workers`] then serve the clients' connections,
+//! Everything runs on one thread, unless `threads` asks for more: [`workers`] then serve the clients' connections,
 //! and this thread executes their requests. Each other connection is a task that reads, calls the node and writes
 //! ([`connection`]). Other tasks accept connections ([`listeners`]), run disk operations ([`disk_queues`]) and call the
 //! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
@@ -57,77 +57,75 @@ pub struct LogLine<'a> {
 /// A running server. A clone is another handle to the same server, which goes on when all handles are dropped.
 pub struct RunningServer<H: Host> {
     driver: Rc<Driver<H>>,
-    /// This handle passes from a promoted replica to the first of its shards.
-    follows: bool,
 }
 
-/// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks. It has one shard,
-/// whatever `shards` says: see [`start_shards`].
+/// Starts a server on `host`. It listens and loads its dataset as soon as the host polls its tasks. It ignores
+/// `shards` and `threads auto`, which need [`start_shards`].
 pub fn start<H: Host>(host: H, options: ServerOptions) -> RunningServer<H> {
     Launcher::default().start(host, options)
 }
 
 impl<H: Host> RunningServer<H> {
-    fn driver(&self) -> &Rc<Driver<H>> {
-        self.driver.succession.next.get().filter(|_| self.follows).unwrap_or(&self.driver)
-    }
-
     /// Waits until clients can connect. False if the server has ended before.
     pub async fn listening(&self) -> bool {
-        self.driver().listening().await
+        self.driver.listening().await
     }
 
     /// Waits for the exit, and returns the exit status. Nothing is served afterwards.
     pub async fn exited(&self) -> i32 {
-        self.driver.exited().await;
-        self.driver().exited().await
+        self.driver.exited().await
     }
 
     /// Asks for an orderly shutdown, as SIGTERM does. During a pause the request waits.
     pub async fn terminate(&self) {
-        self.driver.succession.settled(&self.driver.host).await;
-        self.driver().turn_after_pause(|node, now| node.terminate(now)).await;
+        self.driver.turn_after_pause(|node, now| node.terminate(now)).await;
     }
 
     /// The same, as SIGINT does.
     pub async fn interrupt(&self) {
-        self.driver.succession.settled(&self.driver.host).await;
-        self.driver().turn_after_pause(|node, now| node.interrupt(now)).await;
+        self.driver.turn_after_pause(|node, now| node.interrupt(now)).await;
     }
 
     /// Updates what INFO shows about the process.
     pub fn set_environment(&self, environment: ProcessInfo) {
-        self.driver().turn(|node, _| node.set_environment(environment));
+        self.driver.turn(|node, _| node.set_environment(environment));
     }
 
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
     pub fn defragment(&self, defrag: &mut Defrag) -> bool {
-        self.driver().continue_turn().0.defragment(defrag)
+        self.driver.continue_turn().0.defragment(defrag)
     }
 
     /// Updates what INFO shows about defragmentation, which has run for `elapsed` since the last report.
     pub fn report_defrag(&self, progress: DefragProgress, elapsed: Nanos) {
-        self.driver().continue_turn().0.report_defrag(progress, elapsed);
+        self.driver.continue_turn().0.report_defrag(progress, elapsed);
     }
 
     /// Updates the second up to which `--backup --follow` has shipped the log, from which INFO computes the lag.
     pub fn report_followed_until(&self, unix_seconds: Option<u64>) {
-        self.driver().continue_turn().0.report_followed_until(unix_seconds);
+        self.driver.continue_turn().0.report_followed_until(unix_seconds);
+    }
+
+    /// For a simulated host: draws the threads and the order in which the requests of each round run, and panics if the
+    /// result differs from that of running them one by one.
+    pub fn simulate_rounds(&self) {
+        self.driver.lender.is_simulated.set(true);
+        self.driver.continue_turn().0.compare_rounds();
     }
 
     /// Reads the node between two turns.
     pub fn inspect<R>(&self, look: impl FnOnce(&Node) -> R) -> R {
-        self.driver().inspect(look)
+        self.driver.inspect(look)
     }
 
     /// Shows the node to `observer` at the end of every turn from now on. Only the first observer is kept.
     pub fn observe(&self, observer: impl Fn(&Node, Now) + 'static) {
-        self.driver().observer.get_or_init(|| Box::new(observer));
+        self.driver.observer.get_or_init(|| Box::new(observer));
     }
 }
 
 impl<H: Host> Clone for RunningServer<H> {
     fn clone(&self) -> RunningServer<H> {
-        RunningServer { driver: self.driver.clone(), follows: self.follows }
+        RunningServer { driver: self.driver.clone() }
     }
 }

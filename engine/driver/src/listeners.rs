@@ -60,13 +60,6 @@ pub(crate) async fn hold<H: Host>(host: &H, config: &Config) -> Result<Held<H>, 
     Ok(held)
 }
 
-/// Stops accepting, and leaves the ports open.
-pub(crate) async fn release<H: Host>(driver: &Rc<Driver<H>>) -> Held<H> {
-    driver.held_listeners.replace(Some(BTreeMap::new()));
-    close(driver, |_| true).await;
-    driver.held_listeners.take().unwrap_or_default()
-}
-
 pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
     loop {
         let wish = driver.listeners.requests.borrow_mut().pop_front();
@@ -132,7 +125,7 @@ fn port_of(endpoint: &Endpoint) -> Option<u16> {
 
 /// Starts to listen. If that fails, the node is told why.
 async fn listen<H: Host>(driver: &Rc<Driver<H>>, endpoint: &Endpoint, request: &ListenRequest) -> bool {
-    let held = driver.held_listeners.borrow_mut().as_mut().and_then(|held| held.remove(endpoint));
+    let held = driver.held_listeners.borrow_mut().remove(endpoint);
     let opened = match held {
         Some(listener) => Ok(listener),
         None => driver.host.listen(endpoint, request.backlog).await,
@@ -181,10 +174,7 @@ async fn accept_all<H: Host>(
             }
         }
     }
-    match &mut *driver.held_listeners.borrow_mut() {
-        Some(held) => _ = held.insert(endpoint.clone(), listener),
-        None => drop(listener),
-    }
+    drop(listener);
     driver.listeners.open.borrow_mut().remove(&endpoint);
     driver.listeners.notify.notify();
 }

@@ -99,6 +99,16 @@ pub fn set_hook(
     }
 }
 
+/// Makes the hook of [`set_hook`] count its instructions from now, and no longer from its last call.
+pub fn restart_hook(lua: &Lua, instructions: u32) -> Result<()> {
+    // SAFETY: This sets the hook that the VM has already, if any, and leaves the stack alone.
+    unsafe {
+        lua.exec_raw((), |state| {
+            ffi::lua_sethook(state, ffi::lua_gethook(state), ffi::LUA_MASKCOUNT, instructions as c_int);
+        })
+    }
+}
+
 /// Goes on with the panic of a function, if there was one. To be called when Lua has returned.
 pub fn resume_panic(lua: &Lua) {
     let panic = lua.app_data_ref::<Owner>().and_then(|owner| owner.shared.panic.take());

@@ -48,8 +48,7 @@ pub struct Restart {
     pub delay: Nanos,
     /// Whether data and the current configuration are kept.
     pub is_orderly: bool,
-    /// A replica with `shards` was promoted. The driver starts the shards with its data, and the process goes
-    /// on.
+    /// Always false. The field remains because release 0.2.0 has it.
     pub reshards: bool,
 }
 

@@ -110,3 +110,4 @@ pub use probes::{Probe, Probes};
 pub use replication::ReplicationStatus;
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
+pub use squall_commands::rounds::{Borrower, Loan, Repayment};

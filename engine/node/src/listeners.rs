@@ -133,8 +133,7 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
         purpose: serves,
     };
     let bus_port = if config.has_cluster_bus() { bus_port(config) } else { 0 };
-    let shard_port =
-        config.shard.filter(|it| !it.has_fixed_slots).map_or(0, |it| config.port_of_shard(it.index));
+    let shard_port = config.shard.map_or(0, |it| config.port_of_shard(it.index));
     let clients = if config.shard.is_some() { ListenFor::AllShards } else { ListenFor::Clients };
     let sentinel_port = if config.group_members.is_empty() { 0 } else { config.group_sentinel_port };
     let mut requests = Vec::new();

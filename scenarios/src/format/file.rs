@@ -413,14 +413,16 @@ impl Scenario {
         self.cluster.is_some_and(|spec| spec.formed == ClusterFormation::ByItself)
     }
 
-    /// Whether some server is given `shards`, at its start or by an order.
+    /// Whether some server of a cluster is given `shards`, at its start or by an order, and so runs several nodes.
     pub(crate) fn has_shards(&self) -> bool {
         let restarts = self.operator.iter().filter_map(|step| match &step.get_ref().order {
             Order::Restart { config, .. } => Some(config),
             _ => None,
         });
         let nodes = self.nodes.iter().map(|node| &node.get_ref().config);
-        nodes.chain(restarts).chain([&self.server]).any(|config| config.contains_key("shards"))
+        let configs = Vec::from_iter(nodes.chain(restarts).chain([&self.server]));
+        let sets = |name| configs.iter().any(|config| config.contains_key(name));
+        sets("shards") && (self.cluster.is_some() || sets("cluster-enabled"))
     }
 
     /// Whether the cluster runs itself.

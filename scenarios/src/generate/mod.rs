@@ -4,7 +4,7 @@
 //! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
 //! [`backup_swarm`] with backups.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
-//! `loss_age` says how old a write can be that they lose.
+//! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads.
 
 pub mod backup_swarm;
 pub mod cluster_group_swarm;
@@ -24,3 +24,4 @@ mod site_expiry;
 pub mod site_swarm;
 pub mod swarm;
 mod templates;
+pub(crate) mod threads;

@@ -1,5 +1,6 @@
-//! Servers with `shards`. Most seeds have one, which restarts with other numbers of shards and crashes while it moves its
-//! keys. Some of these are full caches. The others have a cluster, which loses whole servers.
+//! Servers with `shards`. Some seeds are those of `swarm`, with all its checks. Others have one server, which restarts
+//! with other numbers of threads and crashes while it starts, or a cluster, which loses whole servers. Some of both
+//! kinds are full caches.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use squall_sim::{
     DiskFault, DiskOp, Fault, FaultStep, Size, Span, Workload, WorkloadKind, WriteConfirmation,
 };
 
+use super::loss_age;
 use super::swarm::{self, expect_zero, pick, unspanned};
 use crate::format::file::{
     Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
@@ -23,9 +25,38 @@ pub fn draw(seed: u64) -> Scenario {
     let scenario = match seed % 10 {
         0 | 5 => cluster(rng, seed),
         3 => full_cache(alone(rng, seed), rng),
+        8 => full_cache(cluster_of_one(rng, seed), rng),
+        1 | 4 | 7 => return with_replicas(rng, seed),
         _ => alone(rng, seed),
     };
     Scenario { links: swarm::links(rng), ..scenario }
+}
+
+fn with_replicas(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
+    let mut scenario = loss_age::bounded(swarm::draw(seed));
+    scenario.server.extend(settings([("shards", *pick(rng, &["2", "3", "auto", "7"]))]));
+    scenario
+}
+
+/// One server, whose shards are a whole cluster and share its memory.
+fn cluster_of_one(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
+    let shards = *pick(rng, &["3", "4"]);
+    let server = settings([
+        ("shards", shards),
+        ("cluster-enabled", "yes"),
+        ("cluster-seeds", "a:6379"),
+        ("cluster-expect", shards),
+        ("cluster-replicas", "0"),
+        ("appendonly", "yes"),
+    ]);
+    let faults = vec![step(6_000 + below(rng, 2_000), 200, Fault::Crash { node: "a".to_owned() })];
+    let lasting = Span::from_millis(LASTING_MS);
+    Scenario {
+        server,
+        nodes: vec![unspanned(node_named("a"))],
+        expectations: vec![unspanned(expect_zero("memory-limit-violations"))],
+        ..swarm::scenario_of_course(seed, Vec::new(), faults, Vec::new(), lasting, Span::from_secs(30))
+    }
 }
 
 fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
@@ -50,7 +81,7 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
             false => Order::SendOnce { node: node(), words: vec!["DEBUG".to_owned(), "RESTART".to_owned()] },
         };
         operator.push(OperatorStep { at: Span::from_millis(at), order });
-        // With a slow disk, the crash falls between the steps of the resharding.
+        // With a slow disk, the crash falls between the steps of the start.
         let mut state =
             DiskFault { latency: Some(Span::from_millis(1 + below(rng, 10))), ..DiskFault::default() };
         match below(rng, 8) {

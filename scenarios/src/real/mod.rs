@@ -31,6 +31,7 @@ use squall_sim::{Process, Program, Run, Testbed, TestbedHost, TraceSummary};
 
 use crate::format::file::{NodeSpec, Scenario};
 use crate::format::sentinel_group::SentinelGroup;
+use crate::generate::threads;
 use crate::nodes::node_client::{NodeClient, TIMEOUT};
 use crate::nodes::poller::poll_state;
 use crate::nodes::sampler::{Samples, sample_periodically};
@@ -100,6 +101,9 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     // Other servers do not know the settings that make Squall behave like them.
     let compatible = scenario.compatible.filter(|_| options.server.is_squall);
     let mut scenario = Scenario { compatible, ..scenario.clone() };
+    if !options.server.is_squall {
+        threads::remove(&mut scenario);
+    }
     let guests = place_guests(&mut scenario, options.guests).map_err(RealError::Environment)?;
     let scenario = &scenario;
     let environment = |error: io::Error| RealError::Environment(error.to_string());

@@ -58,7 +58,6 @@ struct ServerProcess {
 
 /// Its probes are saved when its process ends for any reason.
 struct ObservedNode {
-    is_shard: bool,
     running: RunningServer<ServerHost>,
     probes: ReachedProbes,
     _registration: Option<Registration>,
@@ -192,7 +191,8 @@ pub(crate) fn server_program(
     reached: &ReachedProbes,
     tls: TlsPorts,
 ) -> Program {
-    let config = scenario.parsed_config(spec);
+    let mut config = scenario.parsed_config(spec);
+    config.set_cores(CORES);
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     let (has_programs, has_shards) = (!scenario.programs.is_empty(), scenario.has_shards());
@@ -263,6 +263,7 @@ impl ServerProcess {
         let boot_id = host.world().boot_id(host.machine());
         let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
         let running = launcher.start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
+        running.simulate_rounds();
         // These follow one replication stream for each machine.
         let offsets = samples.offsets.as_ref().filter(|_| !is_shard).map(|offsets| offsets.observer(host));
         let parts = (!is_shard).then(|| samples.shards.observer(host.name()));
@@ -290,15 +291,12 @@ impl ServerProcess {
         let registration =
             is_first.then(|| samples.roles.register(host.name(), Rc::new(move || watched.read_state())));
         let node = Rc::new(ObservedNode {
-            is_shard,
             running: running.clone(),
             probes: self.probes.clone(),
             _registration: registration,
             _dataset: dataset,
         });
         let alive = Rc::downgrade(&node);
-        // The shards of a promoted replica take the place of its one node.
-        self.nodes.borrow_mut().retain(|earlier| earlier.is_shard);
         self.nodes.borrow_mut().push(node);
         let mut sampling = Box::pin(sample_periodically(host.clone(), inspector, samples.clone()));
         host.spawn(poll_fn(move |cx| {

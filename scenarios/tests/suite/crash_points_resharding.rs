@@ -1,19 +1,20 @@
-//! The files of a server with `shards`, on a simulated disk: resharding that is interrupted at each of its disk operations,
+//! The files of a server with `shards`, on a simulated disk: a merge that is interrupted at each of its disk operations,
 //! full and read-only disks, members of a cluster, and a backup that is restored to a second.
 
 use std::cell::RefCell;
+use std::path::Path;
 use std::rc::Rc;
 
 use squall_backup::{Folder, Pace, Repository, RestorePoint, RestoreRequest, Source, back_up, restore};
 use squall_clock::Nanos;
 use squall_driver::{Config, Launcher, ProcessInfo, ServerOptions, start_shards};
-use squall_net::{Address, Disk, Host};
+use squall_net::{Address, Disk, DiskFile, Host, OpenMode};
 use squall_resp::Value;
 use squall_sim::{
     Client, DiskFault, MachineId, MachineStatus, SimHost, Size, TornTail, World, WorldOptions, run,
 };
-use squall_testkit::{in_parallel, sample};
 
+const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/server/tests/interop/earlier-shards");
 const LOG: &str = "appendonly yes\nappendfsync always";
 const SNAPSHOT: &str = "save 3600 1";
 /// Each of up to three shards has some.
@@ -110,11 +111,60 @@ impl Server {
         self.ask(&format!("MGET {KEYS}")).await == Some(Value::Array(expected))
     }
 
-    /// Leaves snapshots, also beside an append-only file.
-    async fn fill(&self, shards: u16) {
-        self.start(shards, "");
-        self.write("old").await;
-        self.ask("SHUTDOWN SAVE").await;
+    /// Gives the machine the directory of three shards that release 0.2.0 has written.
+    async fn fill(&self) {
+        let folder = Path::new(EARLIER).join(if self.files == LOG { "log" } else { "snapshot" });
+        self.put_files(files_in(&folder)).await;
+    }
+
+    async fn put_files(&self, files: Vec<(String, Vec<u8>)>) {
+        let put = async move |host: SimHost| {
+            let disk = host.disk();
+            for (path, content) in files {
+                let folders = Vec::from_iter(path.match_indices('/').map(|(end, _)| &path[..end]));
+                for folder in &folders {
+                    disk.create_dir(folder).await.unwrap();
+                }
+                let file = disk.open(&path, OpenMode::Truncate).await.unwrap();
+                file.append(content.into()).await.unwrap();
+                file.sync().await.unwrap();
+                for folder in folders.into_iter().chain(["."]) {
+                    disk.sync_dir(folder).await.unwrap();
+                }
+            }
+        };
+        self.run_on(self.machine, put).await;
+    }
+
+    fn is_merged(&self) -> bool {
+        ["shards.conf", "shards.journal"]
+            .iter()
+            .all(|name| self.world.read_file(self.machine, name).is_none())
+    }
+
+    /// Starts the server on a disk that has no room for new files.
+    async fn start_on_full_disk(&self) {
+        self.world
+            .set_disk_fault(self.machine, DiskFault { capacity: Some(Size(0)), ..DiskFault::default() });
+        self.start(3, "");
+        assert!(self.has("old").await && !self.is_merged());
+    }
+
+    /// Waits until the server has merged the files. False if its disk hangs before.
+    async fn merges(&self) -> bool {
+        for _ in 0..200 {
+            if !self.has("old").await {
+                return false;
+            }
+            if self.is_merged() {
+                return true;
+            }
+            if self.files == SNAPSHOT {
+                self.ask("SAVE").await;
+            }
+            self.world.sleep(Nanos::from_millis(500)).await;
+        }
+        panic!("the files are never merged");
     }
 
     async fn assert_no_leftovers(&self) {
@@ -133,6 +183,24 @@ impl Server {
     }
 }
 
+/// The paths and contents of all files below a folder, sorted.
+#[allow(clippy::disallowed_methods, reason = "they are test data")]
+fn files_in(folder: &Path) -> Vec<(String, Vec<u8>)> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(folder).unwrap().flatten() {
+        let name = entry.file_name().into_string().unwrap();
+        if entry.path().is_dir() {
+            files.extend(
+                files_in(&entry.path()).into_iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes)),
+            );
+        } else {
+            files.push((name, std::fs::read(entry.path()).unwrap()));
+        }
+    }
+    files.sort();
+    files
+}
+
 fn play<T: Send + 'static>(
     seed: u64,
     story: &str,
@@ -145,8 +213,8 @@ fn play<T: Send + 'static>(
     played.unwrap_or_else(|failure| panic!("{story}: {}", failure.message)).outcome
 }
 
-/// `begin` leaves a server that is about to reshard. It is killed or loses power after each operation, and goes on with
-/// one, two or three shards.
+/// `begin` leaves a server that is about to merge its files. It is killed or loses power after each operation, and goes
+/// on with one, two or three threads.
 fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'static) {
     for operation in 0.. {
         for (tail, turn) in [None, Some(TornTail::Lost), Some(TornTail::Garbage)].into_iter().zip(operation..)
@@ -154,13 +222,14 @@ fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'stat
             let is_over =
                 play(operation, &format!("{tail:?} at operation {operation}"), files, async move |server| {
                     let (world, machine, shards) = (&server.world, server.machine, 1 + (turn % 3) as u16);
+                    server.fill().await;
+                    begin(&server).await;
                     world.set_disk_fault(
                         machine,
                         DiskFault { torn_tail: tail.unwrap_or(TornTail::Lost), ..DiskFault::default() },
                     );
-                    begin(&server).await;
                     world.hang_disk_from(machine, world.disk_operations(machine) + operation, true);
-                    if server.has("old").await {
+                    if server.merges().await {
                         return true;
                     }
                     assert!(world.disk_is_hanging(machine));
@@ -189,63 +258,55 @@ fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'stat
     }
 }
 
-fn sweep_restart(files: &'static str, from: u16, to: u16) {
-    sweep(files, async move |server: &Server| {
-        server.fill(from).await;
-        server.start(to, "");
-    });
+#[test]
+fn snapshots_are_merged_or_stay() {
+    sweep(SNAPSHOT, async |server: &Server| server.start(3, ""));
 }
 
 #[test]
-fn snapshots_are_resharded_or_stay() {
-    in_parallel(sample(3, [(2, 3), (1, 2), (2, 1)]), |(from, to)| sweep_restart(SNAPSHOT, from, to));
+fn append_only_files_are_merged_or_stay() {
+    sweep(LOG, async |server: &Server| server.start(3, ""));
 }
 
 #[test]
-fn append_only_files_are_resharded_or_stay() {
-    in_parallel(sample(3, [(1, 2), (3, 2), (2, 1)]), |(from, to)| sweep_restart(LOG, from, to));
+fn after_a_full_disk_the_next_snapshot_replaces_the_shards_or_they_stay() {
+    sweep(SNAPSHOT, async |server: &Server| server.start_on_full_disk().await);
 }
 
 #[test]
-fn a_promotion_keeps_what_the_replica_has_logged() {
-    sweep(LOG, async |server: &Server| {
-        let primary = Server::add(&server.world, "primary", "repl-diskless-sync-delay 0");
-        primary.start(1, "");
-        server.start(2, "replicaof primary 6379");
-        primary.write("old").await;
-        while !server.has("old").await {}
-        server.world.sleep(Nanos::from_millis(500)).await;
-        server.ask("REPLICAOF NO ONE").await;
-    });
+fn after_a_full_disk_the_first_log_replaces_the_shards_or_they_stay() {
+    sweep(LOG, async |server: &Server| server.start_on_full_disk().await);
 }
 
 #[test]
-fn a_full_disk_leaves_the_old_layout() {
-    let refusals = play(1, "full", LOG, async |server| {
+fn no_write_is_acknowledged_before_there_is_room_for_the_merged_log() {
+    play(1, "full", LOG, async |server| {
         let (world, machine) = (&server.world, server.machine);
-        server.fill(2).await;
-        for refusals in 0..200 {
+        server.fill().await;
+        server.start_on_full_disk().await;
+        let write = "EVAL return(redis.pcall('SET','late',1).ok) 0";
+        let mut capacity = 12_000;
+        while server.ask(write).await != Some(Value::Bulk("OK".into())) {
+            capacity += 250;
+            assert!(capacity < 30_000, "the files are never merged");
             world.set_disk_fault(
                 machine,
-                DiskFault { capacity: Some(Size(refusals * 150)), ..DiskFault::default() },
+                DiskFault { capacity: Some(Size(capacity)), ..DiskFault::default() },
             );
-            server.start(3, "");
-            if server.has("old").await {
-                return refusals;
-            }
-            let layout = String::from_utf8(world.read_file(machine, "shards.conf").unwrap()).unwrap();
-            assert!(layout.contains("shards 2"));
-            server.assert_no_leftovers().await;
+            world.sleep(Nanos::from_secs(6)).await;
         }
-        panic!("the data is gone");
+        assert!(capacity > 13_000 && server.is_merged());
+        world.lose_power(machine);
+        server.start(3, "");
+        assert!(server.has("old").await);
+        assert_eq!(server.ask("EXISTS late").await, Some(Value::Integer(1)));
     });
-    assert!(refusals > 10);
 }
 
 #[test]
-fn a_server_that_saves_nothing_reshards_on_a_read_only_disk() {
+fn a_server_that_saves_nothing_starts_on_a_read_only_disk() {
     play(1, "read-only", "", async |server| {
-        server.fill(2).await;
+        server.fill().await;
         server.world.set_disk_fault(server.machine, DiskFault { read_only: true, ..DiskFault::default() });
         for shards in [3, 2, 1] {
             server.start(shards, "");
@@ -260,12 +321,28 @@ fn a_server_that_saves_nothing_reshards_on_a_read_only_disk() {
 fn all_shards_are_restored_to_one_second() {
     play(1, "restore", "appendonly yes\naof-timestamp-enabled yes", async |server| {
         let (world, machine) = (&server.world, server.machine);
-        server.start(3, "");
-        server.write("old").await;
+        // Three servers write the logs, each with the keys of one shard.
+        let shards = ["first", "second", "third"].map(|name| Server::add(world, name, server.files));
+        for (shard, keys) in shards.iter().zip(["b f", "c", "a d e"]) {
+            shard.start(1, "");
+            for key in keys.split(' ') {
+                shard.ask(&format!("SET {key} old")).await;
+            }
+        }
         world.sleep(Nanos::from_secs(20)).await;
         // One shard gets no later write.
-        server.ask("MSET a new b new").await;
-        server.ask("SHUTDOWN").await;
+        shards[0].ask("SET b new").await;
+        shards[2].ask("SET a new").await;
+        let mut files =
+            vec![("shards.conf".to_owned(), b"version 1 shards 3 cluster no whole-databases".to_vec())];
+        for (index, shard) in shards.iter().enumerate() {
+            world.crash(shard.machine);
+            for name in ["manifest", "1.base.rdb", "1.incr.aof"] {
+                let path = format!("appendonlydir/appendonly.aof.{name}");
+                files.push((format!("shard-{index}/{path}"), world.read_file(shard.machine, &path).unwrap()));
+            }
+        }
+        server.put_files(files).await;
         let copy = async |host: SimHost| {
             let target = Folder::new(host.disk().clone(), "target");
             let repository = Repository::new(&host, &target, None);

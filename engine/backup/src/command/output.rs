@@ -232,9 +232,7 @@ fn file_options(restored: &Restored) -> String {
         add("appendfilename", manifest.trim_end_matches(".manifest"), "appendonly.aof");
     }
     add("cluster-enabled", if restored.origin.slots.is_empty() { "no" } else { "yes" }, "no");
-    add("shards", &restored.layout.count.to_string(), "1");
-    let whole: Vec<String> = restored.layout.whole_databases.iter().map(usize::to_string).collect();
-    add("cluster-whole-databases", &whole.join(" "), "");
+    add("threads", &restored.layout.count.to_string(), "1");
     add("dbfilename", restored.snapshot.as_deref().unwrap_or("dump.rdb"), "dump.rdb");
     options
 }

@@ -5,10 +5,9 @@ use squall_clock::Nanos;
 use super::debug_protocol::protocol;
 use super::{ADMIN, server};
 use crate::config::Config;
-use crate::state::routing::SlotOwner;
 use crate::table::help::write_lines;
 use crate::table::{Argument, Flag, Footprint};
-use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel};
+use crate::{Command, CommandError, CommandResult, Context, LogLevel};
 
 /// The subcommands of DEBUG have no rows, so clients do not see them in COMMAND.
 pub(super) const DEBUG: Command = server("debug", -2, debug, ADMIN)
@@ -273,11 +272,7 @@ fn populate(context: &mut Context<'_>) -> CommandResult {
     context.engine.data.propagation.suppress();
     for number in 0..count {
         let key = [&prefix, b":".as_slice(), number.to_string().as_bytes()].concat();
-        let Engine { config, routing, data, .. } = &*context.engine;
-        let routing = routing.as_ref().filter(|_| config.has_fixed_slots());
-        let is_foreign =
-            routing.is_some_and(|it| it.owner(data.slot_of_key(db, &key)) != SlotOwner::ThisNode);
-        if is_foreign || data.keyspace.db(db).contains(&key) {
+        if context.engine.data.keyspace.db(db).contains(&key) {
             continue;
         }
         let mut value = format!("value:{number}").into_bytes();

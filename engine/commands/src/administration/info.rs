@@ -105,7 +105,7 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     let is_site = !source.engine.config.site_id.is_empty();
     let exists = |section: &&Section| match section.name {
         "sites" => is_site,
-        "shards" => source.engine.config.shard.is_some(),
+        "shards" => source.engine.config.shard.is_some() || source.engine.config.has_shards_as_threads(),
         _ => true,
     };
     for section in SECTIONS.iter().filter(exists) {
@@ -280,18 +280,24 @@ fn cpu_section(source: &InfoSource<'_>, text: &mut String) {
 }
 
 fn shards_section(InfoSource { engine, .. }: &InfoSource<'_>, text: &mut String) {
-    let Some(shard) = engine.config.shard else { return };
+    let role = if engine.data.role == crate::Role::Primary { "master" } else { "slave" };
     let _ = write!(
         text,
-        "shard{}:role={},keys={},used_memory={},clients={},commands={},ops_per_sec={}\r\n",
-        shard.index,
-        if engine.data.role == crate::Role::Primary { "master" } else { "slave" },
+        "shard{}:role={role},keys={},used_memory={},clients={},commands={},ops_per_sec={}\r\n",
+        engine.config.shard.map_or(0, |shard| shard.index),
         engine.data.keyspace.len(),
         engine.counted_bytes(),
         engine.clients.counted_len(&engine.config, &engine.process_info),
         engine.stats.commands_processed,
         engine.stats.rates.commands.per_second()
     );
+    // Where `shards` stands for threads, monitoring may still expect a line for each, and add them up.
+    for index in 1..engine.config.io_threads {
+        let _ = write!(
+            text,
+            "shard{index}:role={role},keys=0,used_memory=0,clients=0,commands=0,ops_per_sec=0\r\n"
+        );
+    }
 }
 
 fn keyspace_section(source: &InfoSource<'_>, text: &mut String) {

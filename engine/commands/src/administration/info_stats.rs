@@ -91,6 +91,9 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("io_threaded_reads_processed", threaded.reads);
     fields.add("io_threaded_writes_processed", threaded.writes);
     fields.add("io_threaded_slow_reads", stats.slow_reads);
+    fields.add("rounds", stats.rounds);
+    fields.add("round_requests", stats.round_requests);
+    fields.add("round_requests_abandoned", stats.round_requests_abandoned);
     fields.add("client_query_buffer_limit_disconnections", stats.query_buffer_disconnections);
     fields.add("client_output_buffer_limit_disconnections", stats.output_buffer_disconnections);
     // Output buffers have no fixed size.

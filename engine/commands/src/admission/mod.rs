@@ -195,7 +195,7 @@ impl Engine {
         if session.is_subscribed && session.protocol == Protocol::Resp2 && !flags.has(Flag::WhileSubscribed) {
             return Err(not_while_subscribed(row));
         }
-        if session.frontend.uses_proxy() && !self.serves_as_primary() && !self.config.has_fixed_slots() {
+        if session.frontend.uses_proxy() && !self.serves_as_primary() {
             // The request needs no data, or it would have been forwarded.
             return Ok(());
         }

@@ -20,8 +20,6 @@ use crate::{Dataset, Dispatched, Engine, NodeControl, Session};
 
 /// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
-/// `@from address`: between shards, the same for a client that differs from the last one in nothing else.
-pub const FROM: &[u8] = b"@from";
 /// `@do command ...`: changes the state of the link. The proxy has checked the client's rights.
 pub const DO: &[u8] = b"@do";
 /// `@queue command ...`: a command of the transaction that the next EXEC runs.
@@ -132,8 +130,6 @@ impl Engine {
                 && has_data
                 && next.slot.zip(routing).is_none_or(|(slot, routing)| routing.has_all_of(slot, &self.config))
                 && next.owns.is_none_or(owns)
-            // No other node would take it, so the client is told of a load.
-            || self.config.has_fixed_slots()
     }
 
     /// `None` if the directive is malformed, or has failed.
@@ -156,7 +152,6 @@ impl Engine {
                 replace(&mut session.name, 6)?;
                 link.has_shared_user = number(7) == Some(1);
             }
-            FROM => std::str::from_utf8(args.get(1)?).ok()?.clone_into(&mut session.peer_address),
             DO => {
                 let (row, errors) = (self.table.row_of(args.skip(1))?, self.stats.total_errors);
                 self.set_caller(session);

@@ -9,7 +9,6 @@ pub mod forwarded;
 pub mod scan;
 mod screening;
 
-pub use self::screening::is_paused;
 use crate::state::frontend::LinkState;
 use crate::table::{Argument, Flag, Group};
 pub use crate::table::{Merge, Placement, Split};

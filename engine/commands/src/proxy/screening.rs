@@ -5,10 +5,9 @@
 use squall_resp::{Args, Output, Protocol, Reply};
 
 use crate::admission::{NO_AUTH, NOT_IN_TRANSACTION, not_while_subscribed};
-use crate::request::Request;
 use crate::state::scripts::ScriptDigest;
 use crate::table::{Call, Flag, Placement, Row, Scope};
-use crate::{CommandError, CommandResult, Engine, Hold, Session};
+use crate::{CommandError, CommandResult, Engine, Session};
 
 impl Engine {
     /// False if the request has been answered: it was refused, or queued in a transaction.
@@ -81,14 +80,10 @@ impl Engine {
             ))),
             Placement::Server | Placement::Primary | Placement::Primaries(_)
                 if session.transaction.is_some()
-                    && let Some(shard) = self.config.shard =>
+                    && self.config.shard.is_some()
+                    && Scope::of(call.row, call.args) == Some(Scope::First) =>
             {
-                match Scope::of(call.row, call.args, shard) {
-                    Some(Scope::Unsupported) => Err(call.row.unsupported_with_shards("")),
-                    Some(Scope::First) if shard.has_fixed_slots => Ok(()),
-                    Some(Scope::Own) | None => Ok(()),
-                    Some(_) => Err(call.row.unsupported_with_shards(" in a transaction")),
-                }
+                Err(call.row.unsupported_with_shards(" in a transaction"))
             }
             _ => Ok(()),
         }
@@ -141,17 +136,6 @@ fn check_with_shards(session: &Session, call: &Call<'_>) -> CommandResult {
     let is = |index, word: &[u8]| call.args.at(index).eq_ignore_ascii_case(word);
     match call.row.command.name {
         "replicaof" | "slaveof" if is(1, b"no") && is(2, b"one") && session.transaction.is_none() => Ok(()),
-        "replicaof" | "slaveof" => {
-            Err(CommandError::line("ERR With 'shards' above 1, start the server with --replicaof instead"))
-        }
         _ => Err(call.row.unsupported_with_shards("")),
     }
-}
-
-/// Whether CLIENT PAUSE holds a request at its client's shard. On a link it would hold up the reads of other clients.
-#[cold]
-pub fn is_paused(engine: &Engine, session: &Session, row: &'static Row, args: Args<'_>) -> bool {
-    engine.config.has_fixed_slots()
-        && engine.is_held(Hold::Pause)
-        && Request::new(engine.table, Call::new(row, args), session).is_paused(&engine.data, &engine.scripts)
 }

@@ -48,7 +48,23 @@ fn run(context: &mut Context<'_>, digest: ScriptDigest) -> CommandResult {
     let (name, function, one_line) = (script.name.clone(), script.function.clone(), script.one_line);
     let flags = script.flags.check(context.engine, context.session, read_only)?;
     context.engine.scripts.eval_vm().channel.one_line.set(one_line);
-    ScriptSpec { vm_kind: VmKind::Eval, name, flags }.run(context, function, keys)
+    let result = ScriptSpec { vm_kind: VmKind::Eval, name, flags }.run(context, function, keys);
+    if context.engine.config.io_threads > 1 {
+        note_work(context.engine, digest);
+    }
+    result
+}
+
+/// Counts the work of the script that has just run, from which that of its next run is estimated.
+fn note_work(engine: &mut Engine, digest: ScriptDigest) {
+    let channel = &engine.scripts.eval_vm().channel;
+    // An instruction of Lua takes about one step.
+    let steps = u64::from(channel.instructions.get()) + channel.call.borrow().steps as u64;
+    if let Some(confinement) = &mut engine.confinement {
+        confinement.script_runs.push((digest, steps));
+    } else if let Some(script) = engine.scripts.cached.get_mut(&digest) {
+        script.track_record.note_run(steps);
+    }
 }
 
 pub(super) fn load(context: &mut Context<'_>) -> CommandResult {

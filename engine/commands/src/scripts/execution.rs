@@ -20,14 +20,15 @@ use crate::admission::{Admission, check_site};
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::request::Request;
 use crate::state::field_sets::FieldSets;
-use crate::state::routing::SlotOwner;
 use crate::state::scripts::api::SPARE_BYTES_MAX;
-use crate::state::scripts::channel::{EngineResponse, ScriptCall, ScriptRequest, StoredFunction, VmKind};
+use crate::state::scripts::channel::{
+    ABANDONED, EngineResponse, ScriptCall, ScriptRequest, StoredFunction, VmKind,
+};
 use crate::state::scripts::coroutine::Step;
 use crate::state::scripts::flags::{self, ScriptFlags};
 use crate::state::scripts::{ActiveScript, SLICE};
 use crate::state::transaction_budget::Ceiling;
-use crate::table::{Call, CommandLookup, Flag, Operands, Placement, Row, Scope};
+use crate::table::{Call, CommandLookup, Flag, Operands, Row};
 use crate::{
     BlockedOn, Client, CommandError, CommandResult, Context, Engine, Hold, NodeControl, Role, Session,
     transactions,
@@ -35,6 +36,10 @@ use crate::{
 
 /// Copying so many bytes of a reply counts as a step.
 const BYTES_PER_STEP: usize = 32;
+/// A short command with the conversions of its arguments and its reply.
+const STEPS_PER_CALL: usize = 70;
+/// Writing an element of a reply, and making a Lua value of it.
+const STEPS_PER_ELEMENT: usize = 15;
 
 /// A script that is about to run.
 pub(crate) struct ScriptSpec {
@@ -153,11 +158,17 @@ impl Engine {
         script.last_slice = turn;
         let mut uptime = turn.mono.since(self.started.mono);
         coroutine.set_clock(uptime);
+        // The VM counts instructions across scripts, so a script's first slice can end after very few. Suspending it
+        // then would hold up all clients for nothing. A simulation does it all the same, which tests suspension often.
+        let mut has_spare_slice = answer.is_none() && self.process_info.takes_time_to_compute();
         let ended = loop {
             match coroutine
                 .resume(answer.take(), |call| self.call_for_script(&mut script, session, node, call))
             {
                 Step::Ended(ended) => break Some(ended),
+                Step::Asks(ScriptRequest::Pause) if std::mem::take(&mut has_spare_slice) => {
+                    answer = Some(EngineResponse::GoOn);
+                }
                 Step::Asks(ScriptRequest::Pause) => {
                     let may_suspend = !session.is_primary_link() && !self.data.loading;
                     if may_suspend {
@@ -244,7 +255,8 @@ impl Engine {
                 let steps_before = self.budget.steps_left();
                 self.call(row, session, output, args, node);
                 let steps_left = std::mem::replace(&mut self.budget, outer_budget).steps_left();
-                call.steps += steps_before.saturating_sub(steps_left) + output.len() / BYTES_PER_STEP;
+                call.steps +=
+                    steps_before.saturating_sub(steps_left) + steps_of_conversion(output.contiguous());
                 std::mem::swap(&mut session.field_sets, &mut script.field_sets);
                 self.data.now = script.started;
                 self.data.caller.in_script = false;
@@ -285,6 +297,12 @@ impl Engine {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
         let call = Call::new(row, args);
+        if let Some(confinement) = &mut self.confinement
+            && !confinement.prepare(&self.data, &call)
+        {
+            self.scripts.eval_vm().channel.require_command_thread();
+            return Err(CommandError::line(ABANDONED));
+        }
         check_site(self, std::slice::from_ref(&call), session.db)?;
         let in_script = std::mem::replace(&mut self.data.caller.in_script, true);
         let allowed = self.check_permission(session, &call);
@@ -338,12 +356,8 @@ impl Engine {
             script.db == session.db && Call::new(row, args).key_names().all(is_declared)
         };
         let slot = match routed {
-            Ok(None) if self.config.has_fixed_slots() && needs_other_shards(self, row, args, script.db) => {
-                return Err(row.unsupported_with_shards(" in a script"));
-            }
             Ok(slot) => slot,
             Err(stop) if stop.is_for_missing_keys() && are_declared() => script.slot,
-            Err(_) if self.config.has_fixed_slots() => return Err(CommandError::line(OTHER_SLOT)),
             Err(Admission::Refuse(error)) => {
                 return Err(CommandError::line(non_local_key_error(&error.text())));
             }
@@ -406,10 +420,7 @@ impl ScriptFlags {
             return Ok(flags);
         }
         if self.has(flags::NO_CLUSTER) && engine.config.cluster_enabled {
-            return Err(CommandError::line(match engine.config.has_fixed_slots() {
-                true => "ERR Can not run script with 'shards' above 1, 'no-cluster' flag is set.",
-                false => "ERR Can not run script on cluster, 'no-cluster' flag is set.",
-            }));
+            return Err(CommandError::line("ERR Can not run script on cluster, 'no-cluster' flag is set."));
         }
         if engine.node_status.primary_link_down
             && !engine.config.replica_serve_stale_data
@@ -446,24 +457,15 @@ impl ScriptFlags {
     }
 }
 
-const OTHER_SLOT: &str = "ERR Script attempted to access a key of another slot. With 'shards' above 1, give its keys one \
-    hash tag, or use a database of cluster-whole-databases";
-
-/// Whether a command without keys would silently cover only the script's shard.
-fn needs_other_shards(engine: &Engine, row: &Row, args: Args<'_>, db: usize) -> bool {
-    match row.placement {
-        Placement::Scan | Placement::Database(_) => {
-            let owner = engine
-                .data
-                .slot_of_database(db)
-                .zip(engine.routing.as_ref())
-                .map(|(slot, it)| it.owner(slot));
-            row.command.flags.has(Flag::AllDatabases) || owner != Some(SlotOwner::ThisNode)
+/// The work of a script's call besides the command itself. Lua counts only a few instructions for a call. Without
+/// this, a loop of calls with long replies would run for seconds before its time slice ends and it can be killed.
+fn steps_of_conversion(reply: &[u8]) -> usize {
+    let elements = match reply {
+        [b'*' | b'%' | b'~', rest @ ..] => {
+            let digits = rest.iter().take_while(|byte| byte.is_ascii_digit());
+            digits.fold(0, |count, digit| count * 10 + usize::from(digit - b'0'))
         }
-        _ => engine
-            .config
-            .shard
-            .and_then(|shard| Scope::of(row, args, shard))
-            .is_some_and(|it| it != Scope::Own),
-    }
+        _ => 0,
+    };
+    STEPS_PER_CALL + elements * STEPS_PER_ELEMENT + reply.len() / BYTES_PER_STEP
 }

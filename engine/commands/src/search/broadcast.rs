@@ -46,7 +46,7 @@ pub(super) fn everywhere(context: &mut Context<'_>, change: ServerHandler) -> Co
         return versions::stamped(context, change);
     };
     if !tasks::may_wait(context) {
-        return Err(cannot_wait(context.engine));
+        return Err(cannot_wait());
     }
     let mut output = Output::new();
     let Context { engine, session, reply, args, node } = context;

@@ -1,12 +1,11 @@
 //! The commands that one shard answers for all. Their handlers are wrapped, so that a server with one shard pays nothing.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value, decode};
 
-use super::{info, publishing, settings, statistics};
-use crate::admission::LOADING;
+use super::{info, settings, statistics};
 use crate::context::ServerHandler;
 use crate::state::releases::HeldReply;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question};
@@ -23,27 +22,17 @@ enum Kind {
     Info,
     /// Runs here, on the figures of all shards.
     OnFigures,
-    /// Runs here, and then at the others. In a cluster, the proxy or the shared settings see to that.
-    Repeated,
-    Libraries,
+    /// Runs at the first shard, which passes the change on, unless the parameters are shared settings of the cluster.
     Parameters,
     /// Reads or writes a file of the server.
     File,
-    /// Clients wait for its reply to see that the server has loaded its data.
-    Ping,
-    Publish,
 }
 
 fn kind_of(row: &Row) -> Option<Kind> {
     Some(match row.full_name.as_str() {
         "client|list" | "client|kill" | "client|unblock" | "ready" | "memory|stats" => Kind::Merged,
         "info" => Kind::Info,
-        "ping" => Kind::Ping,
-        "publish" => Kind::Publish,
-        "acl|setuser" | "acl|deluser" | "script|load" | "script|flush" => Kind::Repeated,
-        "client|pause" | "client|unpause" | "config|resetstat" => Kind::Repeated,
-        "function|load" | "function|delete" | "function|flush" | "function|restore" => Kind::Libraries,
-        "config|set" | "ft.config" => Kind::Parameters,
+        "config|set" => Kind::Parameters,
         "config|rewrite" | "acl|load" | "acl|save" => Kind::File,
         name if name == "acl|log" || name.starts_with("latency|") => Kind::OnFigures,
         _ => return None,
@@ -86,17 +75,8 @@ fn capture(context: &mut Context<'_>, protocol: Protocol) -> (CommandResult, Ans
 fn run_for_server(context: &mut Context<'_>) -> CommandResult {
     let (row, session) = (row_of(context), &*context.session);
     let (kind, shard) = kind_of(row).zip(context.engine.config.shard).expect("the handler is wrapped");
-    let is_starting = shard.has_fixed_slots && !context.engine.siblings.have_started;
-    match kind {
-        Kind::Ping if is_starting && session.frontend.uses_proxy() => {
-            return Err(CommandError::line(LOADING));
-        }
-        Kind::Publish if shard.has_fixed_slots => return publishing::publish(context),
-        Kind::Ping | Kind::Publish => return run_here(context),
-        _ => {}
-    }
     let is_of_server = session.frontend.uses_proxy() || session.frontend.is_link() && session.is_shard_link();
-    let is_for_first = Scope::of(row, context.args, shard) == Some(Scope::First);
+    let is_for_first = Scope::of(row, context.args) == Some(Scope::First);
     let request: Vec<Bytes> = context.args.iter().map(Bytes::copy_from_slice).collect();
     let (question, own) = match kind {
         // The proxy of a cluster asks all nodes, and so the first shard too.
@@ -109,15 +89,10 @@ fn run_for_server(context: &mut Context<'_>) -> CommandResult {
         _ if shard.index != 0 && (kind == Kind::File || is_for_first && is_of_server) => {
             return Err(CommandError::line(NOT_AT_FIRST));
         }
-        Kind::File | Kind::Ping | Kind::Publish => return run_here(context),
+        Kind::File => return run_here(context),
         _ if !is_of_server => return run_here(context),
-        Kind::Repeated | Kind::Libraries | Kind::Parameters => {
-            return if shard.has_fixed_slots || is_for_first {
-                change(context, kind, request)
-            } else {
-                run_here(context)
-            };
-        }
+        Kind::Parameters if is_for_first => return set_parameters(context),
+        Kind::Parameters => return run_here(context),
         // Scripts read the version from it.
         Kind::Info if context.engine.data.caller.in_script => return run_here(context),
         _ if context.engine.data.caller.in_script => return Err(row.unsupported_with_shards(" in a script")),
@@ -143,28 +118,12 @@ fn knows_first_shard(engine: &Engine) -> bool {
     engine.routing.as_ref().is_some_and(|routing| routing.other_nodes.contains(&first))
 }
 
-fn change(context: &mut Context<'_>, kind: Kind, request: Vec<Bytes>) -> CommandResult {
-    let name = row_of(context).full_name.as_str();
-    if name == "config|set" {
-        settings::check_parameters(&context.engine.config, context.args)?;
-    }
-    let before = Arc::clone(&context.engine.config);
+/// Runs CONFIG SET at the first shard. The reply waits until the others have the new values.
+fn set_parameters(context: &mut Context<'_>) -> CommandResult {
+    settings::check_parameters(&context.engine.config, context.args)?;
     let (result, own) = capture(context, context.reply.protocol());
-    if name == "ft.config" {
-        settings::send_parameters(context.engine, &before);
-    }
-    let change = match kind {
-        Kind::Repeated => Change::Command(request),
-        Kind::Libraries => Change::Libraries(context.engine.scripts.libraries.codes_by_name()),
-        _ => Change::Barrier,
-    };
-    match result {
-        // It may have deleted some.
-        Err(_) if name == "acl|deluser" => settings::send(context.engine, change),
-        Ok(()) if context.session.blocked.is_none() => {
-            ask(context, Asker::Change(context.session.ticket()), Question::Change(change), own)
-        }
-        _ => {}
+    if result.is_ok() && context.session.blocked.is_none() {
+        ask(context, Asker::Change(context.session.ticket()), Question::Change(Change::Barrier), own);
     }
     result
 }

@@ -2,13 +2,12 @@
 //! concerns the process:
 //!
 //! - `commands`: those about clients, statistics and settings;
-//! - `settings`: changes, which the first shard puts in order; `publishing`: messages;
+//! - `settings`: changes, which the first shard puts in order;
 //! - `info`, `statistics`: the figures of all shards as one; `memory`: one `maxmemory`.
 
 mod commands;
 pub mod info;
 pub mod memory;
-mod publishing;
 pub mod settings;
 mod statistics;
 
@@ -19,9 +18,9 @@ pub use self::statistics::{discount_link, discount_links};
 pub use crate::state::command_log::LogSummary;
 pub use crate::state::latency::LatencyMonitor;
 use crate::state::releases::HeldReply;
-use crate::state::siblings::{Answer, Asker, Body, Change, Question, Round};
+use crate::state::siblings::{Answer, Asker, Body, Question, Round};
 pub use crate::state::siblings::{SHARD_HOST, ShardMessage};
-use crate::{Engine, NodeControl, memcached, search, tracking};
+use crate::{Engine, NodeControl, memcached, tracking};
 
 /// What the page of metrics shows of a server.
 pub struct Figures {
@@ -35,16 +34,6 @@ pub fn ask_for_figures(engine: &mut Engine, node: &mut dyn NodeControl) {
     let question = Question::Info(vec![Bytes::from_static(b"info"), Bytes::from_static(b"everything")]);
     let own = answer(engine, node, &question);
     engine.siblings.ask(&engine.config, Asker::Metrics, question, own);
-}
-
-/// At the first shard: all have loaded their datasets.
-pub fn announce_start(engine: &mut Engine) {
-    // A crash may have kept a change of libraries from some.
-    if engine.config.has_fixed_slots() {
-        settings::send(engine, Change::Libraries(engine.scripts.libraries.codes_by_name()));
-    }
-    engine.siblings.have_started = true;
-    engine.siblings.broadcast(&engine.config, &Body::Started(engine.data.indexes.commands()));
 }
 
 /// Takes a message of the shard `from`.
@@ -69,17 +58,6 @@ pub fn receive(
             }
         }
         Body::Usage(usage, orders) => memory::note_usage(engine, from, usage, &orders),
-        Body::Started(indexes) => {
-            engine.siblings.have_started = true;
-            if engine.config.has_fixed_slots() && indexes != engine.data.indexes.commands() {
-                engine.siblings.send(from, Body::IndexesDiffer);
-                engine.config.shard?.others().for_each(|other| offer_indexes(engine, other));
-            }
-        }
-        Body::IndexesDiffer => offer_indexes(engine, from),
-        Body::Published(channel, message) => {
-            _ = engine.subscriptions.publish(&mut engine.clients, &channel, &message, true)
-        }
         Body::Evict => memory::evict(engine),
         Body::Invalidate { client, target, .. } if !engine.clients.contains(target) => {
             engine.siblings.send(from, Body::RedirectionBroken { client, target })
@@ -94,11 +72,6 @@ pub fn receive(
         }
     }
     None
-}
-
-/// A crash may leave an index in the files of some shards only. A query needs it at all of them.
-fn offer_indexes(engine: &mut Engine, to: u16) {
-    engine.tasks.spawn(move |task| search::broadcast::offer(task, &(SHARD_HOST.to_owned(), to)));
 }
 
 /// Gives the changes of other shards their effect, unless a script is running.
@@ -133,7 +106,6 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
             answer.reply = commands::reply_to(engine, node, request);
             (answer.latency, answer.logs) = (engine.latency_monitor.clone(), engine.command_log.summary());
         }
-        Question::Nothing => {}
         Question::Figures => {
             answer.latency = engine.latency_monitor.clone();
             answer.denials = engine.acl.log.entries.iter().cloned().collect();
@@ -150,7 +122,6 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
 fn finish(engine: &mut Engine, node: &mut dyn NodeControl, round: Round) -> Option<Figures> {
     let answers: Vec<Answer> = round.answers.into_values().collect();
     let client = match round.asker {
-        Asker::Nobody => None,
         Asker::Metrics => return Some(info::figures(engine, &answers)),
         Asker::Command(ticket, request) => {
             let protocol = engine.clients.get(ticket.client)?.session.protocol;

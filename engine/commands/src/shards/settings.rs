@@ -1,5 +1,5 @@
 //! One configuration for all shards. The first one makes a change, with all that can fail, and the others follow in the
-//! same order. Nothing is stored for that. In a cluster, this covers only what is no shared setting.
+//! same order. Nothing is stored for that. This covers only what is no shared setting.
 
 use bytes::Bytes;
 use squall_resp::Args;
@@ -7,16 +7,14 @@ use squall_resp::Args;
 use crate::config::{Parameter, SetError};
 use crate::config_change::config_set_error;
 use crate::node_control::ConfigChange;
-use crate::state::shared::settings::{Content, Kind};
 use crate::state::siblings::{Answer, Asker, Body, Change, Question};
 use crate::{CommandResult, Config, Engine, LogLevel, NodeControl, ReplyTicket};
 
 /// Refuses a CONFIG SET of what the shards' threads, folders and ports were made from.
 pub(super) fn check_parameters(config: &Config, args: Args<'_>) -> CommandResult {
     let is_fixed = |name: &str| match name {
-        "io-threads" | "dir" => true,
-        "port" | "tls-port" | "tls-cluster" | "tls-replication" => config.has_cluster_bus(),
-        _ => config.has_cluster_bus() && name.contains("-announce") && name.ends_with("-port"),
+        "io-threads" | "dir" | "port" | "tls-port" | "tls-cluster" | "tls-replication" => true,
+        _ => name.contains("-announce") && name.ends_with("-port"),
     };
     let mut changed = (2..args.len()).step_by(2).filter_map(|index| {
         Parameter::by_name(args.at(index))
@@ -37,7 +35,7 @@ pub fn send_parameters(engine: &mut Engine, before: &Config) {
     let Some(shard) = engine.config.shard else { return };
     let changed = Parameter::all()
         .iter()
-        .filter(|it| shard.index == 0 && (shard.has_fixed_slots || it.is_of_one_server()))
+        .filter(|it| shard.index == 0 && it.is_of_one_server())
         .filter(|it| it.show(&engine.config) != it.show(before));
     let pairs: Vec<_> = changed.map(|it| (it.name.into(), it.show(&engine.config).into())).collect();
     if !pairs.is_empty() {
@@ -60,7 +58,6 @@ pub fn confirm(engine: &mut Engine, ticket: ReplyTicket) {
 pub(super) fn apply(engine: &mut Engine, node: &mut dyn NodeControl, change: &Change) {
     let mut result = Ok(());
     match change {
-        Change::Command(request) => drop(super::commands::reply_to(engine, node, request)),
         Change::Parameters(pairs) => {
             let applied = ConfigChange { pairs: pairs.clone(), allows_protected: true }.apply(engine, node);
             result = applied.map_err(|error| String::from_utf8_lossy(&error.text()).into_owned());
@@ -68,16 +65,6 @@ pub(super) fn apply(engine: &mut Engine, node: &mut dyn NodeControl, change: &Ch
         Change::Users(text) => {
             let dismissed = engine.load_users(&engine.config.aclfile.clone(), text);
             result = dismissed.map(|ids| ids.into_iter().for_each(|id| node.close_client(engine, id)));
-        }
-        Change::Libraries(wanted) => {
-            let own = engine.scripts.libraries.codes_by_name();
-            let differing =
-                own.keys().chain(wanted.keys()).filter(|name| own.get(*name) != wanted.get(*name));
-            let content =
-                |name| wanted.get(name).map_or(Content::Deleted, |code| Content::Set(code.to_vec()));
-            engine.shared.unapplied =
-                differing.map(|name| ((Kind::Library, name.clone()), content(name))).collect();
-            engine.apply_shared_settings(node);
         }
         Change::Barrier => {}
     }

@@ -43,9 +43,8 @@ fn run_and_share(
     super::exchange::share_and_reply(context, changes, output)
 }
 
-/// The shards of a server that is in no cluster have no shared settings: they are one server.
 fn is_from_proxy(context: &Context<'_>) -> bool {
-    !context.session.frontend.is_direct() && !context.engine.config.has_fixed_slots()
+    !context.session.frontend.is_direct()
 }
 
 /// Whether a command may have to be shared. At the ordinary port, that is so for users and libraries that are shared

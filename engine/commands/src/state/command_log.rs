@@ -136,6 +136,13 @@ impl CommandLog {
         }
     }
 
+    /// Appends the entries that a private engine has logged for a request of `session`.
+    pub(crate) fn append(&mut self, other: CommandLog, session: &Session, config: &Config) {
+        self.slow.append(other.slow, session, config.slowlog_max_len);
+        self.large_requests.append(other.large_requests, session, config.commandlog_large_request_max_len);
+        self.large_replies.append(other.large_replies, session, config.commandlog_large_reply_max_len);
+    }
+
     pub(crate) fn by_type(&mut self, name: &[u8]) -> Result<&mut Log, CommandError> {
         match name.to_ascii_lowercase().as_slice() {
             b"slow" => Ok(&mut self.slow),
@@ -177,6 +184,22 @@ impl Log {
         self.total_amount += amount;
         self.largest_amount = self.largest_amount.max(amount);
         self.entries.truncate(usize::try_from(len_max).unwrap_or(usize::MAX));
+    }
+
+    fn append(&mut self, other: Log, session: &Session, len_max: u64) {
+        for mut entry in other.entries.into_iter().rev() {
+            entry.id += self.next_id;
+            // The commands of a script name no client.
+            if !entry.peer.is_empty() {
+                entry.peer.clone_from(&session.peer_address);
+                entry.client_name = session.name.iter().take(NAME_BYTES_MAX).copied().collect();
+            }
+            self.entries.push_front(entry);
+            self.entries.truncate(usize::try_from(len_max).unwrap_or(usize::MAX));
+        }
+        self.next_id += other.next_id;
+        self.total_amount += other.total_amount;
+        self.largest_amount = self.largest_amount.max(other.largest_amount);
     }
 
     pub fn len(&self) -> usize {

@@ -77,7 +77,7 @@ impl Frontend {
             return Frontend::Memcached(Box::default());
         }
         if let Some(shard) = config.shard {
-            let is_of_shard = !shard.has_fixed_slots && port == Some(config.port_of_shard(shard.index));
+            let is_of_shard = port == Some(config.port_of_shard(shard.index));
             return if is_of_shard { Frontend::Resp } else { Frontend::Proxy };
         }
         if is_any([config.proxy_port, config.tls_proxy_port]) { Frontend::Proxy } else { Frontend::Resp }

@@ -121,16 +121,26 @@ impl LatencyMonitor {
         }
     }
 
+    pub(crate) fn take_histogram(&mut self, id: CommandId) -> Option<Box<Histogram>> {
+        self.histograms.get_mut(usize::from(id.0))?.take()
+    }
+
+    pub(crate) fn add_histogram(&mut self, id: CommandId, other: &Histogram) {
+        for (sum, count) in self.histogram_mut(id).buckets.iter_mut().zip(other.buckets) {
+            *sum += count;
+        }
+    }
+
     /// Adds what another shard has recorded.
     pub(crate) fn merge(&mut self, other: &LatencyMonitor) {
         for (id, histogram) in other.histograms() {
-            self.histogram_mut(id)
-                .buckets
-                .iter_mut()
-                .zip(histogram.buckets)
-                .for_each(|(sum, count)| *sum += count);
+            self.add_histogram(id, histogram);
         }
-        for (name, history) in &other.events {
+        self.add_events(&other.events);
+    }
+
+    pub(crate) fn add_events(&mut self, events: &BTreeMap<&'static str, DelayHistory>) {
+        for (name, history) in events {
             let event = self.events.entry(name).or_default();
             let mut samples: Vec<_> = event.samples.iter().chain(&history.samples).copied().collect();
             samples.sort_by(|one, other| other.cmp(one));

@@ -5,6 +5,7 @@ pub(crate) mod buffers;
 pub mod clients;
 pub(crate) mod command_log;
 pub(crate) mod command_renames;
+pub(crate) mod confinement;
 pub(crate) mod definition_versions;
 pub(crate) mod eviction;
 pub(crate) mod field_sets;

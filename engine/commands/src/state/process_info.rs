@@ -2,7 +2,7 @@
 
 use squall_clock::Mono;
 
-/// Facts that only the driver knows or sets, for INFO and CONFIG. No decision depends on them.
+/// Facts that only the driver knows or sets, for INFO and CONFIG. No result of a command depends on them.
 #[derive(Clone, Debug, Default)]
 pub struct ProcessInfo {
     pub process_id: u32,
@@ -37,4 +37,11 @@ pub struct ProcessInfo {
     pub reports_lua_memory: bool,
     /// Reads the clock that measures commands. `None` in simulation.
     pub stopwatch: Option<fn() -> Mono>,
+}
+
+impl ProcessInfo {
+    /// Whether the clock advances while the server computes, which it does not in simulation.
+    pub(crate) fn takes_time_to_compute(&self) -> bool {
+        self.stopwatch.is_some()
+    }
 }

@@ -27,6 +27,21 @@ pub enum BlockedOn {
     Proxy,
 }
 
+/// How far a client's batch of requests has come with a round.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RoundStage {
+    /// No round has interrupted the batch.
+    Outside,
+    /// The next request, which has so many bytes, waits for a round.
+    Gathered(usize),
+    /// A round has answered that request. Its bytes are skipped when the driver offers them again.
+    Answered(usize),
+    /// No round has answered the next request, so it runs on the command thread.
+    Declined,
+    /// The batch goes on behind such a request.
+    Resumed,
+}
+
 /// What is at the other end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Peer {
@@ -80,6 +95,7 @@ pub struct Session {
     pub blocked: Option<BlockedOn>,
     /// The client's request is held back, for example by CLIENT PAUSE.
     pub is_postponed: bool,
+    pub round_stage: RoundStage,
     /// Replies of a transaction that wait.
     pub pending_replies: PendingReplies,
     /// True while EXEC runs. Commands that would block reply at once.
@@ -199,6 +215,7 @@ impl Session {
             is_tracking: false,
             blocked: None,
             is_postponed: false,
+            round_stage: RoundStage::Outside,
             pending_replies: PendingReplies::default(),
             field_sets: FieldSets::default(),
             deny_blocking: false,
@@ -385,7 +402,7 @@ pub enum ReplyMode {
 }
 
 /// Commands queued since MULTI.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Transaction {
     pub queued: Vec<OwnedArgs>,
     queued_bytes: usize,

@@ -27,12 +27,6 @@ pub(crate) enum Body {
     Usage(Usage, Vec<u64>),
     /// To the shard itself: it evicts a first slice in a turn of its own. The node's scheduler does the rest.
     Evict,
-    /// From the first: all shards have loaded their datasets. With the commands that define its indexes.
-    Started(Vec<Vec<Vec<u8>>>),
-    /// To the first, from a shard whose files had other indexes.
-    IndexesDiffer,
-    /// A channel and a message.
-    Published(Bytes, Bytes),
     Invalidate {
         client: ClientId,
         target: ClientId,
@@ -51,8 +45,6 @@ pub(crate) enum Question {
     /// INFO with these arguments, and the figures.
     Info(Vec<Bytes>),
     Figures,
-    /// Its answer tells that the earlier signals have been taken.
-    Nothing,
     MemcachedStatistics(Bytes),
     /// Waits for the end of a script.
     Change(Change),
@@ -60,12 +52,9 @@ pub(crate) enum Question {
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Change {
-    Command(Vec<Bytes>),
     Parameters(Vec<(Vec<u8>, Vec<u8>)>),
     /// The text of `aclfile`.
     Users(Bytes),
-    /// The code of all libraries, by name.
-    Libraries(BTreeMap<Vec<u8>, Bytes>),
     /// Its answer tells that the earlier changes have their effect.
     Barrier,
 }
@@ -92,7 +81,6 @@ pub(crate) enum Asker {
     Change(ReplyTicket),
     Memcached(ClientId, Addressee),
     Metrics,
-    Nobody,
 }
 
 /// A shard's part in the limits on memory. Zero where there is no limit.
@@ -112,9 +100,6 @@ pub struct Siblings {
     pub outbox: Vec<(u16, ShardMessage)>,
     pub(crate) rounds: BTreeMap<u64, Round>,
     last_round: u64,
-    pub(crate) have_started: bool,
-    /// Since this shard has last asked whether the others keep up.
-    pub(crate) published_bytes: usize,
     /// Changes that wait for the end of a script, with their senders and rounds.
     pub(crate) postponed: VecDeque<(u16, Option<u64>, Question)>,
     /// As each shard has last told it, this one included.

@@ -65,6 +65,10 @@ pub struct Stats {
     pub io_threads: Vec<IoThreadStats>,
     /// Reads whose reply another thread has written.
     pub slow_reads: u64,
+    /// Rounds, the requests that they have answered, and those that they have had to abandon.
+    pub rounds: u64,
+    pub round_requests: u64,
+    pub round_requests_abandoned: u64,
     pub proxy: ProxyStats,
     pub evicted_clients: u64,
     pub expire_cycle_time_caps: u64,
@@ -160,6 +164,11 @@ impl Stats {
         } else if self.errors.len() < ERROR_CODES_MAX {
             self.errors.insert(code.into_owned(), 1);
         }
+    }
+
+    /// Takes the counts of errors by their codes.
+    pub(crate) fn take_errors(&mut self) -> BTreeMap<Vec<u8>, u64> {
+        std::mem::take(&mut self.errors)
     }
 
     pub fn errors(&self) -> impl Iterator<Item = (&[u8], u64)> {

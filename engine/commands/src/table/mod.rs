@@ -7,10 +7,12 @@
 //! `squall-dataset` defines what a command is. `registry.rs` collects the commands of all families.
 
 pub(crate) mod help;
+mod lending;
 mod placement;
 mod preconditions;
 mod scope;
 
+pub use lending::{Lending, Workload};
 pub use placement::{Merge, Placement, Split};
 pub use preconditions::Preconditions;
 pub use scope::Scope;
@@ -39,6 +41,8 @@ pub struct Row {
     pub footprint: Footprint,
     /// Where it runs for a client of `proxy-port`.
     pub placement: Placement,
+    /// Set if it can run on lent keys, in a round.
+    pub lending: Option<Lending>,
     /// The rows of its subcommands, which are consecutive.
     subcommands: std::ops::Range<usize>,
     pub parent: Option<CommandId>,
@@ -212,6 +216,7 @@ impl Row {
         Row {
             id: CommandId(u16::try_from(index).expect("fewer than 65536 commands")),
             placement: Placement::of(&full_name, command),
+            lending: Lending::of(&full_name, command),
             full_name,
             command,
             preconditions: Preconditions::of(command),

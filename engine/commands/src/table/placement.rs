@@ -86,9 +86,6 @@ pub enum Merge {
     SumByName,
     /// Entries of a log, newest first.
     Log,
-    Longest,
-    /// Digests in hexadecimal digits.
-    Xor,
 }
 
 const fn split(head: usize, step: usize, tail: usize, merge: Merge) -> Placement {

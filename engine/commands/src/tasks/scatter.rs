@@ -42,9 +42,7 @@ impl Scatter {
     /// `None` outside of a cluster. A slot without an owner is an error, unless the caller `accepts_partial` results.
     pub fn of(context: &Context<'_>, accepts_partial: bool) -> Option<Scatter> {
         let Engine { routing, config, data, .. } = &*context.engine;
-        // The shards of one server have no handovers.
-        let is_patient =
-            !context.session.frontend.is_direct() && !config.has_fixed_slots() && may_wait(context);
+        let is_patient = !context.session.frontend.is_direct() && may_wait(context);
         let patient_until = is_patient.then(|| data.now.mono + Nanos::from_millis(config.proxy_timeout_ms));
         routing.as_ref().map(|_| Scatter { accepts_partial, patient_until })
     }
@@ -117,7 +115,7 @@ fn gather_from<P: DeserializeOwned>(
                 continue;
             };
             if !task.may_wait {
-                return Err(task.with_engine(|engine| cannot_wait(engine)));
+                return Err(cannot_wait());
             }
             called.push((coverage.first_slot(), node.clone()));
             call(&node, coverage);
@@ -177,9 +175,6 @@ pub(crate) fn error_of((host, port): &NodeAddress, error: &str) -> CommandError 
     })
 }
 
-pub(crate) fn cannot_wait(engine: &Engine) -> CommandError {
-    CommandError::line(match engine.config.has_fixed_slots() {
-        true => "ERR With 'shards' above 1 this command cannot run in a transaction or a script",
-        false => IN_TRANSACTION,
-    })
+pub(crate) fn cannot_wait() -> CommandError {
+    CommandError::line(IN_TRANSACTION)
 }

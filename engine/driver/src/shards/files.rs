@@ -8,6 +8,9 @@ use squall_node::Config;
 use squall_node::check::Manifest;
 use squall_node::resharding::Layout;
 
+/// An operator puts a file of this name into the folder of a shard, to accept that it lacks a data file.
+pub(super) const INCOMPLETE: &str = "incomplete";
+
 pub(super) fn about(path: &str) -> impl Fn(io::Error) -> String {
     move |error| format!("{path}: {error}")
 }

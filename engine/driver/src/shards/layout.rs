@@ -8,22 +8,11 @@ use squall_node::resharding::Layout;
 use super::files::{self, DataFiles, join};
 
 /// Why a server with this configuration would refuse its `dir`, as far as that is known without loading the data.
-pub async fn check_layout(disk: &impl Disk, config: &Config, cores: usize) -> Result<(), String> {
+pub async fn check_layout(disk: &impl Disk, config: &Config, _cores: usize) -> Result<(), String> {
     if files::exists(disk, Layout::JOURNAL).await? {
         return Ok(());
     }
-    checked(disk, config, &wanted(config, cores)).await.map(drop)
-}
-
-/// A replica has one shard, since its stream has one order, and commands across slots.
-pub(super) fn wanted(config: &Config, cores: usize) -> Layout {
-    let is_replica = config.replicaof.is_some() && !config.has_cluster_bus();
-    Layout::of(config, if is_replica { 1 } else { config.shard_count(cores) })
-}
-
-/// Whether the data has to be divided anew.
-pub(super) fn differs(config: &Config, old: &Layout, new: &Layout) -> bool {
-    old != new || new.count > 1 && !config.preload_file.is_empty()
+    checked(disk, config, &Layout::of(config)).await.map(drop)
 }
 
 /// The layout in `dir`, if it can become `new`.
@@ -32,8 +21,17 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
         Some(text) => {
             Layout::parse(&text).map_err(|reason| format!("Can't use {}: {reason}", Layout::FILE))?
         }
-        None if new.count == 1 => return Ok(Layout::SINGLE),
-        None => Layout::SINGLE,
+        None => {
+            // The node reports a file that cannot be read.
+            let in_dir = DataFiles::find(disk, config, "").await.unwrap_or_default();
+            if let Some(path) = in_dir.placeholders.first() {
+                return Err(format!(
+                    "{} is missing, but {path} says that the data is in shards",
+                    Layout::FILE
+                ));
+            }
+            Layout::SINGLE
+        }
     };
     let count = old.count;
     if old.is_in_cluster && !config.has_cluster_bus() {
@@ -46,78 +44,80 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
     if count > 1 && !old.is_in_cluster && !is_alone {
         return Err(format!(
             "The directory holds the {count} shards of a standalone server. Before it joins a cluster, a group or \
-             other sites, start it once as it was, but with 'shards 1'"
+             other sites, start it once on its own, which merges them"
         ));
     }
-    let in_dir = DataFiles::find(disk, config, "").await?;
-    if let Some(path) = in_dir.placeholders.first().filter(|_| count == 1) {
-        return Err(format!("{} is missing, but {path} says that the data is in shards", Layout::FILE));
-    }
-    if let Some(path) = in_dir.all().next().filter(|_| count > 1 && !old.is_in_cluster) {
-        return Err(format!(
-            "The directory holds both {path} and the data of {count} shards, and only one can be loaded. Move that \
-             file away, or start with it in an empty directory"
-        ));
-    }
-    match config.has_cluster_bus() {
-        true => check_members(disk, config, &old, new).await?,
-        false => check_shards(disk, config, &old, new).await?,
+    if config.has_cluster_bus() {
+        check_members(disk, config, &old, new).await?;
+    } else if count > 1 {
+        check_merge(disk, config, &old).await?;
     }
     Ok(old)
 }
 
-async fn check_shards(disk: &impl Disk, config: &Config, old: &Layout, new: &Layout) -> Result<(), String> {
+/// Checks that a merge finds all data of the shards that a standalone server has left.
+async fn check_merge(disk: &impl Disk, config: &Config, old: &Layout) -> Result<(), String> {
+    if let Some(path) = DataFiles::find(disk, config, "").await?.all().next() {
+        return Err(format!(
+            "The directory holds both {path} and the data of {} shards, and only one can be loaded. Move that \
+             file away, or start with it in an empty directory",
+            old.count
+        ));
+    }
     let preloaded = config.preload_file.split_once(':').map(|(_, path)| path);
+    let mut shards = Vec::new();
     for folder in old.folders() {
-        if old.count > 1 {
-            disk.list(&folder).await.map_err(|error| format!("Can't use the folder {folder}: {error}"))?;
-        }
-        if !differs(config, old, new) {
-            continue;
-        }
+        disk.list(&folder).await.map_err(|error| format!("Can't use the folder {folder}: {error}"))?;
         let found = DataFiles::find(disk, config, &folder).await?;
         if let Some(path) = found.all().find(|path| preloaded == Some(&join(&config.dir, path))) {
             return Err(format!("'preload-file' names {path}, which resharding replaces. Name a copy"));
         }
-        if let Some(path) = found.log.first().filter(|_| !config.appendonly) {
+        // A server that still has `shards` may have run beside these logs for long, and has to start as
+        // before. Its logs are set aside.
+        if let Some(path) =
+            found.log.first().filter(|_| !config.appendonly && !config.has_shards_as_threads())
+        {
             return Err(format!(
                 "Can't reshard: 'appendonly no' would leave out the data of {path}. Start with 'appendonly yes', or \
                  move the append-only files away"
             ));
         }
-        if old.count > 1
-            && found.all().next().is_none()
+        if found.all().next().is_none()
             && let Some(path) = files::any_data_in(disk, &folder).await
         {
             return Err(format!(
                 "Can't reshard: the configuration does not name {path}. Name it, or move it away"
             ));
         }
+        shards.push((folder, found));
     }
-    check_new_layout(disk, config, old, new).await
+    if preloaded.is_some() {
+        return Ok(());
+    }
+    check_completeness(disk, config, &shards).await
 }
 
-pub(super) async fn check_new_layout(
+/// Refuses a shard that lacks the file from which the others are loaded. The server would otherwise serve a part of
+/// the keys as if they were all, as after a kill during the first save.
+async fn check_completeness(
     disk: &impl Disk,
     config: &Config,
-    old: &Layout,
-    new: &Layout,
+    shards: &[(String, DataFiles)],
 ) -> Result<(), String> {
-    if let Some(db) = new.whole_databases.last().filter(|db| **db >= config.database_count()) {
-        return Err(format!("'cluster-whole-databases' names database {db}: raise 'databases'"));
+    let loads_logs = config.appendonly && shards.iter().any(|(_, found)| !found.log.is_empty());
+    let name = if loads_logs { files::manifest_of(config) } else { config.dbfilename.clone() };
+    let lacks_file =
+        |found: &DataFiles| if loads_logs { found.log.is_empty() } else { found.snapshot.is_empty() };
+    if shards.iter().all(|(_, found)| lacks_file(found)) {
+        return Ok(());
     }
-    let (settings, has_proxy) =
-        (&config.shared_settings_file, config.proxy_port != 0 || config.tls_proxy_port != 0);
-    if old.count == 1 && has_proxy && files::exists(disk, settings).await? {
-        return Err(format!(
-            "A standalone server with shards does not read {settings}. Put its users and parameters into the \
-             configuration, and move the file away"
-        ));
-    }
-    let known = old.folders();
-    for folder in new.folders().iter().filter(|folder| !known.contains(folder)) {
-        if let Some(path) = DataFiles::find(disk, config, folder).await?.all().next() {
-            return Err(format!("{path} belongs to no shard that {} names. Move it away", Layout::FILE));
+    for (folder, _) in shards.iter().filter(|(_, found)| lacks_file(found)) {
+        let consent = join(folder, files::INCOMPLETE);
+        if !files::exists(disk, &consent).await? {
+            return Err(format!(
+                "{folder}/{name} is missing, although other shards have theirs. Put it back, or restore a backup. To \
+                 start without its data, create the empty file {consent}"
+            ));
         }
     }
     Ok(())
@@ -155,20 +155,4 @@ async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &La
         old.count,
         commands.join(" and ")
     ))
-}
-
-/// A folder that lacks the files which another one has. That is no refusal, since a crash in the first save leaves it so.
-pub(super) async fn folder_without_data(
-    disk: &impl Disk,
-    config: &Config,
-    layout: &Layout,
-) -> Option<String> {
-    let (mut empty, mut has_any) = (None, false);
-    for folder in layout.folders().into_iter().filter(|_| !layout.is_in_cluster) {
-        match DataFiles::find(disk, config, &folder).await.ok()?.all().next() {
-            Some(_) => has_any = true,
-            None => empty = Some(folder),
-        }
-    }
-    empty.filter(|_| has_any)
 }

@@ -1,25 +1,28 @@
-//! `shards`: one server of several ordinary nodes, each with a thread and a driver of its own. The first one accepts all
-//! clients, and its exit is the server's.
+//! Decides, once at the start, how many nodes and threads a server has, and brings its files into that layout.
 //!
-//! - `mailbox`: what the threads hand each other; `memory_stream`: their links;
-//! - `layout`: which folders they have; `resharding`: changing that, with `files` and `journal`;
-//! - `promotion`: from a replica to several shards.
+//! Outside a cluster there is one node. In a cluster, `shards` gives the server several ordinary nodes, each with a
+//! thread and a driver of its own. The first one accepts all clients, and its exit is the server's.
+//!
+//! - `mailbox`: what the threads of those nodes hand each other; `memory_stream`: their links;
+//! - `layout`: which folders there are; `resharding`: changing that, with `files` and `journal`. This also merges the
+//!   shards that release 0.2.0 had outside a cluster, which `late_merge` completes if the disk is full.
 
 mod files;
 mod journal;
+pub(crate) mod late_merge;
 mod layout;
 pub(crate) mod mailbox;
 mod memory_stream;
-pub(crate) mod promotion;
 mod resharding;
 
 use std::rc::Rc;
 
 use squall_net::{Disk, Host};
-use squall_node::resharding::Part;
+use squall_node::resharding::{Layout, Part};
 use squall_node::{Config, LogLevel, Node, NodeOptions};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use self::late_merge::Unmerged;
 pub use self::layout::check_layout;
 use self::mailbox::{Mail, Mailboxes};
 use self::resharding::{Failure, Resharder};
@@ -33,101 +36,87 @@ pub struct Launcher {
     /// Within `dir`, or empty.
     folder: String,
     mail: Option<(Mailboxes, UnboundedReceiver<Mail>)>,
+    /// The merged data of shards, with which the node starts in place of its files.
     part: Option<Part>,
+    unmerged: Option<Box<Unmerged>>,
     /// The server has more shards than cores.
     shares_core: bool,
 }
 
-/// Starts a server with as many shards as `config` asks for on a machine with these `cores`, and returns the first one.
-/// `launch` runs on the thread of each, and starts its node. `log` gets the lines from before there is a node.
-///
-/// A replica is one node. At its promotion `launch` runs again for each shard, and the returned handle passes to the first.
+/// Starts a server with the nodes and threads that `config` asks for on a machine with these `cores`, and returns its
+/// first node. `launch` runs on the thread of each node, and starts it. `log` gets the lines from before there is a node.
 pub async fn start_shards<H: Host>(
     host: H,
-    config: Config,
+    mut config: Config,
     cores: usize,
     log: &dyn Fn(LogLine<'_>),
     launch: impl Fn(H, Config, Launcher) -> RunningServer<H> + Clone + Send + 'static,
 ) -> Result<RunningServer<H>, String> {
-    let shares_core = usize::from(config.shard_count(cores)) > cores;
-    let launch = move |host, config, launcher| launch(host, config, Launcher { shares_core, ..launcher });
-    let (disk, resharder) = (host.disk(), Resharder::new(&host, &config, log));
+    config.set_cores(cores);
+    let disk = host.disk();
+    let resharder = Resharder::new(&host, &config, log);
     if journal::complete(disk).await.map_err(|reason| format!("Can't complete the resharding: {reason}"))? {
         resharder.say(LogLevel::Notice, "Cleaned up after an interrupted resharding");
     }
-    let new = layout::wanted(&config, cores);
+    let new = Layout::of(&config);
     let old = layout::checked(disk, &config, &new).await?;
-    let (mut folders, mut parts, mut held) = (new.folders(), Vec::new(), Held::<H>::new());
-    if layout::differs(&config, &old, &new) {
+    let first_config = if new.count == 1 { config.clone() } else { config.for_shard(0, new.count) };
+    let mut first = Launcher::default();
+    let mut held = Held::<H>::new();
+    if old != new {
         // This also fails if the server is still running, in whichever release.
-        held = listeners::hold(&host, &config_of_node(&config, 0, new.count)).await?;
-        let refusal = |reason| format!("Can't reshard: {reason}. The data stays as it was");
-        if !config.has_cluster_bus() {
-            parts = resharder.divide_files(&old, &new).await.map_err(refusal)?;
-        }
-        folders = resharder.store(&old, &new, &mut parts).await.map_err(|failure| match failure {
-            Failure::Uncommitted(reason) => refusal(reason),
-            Failure::Incomplete(reason) => format!("Can't complete the resharding: {reason}"),
-        })?;
+        held = listeners::hold(&host, &first_config).await?;
+        first = change_layout(&resharder, &config, old, &new).await?;
     } else if new.count > 1 {
-        if let Some(folder) = layout::folder_without_data(disk, &config, &new).await {
-            resharder.say(
-                LogLevel::Warning,
-                &format!("{folder} has no data file, unlike other shards: it starts empty"),
-            );
-        }
         // A member that has lost its folder joins anew. The nodes report a directory that cannot be written.
-        for folder in folders.iter().skip(1).filter(|_| new.is_in_cluster) {
+        for folder in new.folders().iter().skip(1) {
             let _ = disk.create_dir(folder).await;
         }
         // A loss of power must not bring back a journal that a killed process has removed.
         let _ = disk.sync_dir(".").await;
     }
-    let (count, first) =
-        (config.shard_count(cores), launch_all(&host, config.clone(), folders, parts, held, &launch)?);
-    if count != new.count {
-        resharder
-            .say(LogLevel::Notice, &format!("A replica has one shard. REPLICAOF NO ONE gives it {count}"));
-        first.driver.continue_turn().0.exit_at_promotion();
-        host.spawn(promotion::run(first.driver.clone(), count, launch));
-    }
-    Ok(RunningServer { follows: true, ..first })
-}
 
-trait Launch<H: Host>: Fn(H, Config, Launcher) -> RunningServer<H> + Clone + Send + 'static {}
-
-impl<H: Host, F: Fn(H, Config, Launcher) -> RunningServer<H> + Clone + Send + 'static> Launch<H> for F {}
-
-fn config_of_node(server: &Config, index: u16, count: u16) -> Config {
-    if count == 1 { server.clone() } else { server.for_shard(index, count) }
-}
-
-/// Starts a node for each folder, and returns the first. Without `parts` they load their files.
-fn launch_all<H: Host>(
-    host: &H,
-    config: Config,
-    folders: Vec<String>,
-    parts: Vec<Part>,
-    held: Held<H>,
-    launch: &impl Launch<H>,
-) -> Result<RunningServer<H>, String> {
-    let (count, mut parts) = (folders.len() as u16, parts.into_iter());
-    let mut mail = Mailboxes::for_each_of(if count > 1 { count } else { 0 });
-    let mut launchers = folders.into_iter().map(|folder| Launcher {
-        folder,
-        mail: mail.next(),
-        part: parts.next(),
-        shares_core: false,
-    });
-    let first = launchers.next().expect("a server has a shard");
-    for (index, launcher) in (1..).zip(launchers) {
-        let (launch, config) = (launch.clone(), config.for_shard(index, count));
+    let shares_core = usize::from(new.count) > cores;
+    let mut mail = Mailboxes::for_each_of(if new.count > 1 { new.count } else { 0 });
+    let first = Launcher { mail: mail.next(), shares_core, ..first };
+    for index in 1..new.count {
+        let launcher =
+            Launcher { folder: new.folder(index), mail: mail.next(), shares_core, ..Launcher::default() };
+        let launch = launch.clone();
+        let config = config.for_shard(index, new.count);
         let run = move |host| async move { _ = launch(host, config, launcher).exited().await };
         host.start_worker(&format!("shard-{index}"), run)
             .map_err(|error| format!("can't start the thread of shard {index}: {error}"))?;
     }
-    let first = launch(host.clone(), config_of_node(&config, 0, count), first);
-    first.driver.held_listeners.replace(Some(held));
+    let running = launch(host.clone(), first_config, first);
+    running.driver.held_listeners.replace(held);
+    Ok(running)
+}
+
+/// Replaces the layout on the disk, and returns the launcher of the first node.
+async fn change_layout<H: Host>(
+    resharder: &Resharder<'_, H>,
+    config: &Config,
+    old: Layout,
+    new: &Layout,
+) -> Result<Launcher, String> {
+    let refusal = |reason| format!("Can't reshard: {reason}. The data stays as it was");
+    let mut first = Launcher::default();
+    // In a cluster the manager moves the keys, while the nodes run.
+    if !config.has_cluster_bus() {
+        first.part = Some(resharder.merge_files(&old).await.map_err(refusal)?);
+    }
+    match resharder.store(&old, new, first.part.as_mut()).await {
+        Ok(()) => {}
+        Err(Failure::Incomplete(reason)) => return Err(format!("Can't complete the resharding: {reason}")),
+        Err(Failure::Uncommitted(reason)) => {
+            let Some(part) = &mut first.part else { return Err(refusal(reason)) };
+            let line = format!("The files of the shards stay until the next save succeeds: {reason}");
+            resharder.say(LogLevel::Warning, &line);
+            part.mark_unsaved();
+            first.unmerged = Some(Box::new(Unmerged { layout: old, config: config.clone() }));
+        }
+    }
     Ok(first)
 }
 
@@ -144,11 +133,13 @@ impl Launcher {
         }
         let node = Node::with_part(NodeOptions { config, seed, environment }, self.part, host.now());
         let (mailboxes, inbox) = self.mail.unzip();
-        let driver = Rc::new(Driver::new(host, node, log, self.folder, mailboxes.unwrap_or_default()));
+        let mut driver = Driver::new(host, node, log, self.folder, mailboxes.unwrap_or_default());
+        *driver.late_merge.get_mut() = self.unmerged;
+        let driver = Rc::new(driver);
         driver.start();
         if let Some(inbox) = inbox {
             driver.host.spawn(mailbox::receive(driver.clone(), inbox, self.shares_core));
         }
-        RunningServer { driver, follows: false }
+        RunningServer { driver }
     }
 }

@@ -1,12 +1,11 @@
-//! Changes the layout while no node runs: loads the old shards one by one, divides their data, and replaces the files.
+//! Changes the layout while no node runs: replaces the files, and outside a cluster first merges the data of the shards.
 
 use std::cell::Cell;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, DiskFile, Host, OpenMode};
-use squall_node::resharding::{Layout, Part, Resharding, first_log};
+use squall_node::resharding::{Layout, Merger, Part, first_log};
 use squall_node::{Config, Effect, LogLevel, Node};
 
 use super::files::{self, DataFiles, about, join};
@@ -46,7 +45,7 @@ impl<'a, H: Host> Resharder<'a, H> {
         let now = self.host.now().mono;
         if now.since(self.last_progress.get()) >= PROGRESS_PERIOD {
             self.last_progress.set(now);
-            self.say(LogLevel::Notice, &format!("Resharding: {}", text()));
+            self.say(LogLevel::Notice, &format!("Merging the shards: {}", text()));
         }
     }
 
@@ -56,36 +55,24 @@ impl<'a, H: Host> Resharder<'a, H> {
         seed
     }
 
-    async fn offload<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        match self.host.offload(work).await {
-            Ok(outcome) => outcome,
-            // The machine stops.
-            Err(_) => std::future::pending().await,
-        }
-    }
-
-    pub fn begin(&self, new: &Layout) -> Resharding {
-        Resharding::new(self.config, new, self.seed(), self.host.now())
-    }
-
-    pub async fn divide_files(&self, old: &Layout, new: &Layout) -> Result<Vec<Part>, String> {
-        let mut resharding = self.begin(new);
-        for index in 0..if self.config.preload_file.is_empty() { old.count } else { 1 } {
+    /// Loads the shards one by one, and moves their keys into one dataset. With `preload-file`, loads only that.
+    pub async fn merge_files(&self, old: &Layout) -> Result<Part, String> {
+        let mut merger = Merger::new(self.config, self.seed(), self.host.now());
+        let is_preload = !self.config.preload_file.is_empty();
+        for index in 0..if is_preload { 1 } else { old.count } {
             let mut part = self.load(old, index).await?;
-            self.pour(&mut part, &mut resharding).await?;
+            if !is_preload && !part.belongs_to_shard(index, old.count) {
+                return Err(format!(
+                    "{} has the keys of another shard. Put the right files back",
+                    old.folder(index)
+                ));
+            }
+            merger.add_definitions(&part)?;
+            while merger.move_keys(&mut part)? {
+                self.progress(|| format!("{} keys are moved", merger.key_count()));
+            }
         }
-        Ok(resharding.finish())
-    }
-
-    /// If the first part is refused, it is unchanged.
-    pub async fn pour(&self, part: &mut Part, resharding: &mut Resharding) -> Result<(), String> {
-        resharding.add(part)?;
-        while let Some(batches) = resharding.begin_round(part) {
-            let inserted = join_all(batches.into_iter().map(|batch| self.offload(|| batch.insert()))).await;
-            let keys = resharding.end_round(inserted.into_iter().collect::<Result<_, _>>()?);
-            self.progress(|| format!("{keys} keys are moved"));
-        }
-        Ok(())
+        Ok(merger.finish())
     }
 
     async fn load(&self, old: &Layout, index: u16) -> Result<Part, String> {
@@ -112,75 +99,75 @@ impl<'a, H: Host> Resharder<'a, H> {
         Ok(node.take_part())
     }
 
-    /// Replaces the files, and returns the folders of the new shards. In a cluster there are no parts.
-    pub async fn store(
+    /// Replaces the files. Outside a cluster, `merged` has the data of the old ones.
+    pub async fn store(&self, old: &Layout, new: &Layout, merged: Option<&mut Part>) -> Result<(), Failure> {
+        let keys = merged.as_deref().map(Part::key_count);
+        self.complete(self.write_and_commit(old, new, merged).await).await?;
+        if let Some(keys) = keys {
+            let seconds = self.host.now().mono.since(self.began).as_micros() as f64 / 1e6;
+            let line = format!("Merged the files of {} shards: {keys} keys, {seconds:.3} seconds", old.count);
+            self.say(LogLevel::Notice, &line);
+        }
+        Ok(())
+    }
+
+    /// Replaces the files of the shards by one that the node has finished under the name `from`.
+    pub async fn store_saved(&self, old: &Layout, from: &str, to: &str) -> Result<(), Failure> {
+        let disk = self.host.disk();
+        let commit = async {
+            let (mut change, _) = self.old_files(old, &Layout::SINGLE).await?;
+            change.written.push(to.to_owned());
+            change.begin(disk).await?;
+            disk.rename(from, &temporary(to)).await.map_err(about(from))?;
+            self.commit(&change).await
+        };
+        self.complete(commit.await).await
+    }
+
+    /// Takes the steps of the journal, which put the new files in place after a commit, and else remove them.
+    async fn complete(&self, committed: Result<(), String>) -> Result<(), Failure> {
+        let completed = journal::complete(self.host.disk()).await;
+        committed.map_err(Failure::Uncommitted)?;
+        completed.map(drop).map_err(Failure::Incomplete)
+    }
+
+    async fn write_and_commit(
         &self,
         old: &Layout,
         new: &Layout,
-        parts: &mut Vec<Part>,
-    ) -> Result<Vec<String>, Failure> {
-        let committed = self.commit(old, new, parts).await;
-        let completed = journal::complete(self.host.disk()).await;
-        match committed {
-            Err(reason) if !self.saves() && !self.config.has_cluster_bus() => {
-                self.say(LogLevel::Warning, &format!("Nothing can be saved until the next start: {reason}"));
-                // No such folder exists, so no file contradicts the layout on the disk.
-                return Ok(vec!["shards-without-files".to_owned(); new.count.into()]);
-            }
-            committed => committed.map_err(Failure::Uncommitted)?,
-        }
-        completed.map_err(Failure::Incomplete)?;
-        let keys: usize = parts.iter().map(Part::key_count).sum();
-        let seconds = self.host.now().mono.since(self.began).as_micros() as f64 / 1e6;
-        if keys > 0 {
-            let (from, to) = (old.count, new.count);
-            self.say(
-                LogLevel::Notice,
-                &format!("Resharded from {from} to {to}: {keys} keys, {seconds:.3} seconds"),
-            );
-        }
-        Ok(new.folders())
-    }
-
-    fn saves(&self) -> bool {
-        self.config.appendonly || !self.config.save.is_empty()
-    }
-
-    async fn commit(&self, old: &Layout, new: &Layout, parts: &mut Vec<Part>) -> Result<(), String> {
-        let (disk, config) = (self.host.disk(), self.config);
+        merged: Option<&mut Part>,
+    ) -> Result<(), String> {
+        let disk = self.host.disk();
+        let config = self.config;
         let (mut change, had_data) = self.old_files(old, new).await?;
-        let (mut small, mut snapshots) = (Vec::<(String, Bytes)>::new(), Vec::new());
-        if new.count > 1 && !new.is_in_cluster {
-            let names = [files::manifest_of(config), config.dbfilename.clone()];
-            small.extend(names.map(|name| (name, Layout::PLACEHOLDER.into())));
+        let mut small_files = Vec::<(String, Bytes)>::new();
+        let mut snapshot = None;
+        if new.count > 1 {
+            small_files.push((Layout::FILE.to_owned(), new.to_string().into()));
         }
-        small.extend((new.count > 1).then(|| (Layout::FILE.to_owned(), new.to_string().into())));
-        for folder in new.folders().iter().take(parts.len()) {
-            if config.appendonly {
-                let (base, others) = first_log(config, self.host.now());
-                snapshots.push(join(folder, &base));
-                small.extend(others.map(|(path, content)| (join(folder, &path), content)));
-            } else if self.saves() || had_data {
-                snapshots.push(join(folder, &config.dbfilename));
-            }
+        if merged.is_some() && config.appendonly {
+            let (base, others) = first_log(config, self.host.now());
+            snapshot = Some(base);
+            small_files.extend(others);
+        } else if merged.is_some() && (had_data || !config.save.is_empty()) {
+            snapshot = Some(config.dbfilename.clone());
         }
-        change.written = small.iter().map(|(path, _)| path).chain(&snapshots).cloned().collect();
+        change.written = small_files.iter().map(|(path, _)| path).chain(&snapshot).cloned().collect();
         change.begin(disk).await?;
-        if !snapshots.is_empty() {
-            let writes = parts.drain(..).zip(&snapshots).map(|(part, path)| self.write(part, path));
-            let (written, results): (Vec<_>, Vec<_>) = join_all(writes).await.into_iter().unzip();
-            *parts = written;
-            results.into_iter().collect::<Result<(), _>>()?;
+        if let Some((part, path)) = merged.zip(snapshot) {
+            self.write(part, &path).await.inspect_err(|_| part.abort_snapshot())?;
         }
-        for (path, content) in small {
+        for (path, content) in small_files {
             files::write(disk, &temporary(&path), content).await?;
         }
-        change.commit(disk).await?;
+        self.commit(&change).await
+    }
+
+    async fn commit(&self, change: &Change) -> Result<(), String> {
+        change.commit(self.host.disk()).await?;
         if !change.kept.is_empty() {
-            self.say(
-                LogLevel::Warning,
-                &format!("Files that were not loaded are set aside in {}", change.aside),
-            );
+            let line = format!("Files that were not loaded are set aside in {}", change.aside);
+            self.say(LogLevel::Warning, &line);
         }
         Ok(())
     }
@@ -200,6 +187,7 @@ impl<'a, H: Host> Resharder<'a, H> {
             };
             had_data |= found.all().next().is_some();
             change.removed.extend_from_slice(loaded);
+            change.removed.push(join(&folder, files::INCOMPLETE));
             change.kept.extend(found.all().filter(|path| !loaded.contains(path)).cloned());
             if old.is_in_cluster {
                 let names = [&config.cluster_config_file, &config.shared_settings_file];
@@ -207,30 +195,26 @@ impl<'a, H: Host> Resharder<'a, H> {
             }
         }
         change.removed.extend(DataFiles::find(disk, config, "").await?.placeholders);
-        change.removed.push(Layout::FILE.to_owned());
+        // With the layout beside them, a server can be started on the files that are set aside.
+        let is_layout_kept = !config.has_cluster_bus() && !change.kept.is_empty();
+        let list = if is_layout_kept { &mut change.kept } else { &mut change.removed };
+        list.push(Layout::FILE.to_owned());
         Ok((change, had_data))
     }
 
-    /// Another thread encodes the part, so that all are written at once.
-    async fn write(&self, mut part: Part, path: &str) -> (Part, Result<(), String>) {
-        let file = match self.host.disk().open(&temporary(path), OpenMode::Truncate).await {
-            Ok(file) => file,
-            Err(error) => return (part, Err(about(path)(error))),
-        };
+    /// Writes a snapshot of the part under the temporary name of `path`.
+    async fn write(&self, part: &mut Part, path: &str) -> Result<(), String> {
+        let file = self.host.disk().open(&temporary(path), OpenMode::Truncate).await.map_err(about(path))?;
         let mut bytes = 0;
         loop {
-            let ((pieces, is_last), rest) = self.offload(move || (part.snapshot_slice(), part)).await;
-            part = rest;
+            let (pieces, is_last) = part.snapshot_slice();
             for piece in pieces {
                 bytes += piece.len();
-                if let Err(error) = file.append(piece).await {
-                    part.abort_snapshot();
-                    return (part, Err(about(path)(error)));
-                }
+                file.append(piece).await.map_err(about(path))?;
             }
             self.progress(|| format!("{bytes} bytes of {path} are written"));
             if is_last {
-                return (part, file.sync().await.map_err(about(path)));
+                return file.sync().await.map_err(about(path));
             }
         }
     }

@@ -2,10 +2,13 @@
 //! clients, because waking the other thread costs more than a request.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use squall_net::{CertifiedNames, DetachedStream};
 use squall_node::{ClientId, Exchange, OutputBatch, OutputPosition};
+
+use super::rounds::SharedLoans;
 
 /// Input of several clients, and room for their output. Both threads use the same memory: the thread that has filled a
 /// batch gets it back, and fills it again.
@@ -54,6 +57,8 @@ pub(crate) enum ToWorker {
     Release(ClientId),
     /// Close the connection at once.
     Close(ClientId),
+    /// Run loans of this round, if any are left.
+    Help(Arc<SharedLoans>),
 }
 
 /// Messages to the command thread.
@@ -98,6 +103,11 @@ impl Entry {
 }
 
 impl Batch {
+    /// The number of entries that have stopped before a heavy request.
+    pub fn awaiting_round(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.exchange.awaits_round).count()
+    }
+
     pub fn clear(&mut self) {
         self.entries.clear();
         self.output.clear();

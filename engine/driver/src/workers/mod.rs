@@ -1,6 +1,6 @@
-//! I/O threads (`io-threads`). Workers read from and write to the connections of clients, and encrypt. The command
+//! The threads of `threads`. Workers read from and write to the connections of clients, and encrypt. The command
 //! thread, on which everything else runs, executes the requests, so that each command stays atomic and the node knows
-//! of no thread.
+//! of no thread. Only heavy requests are shared with the workers, in [`rounds`].
 //!
 //! ```text
 //! clients        worker                            command thread
@@ -16,6 +16,7 @@
 mod assignment;
 mod batch;
 mod connection;
+mod rounds;
 mod worker;
 
 use std::future::poll_fn;
@@ -30,13 +31,26 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 pub(crate) use assignment::Workers;
 use batch::{Batch, Entry, Input, ToCommands, ToWorker, Transfer};
+pub(crate) use rounds::Lender;
 
 use crate::driver::Driver;
 
-/// Messages of one round.
-const MESSAGES_PER_ROUND: usize = 16;
-/// Rounds after which timers, disk operations and links have their turn.
-const ROUNDS_PER_TURN: u32 = 4;
+/// The most messages that are handled together, in one pass.
+const MESSAGES_PER_PASS: usize = 16;
+/// Passes after which timers, disk operations and links have their turn.
+const PASSES_PER_TURN: u32 = 4;
+
+/// A batch of requests, and the worker that gets it back.
+type Submitted = (usize, Box<Batch>);
+
+/// Which entries of a batch are executed.
+#[derive(Clone, Copy)]
+struct Offer {
+    /// Only those that have waited for a round.
+    follows_round: bool,
+    /// How many such entries all batches at hand have together.
+    clients: usize,
+}
 
 /// Starts or retires workers, so that `threads` threads serve clients, with the command thread.
 pub(crate) fn resize<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node, threads: usize, now: Now) {
@@ -94,20 +108,51 @@ pub(crate) fn open_client<H: Host>(driver: &Rc<Driver<H>>, stream: H::Stream) {
 /// The task that serves the workers.
 async fn serve<H: Host>(driver: Rc<Driver<H>>, mut inbox: UnboundedReceiver<ToCommands>) {
     let mut messages = Vec::new();
-    let mut rounds: u32 = 0;
+    let mut unfinished = Vec::new();
+    let mut passes: u32 = 0;
     loop {
         next_messages(&driver.workers, &mut inbox, &mut messages).await;
+        let entries = |message: &ToCommands| match message {
+            ToCommands::Requests { batch, .. } => batch.entries.len(),
+            _ => 0,
+        };
+        let offer = Offer { follows_round: false, clients: messages.iter().map(entries).sum() };
         for message in messages.drain(..) {
             driver.pause_over().await;
-            handle(&driver, message).await;
+            match message {
+                ToCommands::Requests { worker, batch } => {
+                    unfinished.extend(serve_batch(&driver, (worker, batch), offer).await)
+                }
+                ToCommands::OutputHandled { worker, batch } => driver.workers.give_back(worker, batch),
+                ToCommands::Ended { client, refusal } => client_ended(&driver, client, refusal),
+                ToCommands::Released(transfer) => place(&driver, *transfer),
+            }
+        }
+        // A pipeline of heavy requests needs a round for each of them.
+        while !unfinished.is_empty() {
+            run_rounds(&driver).await;
+            let clients = unfinished.iter().map(|(_, batch)| batch.awaiting_round()).sum();
+            for submitted in std::mem::take(&mut unfinished) {
+                unfinished
+                    .extend(serve_batch(&driver, submitted, Offer { follows_round: true, clients }).await);
+            }
         }
         driver.pause_over().await;
         send_output(&driver);
-        rounds = rounds.wrapping_add(1);
-        if rounds.is_multiple_of(ROUNDS_PER_TURN) {
+        passes = passes.wrapping_add(1);
+        if passes.is_multiple_of(PASSES_PER_TURN) {
             driver.host.yield_now().await;
         }
     }
+}
+
+/// Runs the requests that the node has gathered.
+async fn run_rounds<H: Host>(driver: &Rc<Driver<H>>) {
+    let mut run_loans = |loans| driver.lender.run(&driver.host, &driver.workers, loans);
+    while driver.inspect(Node::has_gathered_requests) {
+        driver.turn_after_pause(|node, now| node.run_round(&mut run_loans, now)).await;
+    }
+    driver.pause_over().await;
 }
 
 /// Waits for messages, or for a client that has output which follows no request.
@@ -119,7 +164,7 @@ async fn next_messages(
     poll_fn(|cx| {
         workers.woken.register(cx);
         let is_notified = workers.woken.take_notification();
-        match inbox.poll_recv_many(cx, messages, MESSAGES_PER_ROUND) {
+        match inbox.poll_recv_many(cx, messages, MESSAGES_PER_PASS) {
             Poll::Pending if !is_notified => Poll::Pending,
             _ => Poll::Ready(()),
         }
@@ -127,43 +172,50 @@ async fn next_messages(
     .await;
 }
 
-async fn handle<H: Host>(driver: &Rc<Driver<H>>, message: ToCommands) {
-    match message {
-        ToCommands::Requests { worker, mut batch } => {
-            let mut served = 0;
-            while served < batch.entries.len() {
-                served = execute(driver, &mut batch, served);
-                // One of the requests may have begun a pause, in which no reply leaves.
-                driver.pause_over().await;
-            }
-            driver.workers.balance(worker, &batch);
-            driver.workers.send(worker, ToWorker::Replies(batch));
-        }
-        ToCommands::OutputHandled { worker, batch } => driver.workers.give_back(worker, batch),
-        ToCommands::Ended { client, refusal } => client_ended(driver, client, refusal),
-        ToCommands::Released(transfer) => place(driver, *transfer),
+/// Executes a batch and sends it back. Returns it instead if some of its requests wait for a round.
+async fn serve_batch<H: Host>(
+    driver: &Rc<Driver<H>>,
+    (worker, mut batch): Submitted,
+    offer: Offer,
+) -> Option<Submitted> {
+    let mut served = 0;
+    while served < batch.entries.len() {
+        served = execute(driver, &mut batch, served, offer);
+        // One of the requests may have begun a pause, in which no reply leaves.
+        driver.pause_over().await;
     }
+    if batch.awaiting_round() > 0 {
+        return Some((worker, batch));
+    }
+    driver.workers.balance(worker, &batch);
+    driver.workers.send(worker, ToWorker::Replies(batch));
+    None
 }
 
 /// Executes the entries from `first` on as one turn. Returns how many are done: all, unless a pause has begun.
-fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize) -> usize {
+fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, offer: Offer) -> usize {
     let (mut node, now) = driver.begin_turn();
     let Batch { entries, input, output } = batch;
-    if entries.len() - first > 1 {
+    if entries.len() - first > 1 && !offer.follows_round {
         node.look_ahead(entries[first..].iter().map(|entry| (entry.client, entry.input.bytes(input))));
     }
+    node.expect_clients(offer.clients);
     let mut served = first;
     for entry in &mut entries[first..] {
+        served += 1;
+        if offer.follows_round && !entry.exchange.awaits_round {
+            continue;
+        }
         if let Some(names) = entry.certificate.take() {
             node.client_certified(entry.client, names.common_name.as_deref(), &names.uris, now);
         }
         exchange(&driver.workers, &mut node, entry, input, output, now);
-        served += 1;
         driver.perform_effects(&mut node, now);
         if driver.is_paused() {
             break;
         }
     }
+    node.expect_clients(0);
     driver.end_turn(&mut node, now);
     served
 }
@@ -177,10 +229,15 @@ fn exchange(
     now: Now,
 ) {
     let start = output.end();
+    // Before a round, the node may have taken a part of the input already.
+    let taken = entry.exchange.consumed;
     entry.exchange = match &entry.input {
-        Input::Long(input) => node.exchange_long(entry.client, entry.unsent, input, output, now),
-        input => node.exchange(entry.client, entry.unsent, input.bytes(shared), output, now),
+        Input::Long(input) => {
+            node.exchange_long(entry.client, entry.unsent, &input.slice(taken..), output, now)
+        }
+        input => node.exchange(entry.client, entry.unsent, &input.bytes(shared)[taken..], output, now),
     };
+    entry.exchange.consumed += taken;
     entry.output = start..output.end();
     if entry.exchange.is_replica {
         workers.recall(entry.client);

@@ -11,7 +11,7 @@ use std::task::Poll;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use squall_net::Host;
-use squall_node::ClientId;
+use squall_node::{Borrower, ClientId};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
 use super::batch::{Batch, ToCommands, ToWorker, Transfer};
@@ -39,6 +39,7 @@ struct Worker<H: Host> {
     /// Batches that have come back.
     #[allow(clippy::vec_box, reason = "a batch travels by its pointer")]
     spare_batches: RefCell<Vec<Box<Batch>>>,
+    borrower: RefCell<Borrower>,
 }
 
 /// Shared by the connection's task and the worker's. Empty when the connection has left.
@@ -72,6 +73,7 @@ pub(super) async fn run<H: Host>(
         is_filling: Notify::default(),
         is_over: Cell::new(false),
         spare_batches: RefCell::default(),
+        borrower: RefCell::default(),
     });
     worker.host.spawn(hand_over_batches(worker.clone()));
     handle_messages(&worker, inbox).await;
@@ -158,6 +160,7 @@ impl<H: Host> Worker<H> {
                     Ok(())
                 });
             }
+            ToWorker::Help(loans) => loans.help(&mut self.borrower.borrow_mut()),
             ToWorker::Close(client) => {
                 let place = self.connections.borrow_mut().remove(&client);
                 if let Some(connection) = place.and_then(|place| place.take()) {

@@ -127,9 +127,20 @@ impl Settings {
     }
 }
 
-pub fn cjson(lua: &Lua) -> mlua::Result<Table> {
-    let methods: mlua::Result<Vec<_>> = METHODS.iter().map(|(_, method)| function(lua, *method)).collect();
-    function(lua, instance)?.call(methods?)
+/// The library. Its settings outlast a script, so `note_settings` is called whenever one is read or changed.
+pub fn cjson(lua: &Lua, note_settings: impl Fn() + Clone + 'static) -> mlua::Result<Table> {
+    let mut methods = Vec::new();
+    for (name, method) in METHODS {
+        let is_setting = !matches!(name, "encode" | "decode" | "new");
+        let note_settings = note_settings.clone();
+        methods.push(function(lua, move |stack| {
+            if is_setting {
+                note_settings();
+            }
+            method(stack)
+        })?);
+    }
+    function(lua, instance)?.call(methods)
 }
 
 /// Returns a library with default settings. The list of the unbound functions is on top of the stack.

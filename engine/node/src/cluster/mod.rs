@@ -133,9 +133,6 @@ impl ClusterPart {
         if !engine.config.cluster_enabled {
             return;
         }
-        if let Some(shard) = engine.config.shard.filter(|shard| shard.has_fixed_slots) {
-            return crate::shards::set_fixed_routes(engine, shard);
-        }
         engine.routing = Some(Box::new(Routing::default()));
         let path = engine.config.cluster_config_file.clone();
         *self = ClusterPart::Reading(StateFile::read(effects, DiskOwner::NodesConf, path));

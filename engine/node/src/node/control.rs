@@ -302,6 +302,7 @@ impl ConfigControl for Subsystems {
             self.listeners.follow(config, &mut self.effects);
         }
         self.effects.set_log_level(config.loglevel);
+        self.rounds.configure(config);
         if config.io_threads != before.io_threads {
             self.effects.push(Effect::UseThreads(config.io_threads as usize));
         }
@@ -361,7 +362,7 @@ impl ClientControl for Subsystems {
     fn close_client(&mut self, engine: &mut Engine, client: ClientId) {
         if self.replication.primary_session().is_some_and(|session| session.id == client) {
             self.replication.reconnect_primary(engine, &mut self.persistence, &mut self.effects);
-        } else if !super::shards::closes_after_reply(engine, client) {
+        } else {
             self.proxy.unblock(engine, &mut self.effects, client, false);
             self.effects.close_client(engine, client);
         }

@@ -22,22 +22,12 @@ pub(crate) struct Cron {
     pub next_round: Mono,
     pub next_free_slice: Mono,
     pub is_expiry_due: bool,
-    /// The commands and expirations of a shard until its last round.
-    activity: u64,
 }
 
 impl Cron {
     pub fn new(engine: &Engine) -> Cron {
         let now = engine.data.now.mono;
-        Cron { next_round: now + period(engine), next_free_slice: now, is_expiry_due: false, activity: 0 }
-    }
-
-    /// A shard at rest skips every other round, since a server may have dozens. In a cluster it has replication's timeouts.
-    fn skip_round_at_rest(&mut self, Engine { config, stats, data, .. }: &Engine) {
-        let activity = stats.commands_processed + data.stats.expired_keys + data.stats.expired_fields;
-        if std::mem::replace(&mut self.activity, activity) == activity && config.has_fixed_slots() {
-            self.next_round = self.next_round + self.next_round.since(data.now.mono);
-        }
+        Cron { next_round: now + period(engine), next_free_slice: now, is_expiry_due: false }
     }
 
     /// Deletes a slice of expired keys, and continues an eviction that commands have left unfinished.
@@ -63,7 +53,6 @@ impl Subsystems {
         self.cron.next_round = engine.data.now.mono + period(engine);
         if engine.config.shard.is_some() {
             self.review_shard(engine);
-            self.cron.skip_round_at_rest(engine);
         }
         engine.stats.sample_rates(engine.data.now.mono);
         self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
@@ -83,7 +72,6 @@ impl Subsystems {
         if engine.scripts.is_suspended() {
             return;
         }
-        self.exit_if_promoted(engine);
         self.queue_for_cursor(CursorUser::Save);
         // A replayed command has read the clock, so the next replay of the append-only file would give
         // different data. A rewrite replaces the command with its result.

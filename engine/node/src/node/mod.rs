@@ -28,6 +28,7 @@
 //! # Other modules
 //!
 //! - `memcached` and `loopback` feed the request loop from Memcached clients and from this node's own proxy.
+//! - `rounds` lets heavy requests of several clients run side by side.
 //! - `securing` makes keys that move to this shard durable before their source deletes them.
 //! - `previews` tells which of the less tested features are in use.
 //! - `invariants` and `site_invariants` have the checks that observers run.
@@ -47,6 +48,7 @@ pub(crate) mod previews;
 mod readiness;
 mod requests;
 mod resharding;
+mod rounds;
 mod scheduler;
 mod scripts;
 mod securing;

@@ -14,8 +14,6 @@ pub struct Preview {
     pub name: &'static str,
     /// Whether a node has the feature configured, or has used it.
     pub applies_to: fn(&Node) -> bool,
-    /// The sentence for the server's log that says why the feature is a preview.
-    caution: &'static str,
 }
 
 impl Preview {
@@ -25,11 +23,13 @@ impl Preview {
             node.engine.stats.has_queried_other_shards()
                 || has_run(node, |row| matches!(row.command.name, "ft._shard" | "ts._shard"))
         }),
-        Preview::new("whole databases", |node| !node.config().cluster_whole_databases.is_empty()),
+        Preview::new("whole databases", |node| {
+            node.config().cluster_enabled && !node.config().cluster_whole_databases.is_empty()
+        }),
         Preview::new("split transactions", |node| node.config().proxy_split_transactions),
         Preview::new("shared parameters", |node| node.engine.shared.has_parameters()),
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
-        Preview::new("shards", |node| node.config().shards != Some(1)).known_to_lose_data(),
+        Preview::new("shards in a cluster", |node| node.config().shard.is_some()),
         Preview::new("reconciliation of sites", |node| {
             // This site can also lose keys because another site takes writes at risk.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
@@ -46,16 +46,12 @@ impl Preview {
     ];
 
     const fn new(name: &'static str, applies_to: fn(&Node) -> bool) -> Preview {
-        Preview { name, applies_to, caution: "This part is less tested than the others" }
-    }
-
-    const fn known_to_lose_data(self) -> Preview {
-        Preview { caution: "This part has known faults that lose data", ..self }
+        Preview { name, applies_to }
     }
 
     /// The line for the log.
     pub fn notice(&self) -> String {
-        format!("Preview: {}. {}. See docs/stability.md", self.name, self.caution)
+        format!("Preview: {}. This part is less tested than the others. See docs/stability.md", self.name)
     }
 }
 

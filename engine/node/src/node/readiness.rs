@@ -33,18 +33,12 @@ impl Subsystems {
         if !self.has_started() {
             return;
         }
-        if crate::shards::has_files_of_another(engine) {
-            return self
-                .effects
-                .fatal("This shard's files have the keys of another one. Put the right files back");
-        }
         if engine.config.shard.is_some() {
             // The datasets may exceed `maxmemory` together, and no client must add to that.
             squall_commands::shards::memory::review(engine);
             self.tell_other_shards(engine);
         }
         if engine.config.is_first_shard() {
-            squall_commands::shards::announce_start(engine);
             self.effects.notice("Ready to accept connections");
         } else {
             self.effects.signal_first_shard(crate::ShardSignal::Started);

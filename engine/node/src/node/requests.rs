@@ -5,7 +5,7 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
-    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, Session, shards,
+    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
@@ -49,6 +49,9 @@ pub struct Exchange {
     /// The client has become a replica. Its output has to be taken with `output_slices`.
     pub is_replica: bool,
     pub lingering: Lingering,
+    /// The rest of the input has to be offered again after `Node::run_round`. No output was moved, and only
+    /// `consumed` is set besides.
+    pub awaits_round: bool,
 }
 
 /// Whether a connection outlasts the end of its input. Requests at `proxy-port` and `memcached-port` often
@@ -78,6 +81,8 @@ pub(super) enum Step {
     /// All input is used up, or is discarded because the client is being closed.
     Last,
     Incomplete,
+    /// The request is set aside for a round.
+    Gathered,
 }
 
 /// Creates the session of a new connection. A refused connection gets one too, to carry the error.
@@ -131,7 +136,12 @@ pub(crate) fn data(
         close_for_unread_output(engine, subsystems, &mut client);
     }
     client.session.spared_input_bytes = 0;
-    let mut taken = execute_requests(engine, subsystems, &mut client, input);
+    let answered_bytes = resume_after_round(&mut client.session);
+    let mut taken = execute_requests(engine, subsystems, &mut client, &input[answered_bytes..]);
+    taken.consumed += answered_bytes;
+    if !matches!(client.session.round_stage, RoundStage::Gathered(_)) {
+        client.session.round_stage = RoundStage::Outside;
+    }
     if client.session.frontend.uses_proxy() {
         subsystems.proxy.end_batch(&mut client);
     }
@@ -166,6 +176,23 @@ pub(crate) fn data(
     taken
 }
 
+/// Continues a batch that a round has interrupted. Returns the length of the request that the round has
+/// answered, which is still at the start of the input.
+#[inline(always)]
+fn resume_after_round(session: &mut Session) -> usize {
+    match session.round_stage {
+        RoundStage::Answered(request_bytes) => {
+            session.round_stage = RoundStage::Resumed;
+            request_bytes
+        }
+        RoundStage::Gathered(_) => {
+            session.round_stage = RoundStage::Declined;
+            0
+        }
+        _ => 0,
+    }
+}
+
 /// Moves the output that may leave to `output`, after the node was offered `input_len` bytes of input.
 ///
 /// `unsent` is the number of bytes of earlier output that the driver could not send yet, if it has news. No
@@ -187,6 +214,9 @@ pub(crate) fn exchange(
     let is_replica = client.session.is_replica();
     let thread = engine.stats.io_thread_mut(client.session.io_thread);
     thread.reads += u64::from(input_len > 0);
+    if matches!(client.session.round_stage, RoundStage::Gathered(_)) {
+        return Exchange { consumed: taken.consumed, awaits_round: true, ..Exchange::default() };
+    }
     if !client.output.is_empty()
         && !client.output.has_unsent()
         && !is_replica
@@ -212,6 +242,7 @@ pub(crate) fn exchange(
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
         lingering: lingering(engine, subsystems, client),
+        awaits_round: false,
     }
 }
 
@@ -482,6 +513,7 @@ fn execute_requests(
         match step {
             Step::Next(consumed) => rest = &rest[consumed..],
             Step::Last => return whole,
+            Step::Gathered => break,
             Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
         }
     }
@@ -510,6 +542,12 @@ fn take_request(
     match client.parser.parse(input, limits) {
         Ok(Parsed::Command { consumed }) => {
             let Client { session, parser, output, prefetch_skips_left: spared, .. } = client;
+            if subsystems.rounds.is_gathering()
+                && subsystems.rounds.gather(engine, session, parser.args(input), consumed)
+            {
+                parser.reset();
+                return Step::Gathered;
+            }
             if consumed < input.len() && input.len() <= *cold_bytes {
                 let seen = subsystems.prefetcher.prefetch(engine, session.db, input, limits, spared);
                 *cold_bytes = input.len().saturating_sub(seen);
@@ -675,6 +713,6 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> boo
             .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
         && !subsystems.waiters.contains(session.id)
         // The gate holds a client's output as a whole, so further requests could keep delaying earlier
-        // replies.
-        && !subsystems.effects.gate.holds(session)
+        // replies. But a batch goes on after a round, or each request of a pipeline would wait for the disk.
+        && (!subsystems.effects.gate.holds(session) || session.round_stage != RoundStage::Outside)
 }

@@ -1,31 +1,32 @@
-//! How a node gives its data up for resharding, and how one starts with such data.
+//! How a node reads files for another one, and how one starts with such data.
 
-use squall_clock::{Nanos, Now};
-use squall_commands::config::Config;
-use squall_commands::{Engine, Role, ShutdownOptions};
+use squall_clock::Now;
+use squall_commands::Engine;
+use squall_commands::cluster::{Routing, SlotOwner};
+use squall_commands::config::{Config, Shard};
 use squall_store::rdb::{Loaded, NO_DATASET_ID};
 
 use super::subsystems::Subsystems;
-use super::{Node, NodeOptions, Restart, shutdown};
+use super::{Node, NodeOptions};
 use crate::persistence::Outcome;
 use crate::resharding::Part;
 use crate::snapshot;
-
-/// A server with `shards` is one node while it is a replica.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Promotion {
-    #[default]
-    Ordinary,
-    Awaited,
-    HeldByReplicas,
-}
 
 impl Node {
     /// A node that only loads its files. It needs no timer, and no effects but those on the disk.
     pub fn reader(config: Config, seed: [u8; 32], now: Now) -> Node {
         let mut engine = Engine::new(Config { replicaof: None, key_load_delay_us: 0, ..config }, seed, now);
         let mut subsystems = Subsystems::new(&mut engine);
-        subsystems.cluster_state.start(&mut engine, &mut subsystems.effects);
+        if let Some(shard) = engine.config.shard.filter(|shard| shard.has_fixed_slots) {
+            // The log of a shard is replayed with the slots under which it was written.
+            let (first, last) = Shard::slots(shard.index, shard.count);
+            let mut routing = Routing::default();
+            routing.cluster_is_up = true;
+            routing.set_owner_of_range(first, last, SlotOwner::ThisNode);
+            engine.routing = Some(Box::new(routing));
+        } else {
+            subsystems.cluster_state.start(&mut engine, &mut subsystems.effects);
+        }
         subsystems.persistence.start_loading(&mut engine, &mut subsystems.effects);
         Node { engine, subsystems }
     }
@@ -40,10 +41,9 @@ impl Node {
         Node { engine, subsystems }
     }
 
-    /// Once it is a primary, this node exits with a [`Restart`] that `reshards`.
-    pub fn exit_at_promotion(&mut self) {
-        self.subsystems.promotion = Promotion::Awaited;
-    }
+    /// Does nothing. Release 0.2.0 needed it to divide a promoted replica into shards.
+    #[deprecated(note = "a promoted replica keeps its threads, and goes on")]
+    pub fn exit_at_promotion(&mut self) {}
 
     /// Takes the data of a reader that has loaded it, or of a node that has exited.
     pub fn take_part(&mut self) -> Part {
@@ -74,34 +74,20 @@ impl Subsystems {
         (engine.data.keyspace, engine.data.loading) = (keyspace, true);
         let users = users.map_or(Ok(()), |text| engine.load_users("the users", &text).map(drop));
         if let Err(reason) = users.and_then(|()| engine.adopt(&aux.attachments)) {
-            return self.effects.fatal(format!("Can't start after the resharding: {reason}"));
+            return self.effects.fatal(format!("Can't start with the data of the shards: {reason}"));
         }
         engine.snapshot_requested = is_unsaved && !engine.config.save.is_empty();
         if is_logged && engine.config.appendonly {
             return self.persistence.resume_log(engine, &mut self.effects, aux);
         }
         let loaded = Loaded { aux, keys: engine.data.keyspace.len() as u64, ..Loaded::default() };
+        if is_unsaved {
+            // The disk has no room yet, so the start must not wait for a new append-only file.
+            self.persistence.log.begin_late();
+            self.persistence.poll_log(engine, &mut self.effects);
+            self.replication.restore(engine, &mut self.effects, Some(&loaded));
+            return self.loaded(engine);
+        }
         self.persistence_outcome(engine, Outcome::Loaded(Some(Box::new(loaded))));
-    }
-
-    pub(super) fn exit_if_promoted(&mut self, engine: &mut Engine) {
-        if self.promotion == Promotion::Ordinary
-            || engine.data.role != Role::Primary
-            || engine.data.loading
-            || engine.scripts.is_suspended()
-            || self.shutdown.is_some()
-            || self.persistence.log.is_beginning()
-        {
-            return;
-        }
-        if self.replication.replicas_online() > 0 {
-            if std::mem::replace(&mut self.promotion, Promotion::HeldByReplicas) == Promotion::Awaited {
-                self.effects.warning("This server keeps one shard for as long as it has replicas");
-            }
-            return;
-        }
-        let options = ShutdownOptions { save: Some(false), now: true, ..ShutdownOptions::default() };
-        let restart = Restart { delay: Nanos::ZERO, is_orderly: true, reshards: true };
-        shutdown::begin(engine, self, options, Some(restart), None);
     }
 }

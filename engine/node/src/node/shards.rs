@@ -1,6 +1,6 @@
 //! What arrives from the other shards of this server.
 
-use squall_commands::{BlockedOn, ClientId, Engine, Session, shards};
+use squall_commands::{ClientId, Engine, Session, shards};
 
 use super::shutdown;
 use super::subsystems::Subsystems;
@@ -64,15 +64,4 @@ pub(super) fn link_opened(engine: &mut Engine, from: u16) -> ClientId {
     let id = engine.clients.next_link_id();
     engine.clients.insert(Session::shard_link(id, format!("{HOST}:{from}"), engine.data.now));
     id
-}
-
-/// A client that removes its own user gets the first shard's reply before its connection ends.
-pub(super) fn closes_after_reply(Engine { clients, config, table, .. }: &mut Engine, id: ClientId) -> bool {
-    let Some(session) = clients.get_mut(id).map(|client| &mut client.session) else { return false };
-    let command = session.last_command.map(|id| table.row(id).full_name.as_str());
-    let waits = config.has_fixed_slots()
-        && session.blocked == Some(BlockedOn::Proxy)
-        && matches!(command, Some("acl|deluser" | "acl|load"));
-    session.close_after_reply |= waits;
-    waits
 }

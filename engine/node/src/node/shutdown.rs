@@ -97,12 +97,7 @@ pub(crate) fn begin(
     if restart.is_some_and(|restart| !restart.is_orderly) {
         return exit(subsystems, restart);
     }
-    subsystems.effects.warning(match restart {
-        Some(Restart { reshards: true, .. }) => {
-            "This primary closes its connections, and divides its data among the shards"
-        }
-        _ => "User requested shutdown...",
-    });
+    subsystems.effects.warning("User requested shutdown...");
     subsystems.shutdown_attempt += 1;
     let begun = ShardSignal::ShutdownBegun { attempt: subsystems.shutdown_attempt, options };
     subsystems.effects.signal_other_shards(&engine.config, &begun);
@@ -334,9 +329,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
 impl Subsystems {
     /// Begins the shutdown that a signal asks for, unless one is under way.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
-        let is_ending =
-            self.shutdown.as_ref().is_some_and(|it| it.restart.is_none_or(|restart| !restart.reshards));
-        if is_ending || self.slow_script.holds_end_back(engine, wish) {
+        if self.shutdown.is_some() || self.slow_script.holds_end_back(engine, wish) {
             return;
         }
         self.effects.warning("Received a signal to terminate, scheduling shutdown...");

@@ -7,6 +7,7 @@ use squall_clock::Mono;
 use squall_cluster::CloseReason;
 use squall_commands::acl::Acl;
 use squall_commands::administration::info;
+use squall_commands::rounds::Rounds;
 use squall_commands::shards::{Figures, ask_for_figures};
 use squall_commands::{ClientId, Engine, Waiters};
 use squall_group::Record;
@@ -14,7 +15,6 @@ use squall_group::Record;
 use super::cron::Cron;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
-use super::resharding::Promotion;
 use super::scheduler::Scheduler;
 use super::scripts::SlowScript;
 use super::securing::Securing;
@@ -75,7 +75,6 @@ pub(crate) struct Subsystems {
     pub log_reload: Option<LogReload>,
     /// The data to start with, in the place of the files.
     pub given_part: Option<Box<Part>>,
-    pub promotion: Promotion,
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
     pub shared_file: SharedFile,
@@ -94,6 +93,7 @@ pub(crate) struct Subsystems {
     pub slow_script: SlowScript,
     /// The clients whose next request is postponed by a hold.
     pub waiters: Waiters,
+    pub rounds: Rounds,
     /// A reusable buffer for the writes that are being flushed.
     pub stream_parts: Vec<Bytes>,
 }
@@ -128,7 +128,6 @@ impl Subsystems {
             },
             log_reload: None,
             given_part: None,
-            promotion: Promotion::default(),
             config_rewrite: None,
             acl_file: AclFile::default(),
             shared_file: SharedFile::default(),
@@ -142,6 +141,7 @@ impl Subsystems {
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             waiters: Waiters::default(),
+            rounds: Rounds::default(),
             stream_parts: Vec::new(),
         }
     }
@@ -180,6 +180,7 @@ impl Subsystems {
     }
 
     pub fn listen_and_load(&mut self, engine: &mut Engine) {
+        self.rounds.configure(&engine.config);
         if engine.config.io_threads > 1 {
             self.effects.push(Effect::UseThreads(engine.config.io_threads as usize));
         }

@@ -54,7 +54,7 @@ deadlines! { Timer(engine, node)
     /// The end of CLIENT PAUSE.
     Pause: engine.data.write_holds.pause.map(|pause| pause.until) => engine.data.write_holds.pause = None,
     Cron: Some(node.cron.next_round) => node.cron(engine),
-    Script: engine.scripts.next_slice() => node.advance_script(engine),
+    Script: engine.scripts.next_slice(&engine.process_info) => node.advance_script(engine),
     BlockedClients: engine.data.blocked_clients.next_deadline() => engine.time_out_blocked_clients(),
     Replication: node.replication.next_timeout(engine)
         => node.replication.timeout(engine, &mut node.persistence, &mut node.effects),

@@ -149,7 +149,6 @@ impl Subsystems {
                     self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
                     self.cancel_securing(engine);
                     self.follow_role_in_site(engine);
-                    self.exit_if_promoted(engine);
                     self.due.mark(Phase::Flush);
                 }
                 Phase::Role => {}
@@ -221,7 +220,12 @@ impl Subsystems {
     ///
     /// Output waits for the append-only file after a write. With `appendfsync always` it does so after any
     /// request, because a reply may show another client's write. In a group it also waits for the commit.
-    fn release_output(&mut self, engine: &mut Engine, session: Option<&mut Session>, has_written: bool) {
+    pub(super) fn release_output(
+        &mut self,
+        engine: &mut Engine,
+        session: Option<&mut Session>,
+        has_written: bool,
+    ) {
         let shown = self.persistence.shown_position(engine, has_written).map(|position| position.0);
         let log = shown.filter(|position| self.effects.gate.log.is_before(*position));
         let commit = self.awaited_commit(engine, has_written);

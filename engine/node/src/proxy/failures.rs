@@ -157,10 +157,7 @@ impl Proxy {
                 _ if is_former || link.holder.is_none() && quiet >= IDLE_MAX => {
                     losses.push((link.peer.id, Loss::Retired))
                 }
-                _ if link.holder.is_some()
-                    && quiet >= HEARTBEAT_PERIOD
-                    && !engine.config.has_fixed_slots() =>
-                {
+                _ if link.holder.is_some() && quiet >= HEARTBEAT_PERIOD => {
                     link.send_heartbeat(effects, Awaited::Heartbeat, now)
                 }
                 _ => {}
@@ -188,8 +185,6 @@ impl ShardLink {
     /// primary.
     fn timeout(&self, engine: &Engine, is_former: bool) -> Option<Nanos> {
         match self.awaited.front()? {
-            // A shard of this server can be slow, but cannot be lost.
-            _ if engine.config.has_fixed_slots() => None,
             Awaited::Call(_) => Some(calls::timeout(engine)),
             _ if self.server == Some(THIS_SERVER) => None,
             // This also limits blocking requests, which would otherwise stay at a dead primary for ever.

@@ -54,8 +54,6 @@ pub(super) struct ShardLink {
     pub last_active: Mono,
     /// The client that the server takes requests for, and the version of its context.
     pub context: Option<(ClientId, u32)>,
-    /// What that context says beside the address, if a short one may follow it.
-    pub settings: Option<bytes::Bytes>,
     /// The scripts that have been sent.
     pub scripts: BTreeSet<ScriptDigest>,
     /// The server refuses requests until it is told to resume.
@@ -233,7 +231,6 @@ impl ShardLinks {
             awaited: VecDeque::new(),
             last_active: now,
             context: None,
-            settings: None,
             scripts: BTreeSet::new(),
             is_refusing: false,
             is_ending: false,

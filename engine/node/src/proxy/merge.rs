@@ -141,15 +141,6 @@ fn merged(merge: Merge, replies: &[&[u8]], reply: &mut Reply<'_>, rng: &mut impl
                 if place % 2 == 0 { reply.raw(element) } else { reply.integer(sums[&place]) }
             }
         }
-        Merge::Longest => reply.raw(replies.iter().max_by_key(|reply| reply.len()).unwrap_or(&replies[0])),
-        Merge::Xor => {
-            let digit = |place: usize| {
-                replies
-                    .iter()
-                    .try_fold(0, |all, reply| Some(all ^ char::from(*reply.get(place)?).to_digit(16)?))
-            };
-            reply.simple(&(1..).map_while(|place| char::from_digit(digit(place)?, 16)).collect::<String>())
-        }
         Merge::First | Merge::AnyOk | Merge::ByKey | Merge::Log => reply.raw(replies[0]),
     }
 }

@@ -39,8 +39,6 @@ pub(super) struct ProxyClient {
     pub context: Bytes,
     /// Counts the changes of `context`, so that a link can tell whether its server has the current one.
     pub context_version: u32,
-    /// Between shards: what the context says beside the address, and the directive for that alone.
-    pub short_context: Option<(Bytes, Bytes)>,
     /// The version of the routes by which the parts in flight were sent.
     pub routes_version: u64,
     /// Whether some parts in flight are on a loopback link. A later request must not run directly in the
@@ -247,7 +245,6 @@ impl ProxyClient {
             awaits_drain: false,
             context: Bytes::new(),
             context_version: 0,
-            short_context: None,
             routes_version: 0,
             uses_loopback: false,
             has_data_requests: false,

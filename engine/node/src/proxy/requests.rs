@@ -4,11 +4,9 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::Nanos;
 use squall_commands::proxy::forwarded::{ANYWHERE, DO, PATTERNS, RECEIVERS, SLOT, TRUSTED};
 use squall_commands::proxy::scan::slot_of_cursor;
-use squall_commands::proxy::{Merge, Placement, is_paused};
+use squall_commands::proxy::{Merge, Placement};
 use squall_commands::table::{BeginSearch, FindKeys, KeyFlag, KeySpec, Row, Scope};
-use squall_commands::{
-    BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, Hold, ReplyMode, Session,
-};
+use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, Frontend, ReplyMode, Session};
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
 use squall_store::{Slot, parse_i64, slot_of};
 
@@ -112,9 +110,6 @@ impl<N: Surroundings> Request<'_, N> {
         if !self.write(|engine, _, session, output| engine.screen(session, output, row, args)) {
             return Ok(());
         }
-        if self.engine.data.write_holds.pause.is_some() && is_paused(self.engine, self.session, row, args) {
-            return Err(Wait::Hold(Hold::Pause));
-        }
         let is_cluster = self.engine.config.cluster_enabled;
         let db = self.session.db;
         let to_primary = |lane| Route::to(Target::NearestPrimary, lane);
@@ -134,10 +129,10 @@ impl<N: Surroundings> Request<'_, N> {
             | Placement::Servers(_)
             | Placement::Info
             | Placement::Publish
-                if let Some(shard) = self.engine.config.shard
-                    && let Some(scope) = Scope::of(row, args, shard) =>
+                if self.engine.config.shard.is_some()
+                    && let Some(scope) = Scope::of(row, args) =>
             {
-                self.place_in_scope(row, args, scope)
+                self.place_in_scope(args, scope)
             }
             Placement::Server | Placement::Connection | Placement::Session | Placement::Unwatch => {
                 self.change_connection(row, args)

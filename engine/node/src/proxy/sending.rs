@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
-use squall_commands::proxy::forwarded::{AS, CLIENT, DO, FROM, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
+use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
@@ -61,13 +61,6 @@ impl ProxyClient {
         self.context = context.freeze();
         self.is_tracking = options.is_some();
         self.context_version += 1;
-        self.short_context = (engine.config.has_fixed_slots() && !self.is_tracking).then(|| {
-            let mut out = BytesMut::new();
-            put(&mut out, &[db.as_bytes(), protocol, no_touch, &session.user, &session.name, is_shared]);
-            let settings = out.split().freeze();
-            put(&mut out, &[FROM, address]);
-            (settings, out.freeze())
-        });
     }
 
     /// Remembers for WAIT that the client has written to a server. The version of the earliest write is kept,
@@ -93,7 +86,6 @@ impl ProxyClient {
         self.failing = Some((since, now));
         self.failures = outage.map_or(0, |_| self.failures) + 1;
         now.since(since) >= Nanos::from_millis(engine.config.proxy_timeout_ms)
-            && !engine.config.has_fixed_slots()
     }
 }
 
@@ -183,7 +175,6 @@ impl Proxy {
         let now = engine.data.now.mono;
         let entry = client.queue.first + index as u64;
         let kind = &mut client.queue.entries[index].kind;
-        let is_gather = matches!(kind, Kind::Gather(_));
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
         let part = &mut kind.parts_mut()[number];
         let waited = part.began.map(|began| now.since(began));
@@ -220,17 +211,7 @@ impl Proxy {
             }
             let context = Some((client.id, client.context_version));
             if std::mem::replace(&mut link.context, context) != context {
-                match &client.short_context {
-                    Some((settings, from)) if link.settings.as_ref() == Some(settings) => out.put_slice(from),
-                    short => {
-                        out.put_slice(&client.context);
-                        link.settings = short.as_ref().map(|(settings, _)| settings.clone());
-                    }
-                }
-            }
-            if is_gather {
-                // A transaction may select another database.
-                link.settings = None;
+                out.put_slice(&client.context);
             }
             let unsent = part.scripts.iter().filter(|digest| link.scripts.insert(**digest));
             for text in unsent.filter_map(|digest| engine.scripts.text_of(*digest)) {

@@ -5,7 +5,7 @@
 use bytes::{Bytes, BytesMut};
 use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, PARTS, QUEUE};
-use squall_commands::table::{Row, Scope};
+use squall_commands::table::Row;
 use squall_commands::{CommandError, Dispatched, Flag, database_selected_by};
 use squall_resp::{Args, OwnedArgs};
 use squall_store::Slot;
@@ -137,7 +137,6 @@ impl<N: Surroundings> Request<'_, N> {
             changes: Vec::new(),
         };
         let mut db = self.session.db;
-        let mut is_for_first = false;
         for args in queued.iter().map(OwnedArgs::as_args) {
             let row = self.engine.table.row_of(args).expect("only known commands are queued");
             let slot = match row.placement {
@@ -164,22 +163,12 @@ impl<N: Surroundings> Request<'_, N> {
                         .filter(|_| !row.command.flags.has(Flag::AllDatabases))
                         .ok_or(CrossSlot)?,
                 ),
-                _ => {
-                    is_for_first |= self
-                        .engine
-                        .config
-                        .shard
-                        .is_some_and(|it| Scope::of(row, args, it) == Some(Scope::First));
-                    None
-                }
+                _ => None,
             };
             needs.primary = true;
             if slot.is_some_and(|slot| *needs.slot.get_or_insert(slot) != slot) {
                 return Err(CrossSlot);
             }
-        }
-        if is_for_first {
-            needs.slot.get_or_insert(Slot::at(0));
         }
         Ok(needs)
     }

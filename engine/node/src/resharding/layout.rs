@@ -1,4 +1,5 @@
-//! `shards.conf`: how the data in `dir` is divided. A server with one shard has no such file.
+//! `shards.conf`: how the data in `dir` is divided. A server with one node has no such file. Only release 0.2.0
+//! wrote `cluster no`.
 //!
 //! ```text
 //! version 1
@@ -24,23 +25,17 @@ impl Layout {
     pub const FILE: &str = "shards.conf";
     /// Exists while the layout changes.
     pub const JOURNAL: &str = "shards.journal";
-    /// Lies in the place of one server's files, so that a program that knows no shards does not start empty.
+    /// Release 0.2.0 put this in the place of one server's files, so that a program that knows no shards does not start empty.
     pub const PLACEHOLDER: &str =
         "The data is in the folders shard-*. See shards.conf, and keep this file.\n";
     /// The content of the file while a backup is being restored.
     pub const RESTORING: &str = "restoring\n";
     pub const SINGLE: Layout = Layout { count: 1, is_in_cluster: false, whole_databases: BTreeSet::new() };
 
-    pub fn of(config: &Config, count: u16) -> Layout {
-        match count {
-            1 => Layout::SINGLE,
-            _ if config.has_cluster_bus() => Layout { count, is_in_cluster: true, ..Layout::SINGLE },
-            _ => Layout {
-                count,
-                is_in_cluster: false,
-                whole_databases: config.cluster_whole_databases.clone(),
-            },
-        }
+    /// The layout that a server with this configuration writes.
+    pub fn of(config: &Config) -> Layout {
+        let count = config.node_count();
+        Layout { count, is_in_cluster: count > 1, ..Layout::SINGLE }
     }
 
     pub fn parse(text: &[u8]) -> Result<Layout, &'static str> {
@@ -83,7 +78,7 @@ impl Layout {
         (0..self.count).map(|index| self.folder(index)).collect()
     }
 
-    /// The configuration under which a node holds one shard of this layout, outside a cluster.
+    /// The configuration under which a node reads one shard of this layout, outside a cluster.
     pub fn config_of(&self, server: &Config, index: u16) -> Config {
         let whole = self.whole_databases.iter().copied().filter(|db| *db < server.database_count());
         let config = Config { cluster_whole_databases: whole.collect(), ..server.clone() };

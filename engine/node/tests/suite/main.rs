@@ -29,6 +29,7 @@ mod replication;
 mod replication_histories;
 mod replication_roles;
 mod rewind;
+mod rounds;
 mod scripts;
 mod settings;
 mod shared_settings;

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use tempfile::TempDir;
 
-use crate::harness::{Program, Server, eventually, free_port, installed, is_listening, path_text};
+use crate::harness::{
+    Program, Server, copy_folder, eventually, free_port, installed, is_listening, path_text,
+};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-backups");
@@ -74,16 +76,6 @@ impl Target {
 
 fn value(text: &str) -> Result<Option<String>, String> {
     Ok(Some(text.to_owned()))
-}
-
-fn copy_folder(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder");
-    for entry in fs::read_dir(from).expect("a folder").flatten() {
-        match entry.path().is_dir() {
-            true => copy_folder(&entry.path(), &to.join(entry.file_name())),
-            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).expect("a copy")),
-        }
-    }
 }
 
 #[test]

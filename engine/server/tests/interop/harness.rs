@@ -114,6 +114,18 @@ impl Server {
         (status, server.log_text())
     }
 
+    /// A server whose three shards are a whole cluster, which has formed.
+    pub fn with_shards(options: &[&str]) -> Server {
+        let port = free_port();
+        let cluster = cluster_of_shards(port);
+        let server =
+            Server::start_at(port, &Vec::from_iter(cluster.split(' ').chain(options.iter().copied())));
+        eventually("the cluster has formed", || {
+            !matches!(server.client().ask(&["READY"]), squall_resp::Value::Error(_))
+        });
+        server
+    }
+
     fn spawn(directory: &Arc<TempDir>, program: Program, options: &[&str]) -> Server {
         Server::spawn_at(free_port(), directory, program, options)
     }
@@ -263,4 +275,30 @@ pub fn path_text(path: &Path) -> &str {
 /// Whether the port accepts connections.
 pub fn is_listening(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
+}
+
+pub fn copy_folder(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("a folder");
+    for entry in fs::read_dir(from).expect("a folder").flatten() {
+        match entry.path().is_dir() {
+            true => copy_folder(&entry.path(), &to.join(entry.file_name())),
+            false => drop(fs::copy(entry.path(), to.join(entry.file_name())).expect("a copy")),
+        }
+    }
+}
+
+/// The options of a server at `port` whose three shards are a whole cluster.
+fn cluster_of_shards(port: u16) -> String {
+    let three_ports = || loop {
+        let [first, _, last] = [(); 3].map(|()| free_port());
+        if last == first + 2 {
+            return first;
+        }
+    };
+    format!(
+        "--io-threads 1 --shards 3 --shards-port {} --cluster-enabled yes --cluster-port {} \
+         --cluster-seeds 127.0.0.1:{port} --cluster-expect 3 --cluster-replicas 0",
+        three_ports(),
+        three_ports()
+    )
 }

@@ -201,3 +201,46 @@ fn long_ranges_are_read_whole_on_other_threads_while_the_list_changes() {
     readers.into_iter().for_each(|reader| reader.join().expect("each reply is one state of the list"));
     assert_eq!(writer.info("io_threaded_slow_reads"), Some("80".into()));
 }
+
+#[test]
+fn the_three_names_set_one_number_of_threads() {
+    let cores = thread::available_parallelism().unwrap().get();
+    for (name, value, threads) in [
+        ("--threads", "3", 3),
+        ("--shards", "3", 3),
+        ("--threads", "auto", cores),
+        ("--shards", "auto", cores),
+    ] {
+        let server = Server::squall(&["--io-threads", "1", name, value]);
+        let mut client = server.client();
+        assert_eq!(
+            client.text(&["INFO", "threads"]).unwrap().matches("io_thread_").count(),
+            threads,
+            "{name} {value}"
+        );
+        let shards = client.text(&["INFO", "shards"]).unwrap().matches("role=master").count();
+        assert_eq!(shards, if name == "--shards" { threads } else { 0 });
+    }
+}
+
+#[test]
+fn pipelines_of_heavy_scripts_run_side_by_side_and_reach_a_replica() {
+    const SCRIPT: &str =
+        "for n = 1, 299 do redis.call('INCR', KEYS[1]) end return redis.call('INCR', KEYS[1])";
+    let primary = Server::squall(&["--threads", "3", "--appendonly", "yes"]);
+    let replica = Server::squall(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    let mut clients = Vec::from_iter((0..8).map(|_| primary.client()));
+    let mut runs = 0;
+    eventually("rounds have run", || {
+        for (number, client) in clients.iter_mut().enumerate() {
+            client.send(&repeated(&["EVAL", SCRIPT, "1", &format!("key:{number}")], 20));
+        }
+        for run in runs + 1..=runs + 20 {
+            clients.iter_mut().for_each(|client| assert_eq!(client.read(), Value::Integer(300 * run)));
+        }
+        runs += 20;
+        primary.info("round_requests").parse::<u32>().unwrap() > 100
+    });
+    let digest = primary.client().ask(&["DEBUG", "DIGEST"]);
+    eventually("the replica is equal", || replica.client().ask(&["DEBUG", "DIGEST"]) == digest);
+}

@@ -31,7 +31,7 @@ cases! {
     split_transactions: "split transactions",
     shared_parameters: "shared parameters",
     partial_mesh: "the partial mesh",
-    shards: "shards",
+    shards: "shards in a cluster",
     reconciliation: "reconciliation of sites",
     module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
@@ -115,8 +115,9 @@ fn queries_over_shards(name: &str) {
 }
 
 fn whole_databases(name: &str) {
-    let server = start("--shards 2 --cluster-whole-databases 1");
-    assert_eq!(previews_at_exit(server), ["shards", name]);
+    let server =
+        start(&format!("--cluster-enabled yes --cluster-port {} --cluster-whole-databases 1", free_port()));
+    assert_eq!(previews_at_exit(server), [name]);
 }
 
 fn split_transactions(name: &str) {
@@ -145,12 +146,8 @@ fn partial_mesh(name: &str) {
 }
 
 fn shards(name: &str) {
-    assert_eq!(previews_at_exit(start("--shards 3")), [name]);
-    // A replica runs one shard until its promotion, but its operator has already chosen the preview.
-    let primary = start("");
-    let replica = start(&format!("--shards 3 --replicaof 127.0.0.1 {}", primary.port()));
-    assert_eq!(previews_at_exit(replica), [name]);
-    assert!(previews_at_exit(primary).is_empty());
+    assert_eq!(previews_at_exit(Server::with_shards(&options(""))), [name]);
+    assert!(previews_at_exit(start("--shards 3")).is_empty());
 }
 
 /// The options of a site that uses no preview by its configuration alone.
@@ -225,5 +222,5 @@ fn a_server_that_is_no_site_may_have_expiry_times_and_module_types() {
 
 #[test]
 fn a_log_that_is_turned_off_stays_empty() {
-    assert!(previews_at_exit(start("--shards 2 --loglevel nothing")).is_empty());
+    assert!(previews_at_exit(start("--proxy-split-transactions yes --loglevel nothing")).is_empty());
 }

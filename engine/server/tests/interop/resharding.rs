@@ -1,22 +1,28 @@
-//! The files of a server with `shards`: resharding, the promotion of a replica, and backups.
+//! The directories that standalone servers with `shards` have left: how they are merged, checked and backed up.
 
 use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
 use squall_resp::Value;
-use squall_server::Embedded;
 use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually, free_port, path_text, run, words};
+use crate::harness::{Program, Server, copy_folder, eventually, free_port, path_text, run, words};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
-const LIBRARY: &str =
-    "#!lua name=lib\nredis.register_function('get', function(keys) return redis.call('GET', keys[1]) end)";
-const KEYS: usize = 12;
+const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-shards");
+/// Each folder of `EARLIER`, with the options under which it was written.
+const FORMS: [(&str, &str); 2] = [("log", "--appendonly yes"), ("snapshot", "--save 3600 1")];
 
 fn directory() -> Arc<TempDir> {
     Arc::new(tempfile::tempdir().unwrap())
+}
+
+fn earlier(name: &str) -> Arc<TempDir> {
+    let copy = directory();
+    copy_folder(&Path::new(EARLIER).join(name), copy.path());
+    copy
 }
 
 fn options(text: &str) -> Vec<&str> {
@@ -25,7 +31,7 @@ fn options(text: &str) -> Vec<&str> {
 
 fn start(directory: &Arc<TempDir>, text: &str) -> Server {
     let server = Server::start_in(directory, Program::Squall, &options(text));
-    eventually("all shards have started", || server.log_text().contains("Ready to accept"));
+    eventually("it has started", || server.log_text().contains("Ready to accept"));
     server
 }
 
@@ -40,272 +46,120 @@ fn call(client: &mut Client, lines: &str) -> Vec<Value> {
     lines.split(';').map(|line| client.done(&line.split_whitespace().collect::<Vec<_>>())).collect()
 }
 
-fn for_keys(client: &mut Client, lines: &str) -> Vec<Value> {
-    (0..KEYS).flat_map(|key| call(client, &lines.replace('#', &key.to_string()))).collect()
+fn contents(server: &Server) -> Vec<Value> {
+    let mut client = server.client();
+    let search = ["FT.SEARCH", "alias", "auto", "LIMIT", "0", "0"];
+    eventually("the index is built", || client.ask(&search) == Value::Array(vec![Value::Integer(3)]));
+    let questions = "DEBUG DIGEST; FT.DICTDUMP words; FCALL get 1 s#; PEXPIRETIME s#; HPEXPIRETIME h# FIELDS 1 other; \
+                     XPENDING x# g; JSON.GET j#; TS.GET sum#; TS.QUERYINDEX room=hall";
+    ["{a}", "{b}", "{c}"].iter().flat_map(|tag| call(&mut client, &questions.replace('#', tag))).collect()
 }
 
-fn fill(mut client: Client) {
-    client.done(&["FUNCTION", "LOAD", LIBRARY]);
-    for_keys(
-        &mut client,
-        "SELECT 9; SET s# #; SELECT 0; SET s# text EX 9999; HSET h# title car other 1; HEXPIRE h# 9999 FIELDS 1 other; \
-         RPUSH l# a b; SADD e# 1 2; ZADD z# # m; XADD x# 1-1 f v; XGROUP CREATE x# g 0; SETRANGE long# 70000 end",
-    );
-}
-
-fn contents(mut client: Client) -> Vec<Value> {
-    for_keys(
-        &mut client,
-        "SELECT 9; GET s#; SELECT 0; FCALL get 1 s#; PEXPIRETIME s#; HGET h# title; HPEXPIRETIME h# FIELDS 1 other; \
-         LRANGE l# 0 -1; SMEMBERS e#; ZSCORE z# m; XRANGE x# - +; XPENDING x# g; GETRANGE long# 69999 -1; DBSIZE",
-    )
+/// The contents of a server that has got the same commands as the one with shards.
+fn expected() -> Vec<Value> {
+    let server = Server::squall(&[]);
+    let mut client = server.client();
+    client.send(include_bytes!("earlier-shards/commands.txt"));
+    client.send(b"SET item x\nQUIT\n");
+    client.rest();
+    contents(&server)
 }
 
 #[test]
-fn the_files_of_redis_go_through_any_number_of_shards_and_back() {
-    if !Program::NewestRedis.is_installed() {
-        return;
-    }
-    for (files, last) in [("", "SAVE"), ("--appendonly yes --appendfsync always", "PING")] {
-        let directory = directory();
-        let redis = Server::start_in(&directory, Program::NewestRedis, &options(files));
-        fill(redis.client());
-        call(&mut redis.client(), last);
-        let expected = contents(redis.client());
-        drop(redis);
-        for shards in ["3", "3", "2 --cluster-whole-databases 9", "2", "1"] {
-            let server = start(&directory, &format!("{files} --shards {shards}"));
-            assert_eq!(contents(server.client()), expected, "{files} {shards}");
-            if shards == "2" {
-                assert!(
-                    !Server::fail_to_start(&directory, Program::NewestRedis, &options(files)).0.success()
-                );
+fn the_directory_of_a_server_with_shards_opens_whole() {
+    let expected = expected();
+    for (name, files) in FORMS {
+        for threads in ["--shards 3 --cluster-whole-databases 9", "--threads auto", ""] {
+            let directory = earlier(name);
+            // The second start reads the merged files.
+            for _ in 0..2 {
+                let port = free_port();
+                let server = start(&directory, &format!("{files} {threads} --memcached-port {port}"));
+                assert_eq!(contents(&server), expected, "{name} {threads}");
+                let mut client = Client::connect(port);
+                client.send(b"get item\r\nquit\r\n");
+                assert!(client.rest().starts_with(b"VALUE item 77 1"));
+                assert!(!server.file("shard-0").exists() && !server.file("shards.conf").exists());
             }
         }
-        assert!(!directory.path().join("shard-0").exists());
-        assert_eq!(
-            contents(Server::start_in(&directory, Program::NewestRedis, &options(files)).client()),
-            expected
-        );
-    }
-}
-
-#[test]
-fn indexes_series_and_items_survive() {
-    let (directory, port) = (directory(), free_port());
-    let start =
-        |shards| start(&directory, &format!("--appendonly yes --memcached-port {port} --shards {shards}"));
-    let memcached = |request: &str| {
-        let mut client = Client::connect(port);
-        client.send(format!("{request}\r\nquit\r\n").as_bytes());
-        String::from_utf8(client.rest()).unwrap()
-    };
-    let questions =
-        "FT.SEARCH alias auto LIMIT 0 0; FT.DICTDUMP words; JSON.GET j#; TS.QUERYINDEX n=#; TS.GET {t#}sum";
-    let server = start(1);
-    call(
-        &mut server.client(),
-        "FT.CREATE i PREFIX 1 h SCHEMA title TEXT; FT.ALIASADD alias i; FT.SYNUPDATE i g car auto; FT.DICTADD words a",
-    );
-    for_keys(
-        &mut server.client(),
-        "HSET h# title car; JSON.SET j# $ [#]; TS.CREATE t# LABELS n #; TS.CREATE {t#}sum; \
-         TS.CREATERULE t# {t#}sum AGGREGATION sum 10; TS.ADD t# 1 #; TS.ADD t# 11 1",
-    );
-    memcached("set text 77 0 1\r\nx\r\nset number 78 0 1\r\n5");
-    let expected = (for_keys(&mut server.client(), questions), memcached("gets text number"));
-    assert_eq!(expected.0[0], Value::Array(vec![Value::Integer(KEYS as i64)]));
-    assert!(expected.1.contains("number 78"));
-    drop(server);
-    for shards in [3, 2, 2, 1] {
-        let server = start(shards);
-        assert_eq!((for_keys(&mut server.client(), questions), memcached("gets text number")), expected);
     }
 }
 
 #[test]
 fn a_start_that_would_hide_data_is_refused() {
-    let directory = directory();
+    let directory = earlier("log");
     let file = |name: &str| directory.path().join(name);
-    let server = start(&directory, "--appendonly yes");
-    call(
-        &mut server.client(),
-        "SELECT 1; TS.CREATE a; TS.CREATE b; TS.CREATERULE a b AGGREGATION sum 10; SAVE",
-    );
-    let snapshot = fs::read(file("dump.rdb")).unwrap();
-    let whole = "--appendonly yes --shards 2 --cluster-whole-databases 1";
-    assert_refused(&directory, whole, "in use by process");
-    drop(server);
-    fs::write(file("settings"), "").unwrap();
-    let with_settings = format!("{whole} --proxy-port {} --shared-settings-file settings", free_port());
-    assert_refused(&directory, &with_settings, "does not read settings");
-    assert_refused(&directory, "--shards 2", "'appendonly no' would leave out");
-    assert_refused(&directory, "--appendonly yes --shards 2", "has a rule for \"b\"");
-
-    let server = start(&directory, whole);
-    assert_eq!(call(&mut server.client(), "SELECT 1; TS.ADD a 1 1; EXISTS a b")[2], Value::Integer(2));
-    let mut folders = fs::read_dir(directory.path()).unwrap().flatten();
-    let aside = folders.find(|it| it.file_name().to_string_lossy().starts_with("before-resharding")).unwrap();
-    assert_eq!(fs::read(aside.path().join("dump.rdb")).unwrap(), snapshot);
-    assert_refused(&directory, "--appendonly yes", "in use by another server");
-    drop(server);
+    let as_before = "--appendonly yes --shards 3";
+    assert_refused(&directory, "", "'appendonly no' would leave out");
     assert_refused(&directory, "--cluster-enabled yes", "of a standalone server");
     assert_refused(
         &directory,
-        "--appendonly yes --appenddirname other",
-        "does not name shard-0/appendonlydir",
+        "--appendonly yes --appenddirname other --dbfilename other.rdb",
+        "does not name shard-0/",
     );
-    for (name, reason) in [("shard-1", "the folder shard-1"), ("shards.conf", "shards.conf is missing")] {
+    for (name, options, reason) in [
+        ("shard-1", as_before, "the folder shard-1"),
+        ("shards.conf", as_before, "shards.conf is missing"),
+        ("shard-1/appendonlydir", as_before, "shard-1/appendonlydir/appendonly.aof.manifest is missing"),
+        ("shard-2/appendonlydir/appendonly.aof.1.incr.aof", as_before, "shard-2 cannot be loaded"),
+        ("shard-2/dump.rdb", "--shards 3", "shard-2/dump.rdb is missing"),
+    ] {
         fs::rename(file(name), file("away")).unwrap();
-        assert_refused(&directory, whole, reason);
+        assert_refused(&directory, options, reason);
         fs::rename(file("away"), file(name)).unwrap();
     }
-    fs::write(file("dump.rdb"), snapshot).unwrap();
-    assert_refused(&directory, whole, "both dump.rdb and the data of 2 shards");
+    fs::copy(file("shard-2/dump.rdb"), file("shard-0/dump.rdb")).unwrap();
+    assert_refused(&directory, "--shards 3", "shard-0 has the keys of another shard");
+    fs::copy(file("shard-2/dump.rdb"), file("dump.rdb")).unwrap();
+    assert_refused(&directory, as_before, "both dump.rdb and the data of 3 shards");
     let check = run(SQUALL, &["--check", "--port", "0", "--dir", path_text(directory.path())], b"");
     assert!(String::from_utf8_lossy(&check.stdout).contains("both dump.rdb"));
 
     fs::rename(file("dump.rdb"), file("copy.rdb")).unwrap();
-    let server = start(&directory, &format!("{whole} --preload-file rdb:{}", file("copy.rdb").display()));
-    assert_eq!(call(&mut server.client(), "SELECT 1; TS.GET a")[1], Value::Array(Vec::new()));
-}
-
-/// No connection is refused meanwhile.
-fn promote(port: u16) {
-    let mut client = Client::connect(port);
-    eventually("it has the data", || client.info("master_link_status").as_deref() == Some("up"));
-    call(&mut client, "REPLICAOF NO ONE");
-    client.rest();
-    eventually("all shards serve", || matches!(Client::connect(port).ask(&["DBSIZE"]), Value::Integer(_)));
+    let server = start(&directory, &format!("{as_before} --preload-file rdb:{}", file("copy.rdb").display()));
+    assert_eq!(call(&mut server.client(), "EXISTS a; EXISTS b"), [Value::Integer(1), Value::Integer(0)]);
 }
 
 #[test]
-fn a_replica_of_redis_gets_its_shards_at_the_promotion() {
-    if !Program::NewestRedis.is_installed() {
-        return;
-    }
-    let redis = Server::start(Program::NewestRedis, &[]);
-    fill(redis.client());
-    let replica = format!("--shards 3 --replicaof 127.0.0.1 {}", redis.port());
-    for files in ["--appendonly yes --appendfsync always", "--save 3600 1"] {
-        let directory = directory();
-        let mut server = start(&directory, &format!("{files} {replica}"));
-        eventually("it follows", || server.info("master_link_status") == "up");
-        call(&mut redis.client(), "RPOPLPUSH l1 l2; WAIT 1 0");
-        call(&mut server.client(), "ACL SETUSER app on >secret ~* +@all");
-        promote(server.port());
-        assert_eq!(contents(server.client()), contents(redis.client()));
-        assert!(server.file("shard-2").exists());
-        for mut client in [server.client(), server.client(), server.client()] {
-            for_keys(&mut client, "AUTH app secret; APPEND s# more");
-        }
-        let expected = contents(server.client());
-        server.signal("TERM");
-        assert!(server.await_exit().success());
-        assert_eq!(contents(start(&directory, &format!("{files} --shards 3")).client()), expected);
-    }
-    let embedded = Embedded::start_with(options(&replica)).unwrap();
-    let port = embedded.address().port();
-    promote(port);
-    assert_eq!(contents(Client::connect(port)), contents(redis.client()));
-    assert!(matches!(Client::connect(port).ask(&["BACKUP", "START"]), Value::Error(_)));
-}
-
-#[test]
-fn a_promoted_replica_that_cannot_reshard_goes_on_with_one_shard() {
-    let primary = Server::squall(&[]);
-    fill(primary.client());
-    for has_rule in [false, true] {
-        let directory = directory();
-        match has_rule {
-            true => {
-                _ = call(
-                    &mut primary.client(),
-                    "TS.CREATE a; TS.CREATE b; TS.CREATERULE a b AGGREGATION sum 1",
-                )
-            }
-            false => fs::create_dir(directory.path().join("shards.journal.next.tmp")).unwrap(),
-        }
-        let server = start(
-            &directory,
-            &format!("--appendonly yes --shards 2 --replicaof 127.0.0.1 {}", primary.port()),
-        );
-        promote(server.port());
-        assert!(server.log_text().contains("goes on with one shard"));
-        assert_eq!(contents(server.client()), contents(primary.client()));
-        for_keys(&mut server.client(), "APPEND s# more");
-        let expected = contents(server.client());
-        drop(server);
-        assert_eq!(contents(start(&directory, "--appendonly yes").client()), expected);
-    }
-}
-
-#[test]
-fn a_backup_has_all_shards_and_restores_into_any_number() {
-    let forms = [
-        ("--appendonly yes", "--check-aof", "appendonlydir/appendonly.aof.manifest"),
-        ("--save 3600 1", "--check-rdb", "dump.rdb"),
-    ];
-    for (files, check, name) in forms {
-        let (data, target, restored) = (directory(), directory(), directory());
-        let tool = |task: &str, rest: &[&str]| {
-            words(SQUALL, &[&[task, path_text(target.path())], rest].concat(), b"")
-        };
-        let back_up = || tool("--backup", &["--dir", path_text(data.path()), "--keep", "1"]);
-        let single = start(&data, files);
-        fill(single.client());
-        call(&mut single.client(), "SAVE");
-        back_up();
-        drop(single);
-        drop(start(&data, &format!("{files} --shards 2")));
-        back_up();
-        let mut server = start(&data, &format!("{files} --shards 3"));
-        for_keys(&mut server.client(), "APPEND s# more");
-        let expected = contents(server.client());
-        server.signal("TERM");
-        server.await_exit();
-        assert!(words(SQUALL, &[check, path_text(&server.file(name))], b"").contains("shard-2"));
-        assert!(back_up().contains("Removed 1 old"));
-        assert!(back_up().contains("0 B are new"));
-        assert!(tool("--verify-backups", &[]).contains("whole"));
-        assert!(tool("--restore", &["--dir", path_text(restored.path())]).contains("--shards 3"));
-        for shards in [3, 2, 1] {
-            assert_eq!(contents(start(&restored, &format!("{files} --shards {shards}")).client()), expected);
-        }
-        fs::remove_dir_all(server.file("shard-1")).unwrap();
-        assert!(
-            !run(SQUALL, &["--backup", path_text(target.path()), "--dir", path_text(data.path())], b"")
-                .status
-                .success()
-        );
-    }
-}
-
-#[test]
-fn an_index_that_one_shard_has_not_saved_returns_there() {
-    for file in ["shard-0/dump.rdb", "shard-2/dump.rdb"] {
-        let directory = directory();
-        let server = start(&directory, "--shards 3");
-        call(&mut server.client(), "HSET a title car; HSET b title car; SAVE");
-        let older = fs::read(server.file(file)).unwrap();
-        call(&mut server.client(), "FT.CREATE i SCHEMA title TEXT; SAVE");
-        fs::write(server.file(file), older).unwrap();
-        drop(server);
-        let server = start(&directory, "--shards 3");
-        let found = || server.client().ask(&["FT.SEARCH", "i", "car", "LIMIT", "0", "0"]);
-        eventually("all shards have the index", || found() == Value::Array(vec![Value::Integer(2)]));
-    }
-}
-
-#[test]
-fn a_save_point_counts_the_changes_of_all_shards_and_their_files_are_told_apart() {
-    let directory = directory();
+fn an_operator_can_accept_that_a_shard_has_no_file() {
+    let directory = earlier("snapshot");
+    fs::remove_file(directory.path().join("shard-0/dump.rdb")).unwrap();
+    assert_refused(&directory, "--shards 3", "create the empty file shard-0/incomplete");
+    fs::write(directory.path().join("shard-0/incomplete"), "").unwrap();
     let server = start(&directory, "--shards 3");
-    call(&mut server.client(), "INCR a; INCR a; INCR a; INCR a; INCR b; INCR c");
-    server.client().done(&["CONFIG", "SET", "save", "1 6"]);
-    eventually("all have saved", || server.info("rdb_changes_since_last_save") == "0");
-    fs::rename(server.file("shard-1/dump.rdb"), server.file("shard-2/dump.rdb")).unwrap();
-    drop(server);
-    assert_refused(&directory, "--shards 3", "the keys of another one");
-    assert_refused(&directory, "--shards 3", "shard-1 has no data file");
+    assert_eq!(call(&mut server.client(), "EXISTS a c; EXISTS b"), [Value::Integer(2), Value::Integer(0)]);
+}
+
+#[test]
+fn logs_that_are_not_loaded_are_set_aside_and_can_still_be_opened() {
+    let original = earlier("log");
+    drop(start(&original, "--shards 3"));
+    let mut folders = fs::read_dir(original.path()).unwrap().flatten();
+    let aside = folders.find(|it| it.file_name().to_string_lossy().starts_with("before-resharding")).unwrap();
+    let copy = directory();
+    copy_folder(&aside.path(), copy.path());
+    assert_eq!(contents(&start(&copy, "--appendonly yes")), expected());
+}
+
+#[test]
+fn unmerged_shards_are_checked_and_backed_up() {
+    let checks = [("--check-aof", "appendonlydir/appendonly.aof.manifest"), ("--check-rdb", "dump.rdb")];
+    for ((name, files), (check, checked)) in FORMS.into_iter().zip(checks) {
+        let data = earlier(name);
+        let target = directory();
+        let restored = directory();
+        let back_up = ["--backup", path_text(target.path()), "--dir", path_text(data.path()), "--keep", "1"];
+        assert!(words(SQUALL, &[check, path_text(&data.path().join(checked))], b"").contains("shard-2"));
+        words(SQUALL, &back_up, b"");
+        let restore = ["--restore", path_text(target.path()), "--dir", path_text(restored.path())];
+        assert!(words(SQUALL, &restore, b"").contains("--threads 3"));
+        assert_eq!(contents(&start(&restored, files)), expected());
+
+        fs::rename(data.path().join("shard-1"), data.path().join("away")).unwrap();
+        assert!(!run(SQUALL, &back_up, b"").status.success());
+        fs::rename(data.path().join("away"), data.path().join("shard-1")).unwrap();
+        // The same target takes the backups of the merged server.
+        drop(start(&data, files));
+        assert!(words(SQUALL, &back_up, b"").contains("Removed 1 old"));
+    }
 }

@@ -19,6 +19,9 @@ pub(super) const RELAXED_BYTES_MAX: usize = MEMORY_BYTES_MAX / 2;
 /// With less room than this, looking for garbage again is not worth the time.
 const ROOM_BYTES_MIN: usize = MEMORY_BYTES_MAX / 16;
 
+/// The error that ends an abandoned script. No client gets it.
+pub(crate) const ABANDONED: &str = "ERR the script needs the command thread";
+
 /// Scripts and function libraries have separate VMs with different `redis` tables.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum VmKind {
@@ -117,6 +120,13 @@ pub(crate) struct ScriptChannel {
     pub clock_s: Cell<f64>,
     /// Set when a script has called `collectgarbage`, which may have stopped the garbage collector.
     pub touched_collector: Cell<bool>,
+    /// The instructions of the current script, as far as the hook has counted them.
+    pub instructions: Cell<u32>,
+    /// Whether this VM runs scripts on lent keys, and whether it has had to give one up.
+    pub is_confined: Cell<bool>,
+    pub is_abandoned: Cell<bool>,
+    /// Set for good when a script has used a setting of `cjson`.
+    pub has_json_settings: Cell<bool>,
     /// The library that is being loaded.
     pub loading_library: RefCell<Option<LoadingLibrary>>,
     /// Garbage is collected before more memory than this is in use.
@@ -126,6 +136,7 @@ pub(crate) struct ScriptChannel {
 impl ScriptChannel {
     /// Suspends the script until the engine has handled the request.
     pub fn ask(&self, ask: ScriptRequest) -> mlua::Result<EngineResponse> {
+        self.require_command_thread();
         self.check_alive()?;
         *self.ask.borrow_mut() = Some(ask);
         self.suspend().inspect_err(|_| drop(self.ask.take()))?;
@@ -135,6 +146,15 @@ impl ScriptChannel {
     #[inline]
     pub fn suspend(&self) -> mlua::Result<()> {
         if self.suspender.call() { Ok(()) } else { Err(LuaError::line(b"ERR no script is running").into()) }
+    }
+
+    /// Notes that the script needs something that only the command thread has, such as the state of its VM. On lent
+    /// keys, the script then ends like a killed one, which `pcall` cannot prevent.
+    pub fn require_command_thread(&self) {
+        if self.is_confined.get() {
+            self.is_abandoned.set(true);
+            self.killed.set(Some(ABANDONED));
+        }
     }
 
     /// Fails if the script was killed.

@@ -3,7 +3,8 @@
 //! - `vm`: Lua, its libraries and its memory limit; `prelude.lua`: the part of the sandbox that is written in Lua;
 //! - `coroutine`: a script with its own stack; `channel`: what it and the engine tell each other;
 //! - `api`: the table `redis`, and `register` its function for a `library`; cjson and the like are in `squall-lua`;
-//! - `from_reply`, `to_reply`: convert replies to values and back; `flags`: `#!lua flags=...`.
+//! - `from_reply`, `to_reply`: convert replies to values and back; `flags`: `#!lua flags=...`;
+//! - `track_record`: whether a script is worth another thread.
 //!
 //! The VM is Lua 5.1 and not LuaJIT. With LuaJIT 2.1 the order of `pairs` differs between runs, also without its compiler, so one
 //! seed would give two traces. Its compiled code calls no count hook, so SCRIPT KILL could not end a loop. There is little to gain:
@@ -18,12 +19,14 @@ pub(crate) mod library;
 mod random;
 mod register;
 mod to_reply;
+mod track_record;
 pub(crate) mod vm;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use squall_base::allocation::{allocation_bytes, arc_bytes, btree_bytes};
 use squall_clock::{Mono, Nanos, Now};
 use squall_dataset::propagation::PropagationMode;
@@ -34,6 +37,7 @@ use self::channel::{StoredFunction, VmKind};
 use self::coroutine::ScriptCoroutine;
 use self::flags::{NO_WRITES, ScriptFlags, read_shebang};
 use self::library::Libraries;
+use self::track_record::TrackRecord;
 use self::vm::{Vm, compiled_bytes};
 use crate::state::field_sets::FieldSets;
 use crate::state::transaction_budget::Ceiling;
@@ -77,7 +81,8 @@ impl fmt::Display for ScriptDigest {
 pub(crate) struct Script {
     /// Its digest, as errors name it.
     pub(crate) name: Rc<str>,
-    pub(crate) text: Vec<u8>,
+    pub(crate) text: Bytes,
+    pub(crate) track_record: TrackRecord,
     pub(crate) function: StoredFunction,
     pub(crate) flags: ScriptFlags,
     pub(crate) one_line: bool,
@@ -111,11 +116,16 @@ pub struct Scripts {
 
 impl Scripts {
     pub fn text_of(&self, digest: ScriptDigest) -> Option<&[u8]> {
-        self.cached.get(&digest).map(|script| script.text.as_slice())
+        self.cached.get(&digest).map(|script| &script.text[..])
     }
 
     pub(crate) fn eval_vm(&mut self) -> &mut Vm {
         self.eval.get_or_insert_with(|| Vm::new(VmKind::Eval))
+    }
+
+    /// Whether a script may have changed the settings of `cjson`, which the VMs of other threads would lack.
+    pub(crate) fn has_json_settings(&self) -> bool {
+        self.eval.as_ref().is_some_and(|vm| vm.channel.has_json_settings.get())
     }
 
     pub(crate) fn vm(&mut self, kind: VmKind) -> &mut Vm {
@@ -178,7 +188,16 @@ impl Scripts {
         self.cached_bytes += heap_bytes;
         self.cached.insert(
             digest,
-            Script { name, text: text.to_vec(), function, flags, one_line, is_loaded: kept, heap_bytes },
+            Script {
+                name,
+                text: Bytes::copy_from_slice(text),
+                track_record: TrackRecord::default(),
+                function,
+                flags,
+                one_line,
+                is_loaded: kept,
+                heap_bytes,
+            },
         );
         if !kept {
             self.eval_only.push_back(digest);
@@ -211,10 +230,12 @@ impl Scripts {
         self.active.as_ref().filter(|script| script.suspended).map(|script| script.client)
     }
 
-    /// When the next time slice is due.
+    /// When the next time slice is due. On a real machine the last one has taken its time already, and waiting would only
+    /// leave the server idle.
     #[inline]
-    pub fn next_slice(&self) -> Option<squall_clock::Mono> {
-        self.active.as_ref().filter(|script| script.suspended).map(|script| script.last_slice.mono + SLICE)
+    pub fn next_slice(&self, process: &ProcessInfo) -> Option<Mono> {
+        let script = self.active.as_ref().filter(|script| script.suspended)?;
+        Some(script.last_slice.mono + if process.takes_time_to_compute() { Nanos::ZERO } else { SLICE })
     }
 
     /// Completes the current command when the script ends.

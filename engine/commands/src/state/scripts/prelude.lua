@@ -234,6 +234,8 @@ local function tostring(...)
         local metatable = raw_getmetatable(value)
         if type(metatable) == "table" and raw_rawget(metatable, "__tostring") then return raw_tostring(value) end
     end
+    -- The numbers go on from script to script, so another VM would show different ones.
+    host.require_command_thread()
     local number = numbers[value]
     if not number then
         shown = shown + 1

@@ -31,6 +31,9 @@ const COLLECTOR_SPEED: i32 = 100_000;
 const COLLECTOR_PAUSE: i32 = 200;
 /// A time slice, about a millisecond.
 const INSTRUCTIONS_PER_SLICE: u32 = 100_000;
+/// On lent keys, the hook counts more finely. A script cannot be suspended there, so it gets one longer slice.
+const CONFINED_INSTRUCTIONS_PER_HOOK: u32 = 1_000;
+const CONFINED_INSTRUCTIONS_MAX: u32 = 8 * INSTRUCTIONS_PER_SLICE;
 /// Maximum length of a pattern, since each item may need a stack frame.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
@@ -74,6 +77,10 @@ impl Vm {
             random: Cell::new(Rand48::START),
             clock_s: Cell::new(0.0),
             touched_collector: Cell::new(false),
+            instructions: Cell::new(0),
+            is_confined: Cell::new(false),
+            is_abandoned: Cell::new(false),
+            has_json_settings: Cell::new(false),
             loading_library: RefCell::new(None),
             collects_above_bytes: Cell::new(RELAXED_BYTES_MAX),
         });
@@ -94,6 +101,12 @@ impl Vm {
                 stack.collect_garbage();
                 Some(stack.used_bytes())
             });
+            let is_confined = shared.is_confined.get();
+            let period = if is_confined { CONFINED_INSTRUCTIONS_PER_HOOK } else { INSTRUCTIONS_PER_SLICE };
+            shared.instructions.update(|count| count.saturating_add(period));
+            if is_confined && shared.instructions.get() < CONFINED_INSTRUCTIONS_MAX {
+                return shared.check_alive();
+            }
             shared.pause()
         })?;
         set_collector(&lua);
@@ -168,6 +181,13 @@ impl Vm {
         self.lua.used_memory()
     }
 
+    /// Prepares the VM for a request on lent keys. The count of instructions begins anew, so that it does not depend on
+    /// what this thread has run before.
+    pub fn confine(&self) -> mlua::Result<()> {
+        self.channel.is_confined.set(true);
+        squall_lua::restart_hook(&self.lua, CONFINED_INSTRUCTIONS_PER_HOOK)
+    }
+
     /// Prepares `function` to run. `client` is the protocol of the client that reads the reply.
     pub fn start(
         &mut self,
@@ -177,6 +197,7 @@ impl Vm {
     ) -> ScriptCoroutine {
         let channel = self.channel.clone();
         channel.killed.set(None);
+        channel.instructions.set(0);
         channel.protocol.set(Protocol::Resp2);
         channel.recorded.set(true);
         *channel.failure.borrow_mut() = None;
@@ -215,17 +236,23 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
     host.set("no_order", table_order::NO_ORDER)?;
     host.set("has_order", function(lua, table_order::has_order)?)?;
     host.set("search_plain", function(lua, patterns::search_plain)?)?;
-    let with_channels: [(&str, ChannelFunction); 8] = [
+    let with_channels: [(&str, ChannelFunction); 9] = [
         ("arguments", push_arguments),
         ("finish", finish),
         ("search", |stack, channel| patterns::search(stack, &mut || channel.pause())),
         ("random", random_number),
+        ("require_command_thread", |_, channel| {
+            channel.require_command_thread();
+            Ok(0)
+        }),
         ("randomseed", |stack, channel| {
+            channel.require_command_thread();
             let seed = errors::number_at(stack, 1, "randomseed")?;
             channel.random.set(Rand48::of_seed(errors::as_integer(seed)));
             Ok(0)
         }),
         ("touch_collector", |_, channel| {
+            channel.require_command_thread();
             channel.touched_collector.set(true);
             Ok(0)
         }),
@@ -241,7 +268,12 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
     let content = lua.create_table()?;
     content.set("redis", api::redis(lua, channel, kind)?)?;
     content.set("os", api::os(lua, channel)?)?;
-    content.set("cjson", libraries::cjson(lua)?)?;
+    let shared = channel.clone();
+    let note_settings = move || {
+        shared.require_command_thread();
+        shared.has_json_settings.set(true);
+    };
+    content.set("cjson", libraries::cjson(lua, note_settings)?)?;
     content.set("cmsgpack", libraries::cmsgpack(lua)?)?;
     content.set("struct", libraries::structs(lua)?)?;
     content.set("bit", libraries::bits(lua)?)?;
@@ -252,6 +284,8 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
 
 /// `math.random`
 fn random_number(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Result<usize> {
+    // All scripts continue one sequence of numbers.
+    channel.require_command_thread();
     let mut random = channel.random.get();
     let fraction = random.fraction();
     channel.random.set(random);

@@ -146,8 +146,5 @@ impl Content {
 
 #[inline]
 pub(crate) fn has_proxy_port(config: &Config) -> bool {
-    match config.shard {
-        Some(shard) => !shard.has_fixed_slots,
-        None => config.proxy_port != 0 || config.tls_proxy_port != 0,
-    }
+    config.shard.is_some() || config.proxy_port != 0 || config.tls_proxy_port != 0
 }

@@ -27,7 +27,7 @@
 //!
 //! For backups, `time_notes` records when commands were written, and `reader` finds where to cut a log.
 //! `import_log` is the short-lived log of a node that has only snapshots, while keys move to it. `first_log`
-//! creates the files of a new shard.
+//! creates the files that replace those of shards.
 
 mod annotation;
 mod cleanup;
@@ -94,6 +94,8 @@ pub(crate) struct AppendLog {
     wanted: bool,
     /// The last attempt to start the append-only file has failed.
     failed_to_begin: bool,
+    /// The server has started before its first log could be written, and takes no writes until then.
+    is_overdue: bool,
     rewrite: Option<Rewrite>,
     increment_sizes: IncrementSizes,
     cleanup: Option<Cleanup>,
@@ -146,6 +148,7 @@ impl AppendLog {
             published: false,
             wanted: config.appendonly,
             failed_to_begin: false,
+            is_overdue: false,
             rewrite: None,
             increment_sizes: IncrementSizes::default(),
             cleanup: None,
@@ -192,9 +195,17 @@ impl AppendLog {
         self.manifest_known = true;
     }
 
+    /// Notes that the server starts with a dataset that has no log yet. If one is wanted, writes are refused
+    /// until it is published, because a crash would lose them.
+    pub fn begin_late(&mut self) {
+        self.begin_first_log();
+        self.is_overdue = self.wanted;
+    }
+
     /// Applies a new value of `appendonly`.
     pub fn set_wanted(&mut self, wanted: bool, effects: &mut Effects) {
         self.wanted = wanted;
+        self.is_overdue &= wanted;
         if wanted {
             self.failed_to_begin = false;
             self.stats.last_attempt = None;
@@ -349,6 +360,9 @@ impl AppendLog {
 
     /// Why writes are refused, if they are.
     pub fn write_error(&self) -> Option<&str> {
+        if self.is_overdue {
+            return Some("the files of the shards could not be merged yet");
+        }
         self.writer.as_ref().filter(|_| self.published).and_then(Writer::error)
     }
 
@@ -518,6 +532,7 @@ impl AppendLog {
         });
         if let Some(writer) = &mut self.writer {
             writer.forget_earlier(effects);
+            self.is_overdue = false;
             self.published = true;
         }
         self.stats.base_bytes = self.current_bytes();

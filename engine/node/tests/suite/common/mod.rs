@@ -8,9 +8,9 @@ use std::io::{ErrorKind, IoSlice};
 use bytes::{Buf, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
-    ClientId, Config, DiskDone, DiskError, DiskOp, DiskQueue, DiskRequest, DiskResult, Effect, FileId,
-    LinkId, ListenAddress, ListenRequest, Node, NodeOptions, Observed, OpenFor, Output, OutputBatch,
-    OutputPosition, ProcessInfo,
+    Borrower, ClientId, Config, DiskDone, DiskError, DiskOp, DiskQueue, DiskRequest, DiskResult, Effect,
+    Exchange, FileId, LinkId, ListenAddress, ListenRequest, Loan, Node, NodeOptions, Observed, OpenFor,
+    Output, OutputBatch, OutputPosition, ProcessInfo, Repayment,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -54,6 +54,9 @@ pub struct World {
     pub ports: Vec<u16>,
     /// Links that the node has asked for. The test opens them.
     pub links: Vec<LinkId>,
+    /// They stand for the threads of rounds.
+    borrowers: [Borrower; 2],
+    pub answered_in_rounds: usize,
 }
 
 pub const START: Now = Now { mono: Mono(1_000_000_000), unix_us: 1_700_000_000_000_000 };
@@ -96,6 +99,8 @@ impl World {
             certificates_read: 0,
             ports: Vec::new(),
             links: Vec::new(),
+            borrowers: Default::default(),
+            answered_in_rounds: 0,
         };
         world.settle();
         world
@@ -118,6 +123,45 @@ impl World {
         self.inputs.get_mut(&id).expect("connected").extend_from_slice(bytes);
         self.give_input(id);
         self.settle();
+    }
+
+    /// Offers the input of several clients at once, as the driver does with threads, and runs the rounds that follow.
+    /// Each round is compared with a serial run. If each client has one request, returns the order in which they have run.
+    pub fn send_together(&mut self, inputs: &[(ClientId, &[u8])]) -> Vec<ClientId> {
+        self.node.compare_rounds();
+        let mut order = Vec::new();
+        let mut waiting = inputs.to_vec();
+        while !waiting.is_empty() {
+            self.node.expect_clients(waiting.len());
+            for (id, input) in std::mem::take(&mut waiting) {
+                let exchange = self.exchange(id, input);
+                let rest = &input[exchange.consumed..];
+                if exchange.awaits_round {
+                    waiting.push((id, rest));
+                } else {
+                    self.inputs.entry(id).or_default().extend_from_slice(rest);
+                    if !order.contains(&id) {
+                        order.push(id);
+                    }
+                }
+            }
+            self.node.expect_clients(0);
+            let mut run_backwards = |loans: Vec<Loan>| {
+                let numbered = loans.into_iter().enumerate().rev();
+                let repayments =
+                    Vec::from_iter(numbered.map(|(place, loan)| self.borrowers[place % 2].run(loan)));
+                for client in repayments.iter().rev().filter_map(Repayment::answered_client) {
+                    order.push(client);
+                    self.answered_in_rounds += 1;
+                }
+                repayments
+            };
+            while self.node.has_gathered_requests() {
+                self.node.run_round(&mut run_backwards, self.now);
+            }
+        }
+        self.settle();
+        order
     }
 
     /// Everything that the client has received since the last call.
@@ -248,7 +292,7 @@ impl World {
     fn give_input(&mut self, id: ClientId) {
         let Some(mut input) = self.inputs.remove(&id) else { return };
         if self.exchanges {
-            let consumed = self.exchange(id, &input);
+            let consumed = self.exchange(id, &input).consumed;
             input.advance(consumed);
         } else if self.node.wants_input(id) {
             self.node.client_data(id, &mut input, self.now);
@@ -257,8 +301,7 @@ impl World {
         self.inputs.insert(id, input);
     }
 
-    /// Returns how much of the input was used.
-    fn exchange(&mut self, id: ClientId, input: &[u8]) -> usize {
+    fn exchange(&mut self, id: ClientId, input: &[u8]) -> Exchange {
         let mut batch = OutputBatch::default();
         let exchange = self.node.exchange(id, Some(0), input, &mut batch, self.now);
         let mut output = Output::new();
@@ -270,7 +313,7 @@ impl World {
             self.closed.push(id);
             self.node.client_closed(id, self.now);
         }
-        exchange.consumed
+        exchange
     }
 
     fn take_output(&mut self, id: ClientId) {

@@ -22,7 +22,7 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
         return Vec::new();
     }
     let mut directories = vec![base.to_owned()];
-    let folders = Layout::of(config, config.shard_count(crate::cores())).folders();
+    let folders = Layout::of(config).folders();
     directories.extend(
         folders.iter().filter(|it| !it.is_empty()).map(|it| base.join(it)).filter(|path| path.exists()),
     );

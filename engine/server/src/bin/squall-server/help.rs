@@ -8,7 +8,7 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
   FILE                 a configuration file in redis.conf's syntax
   -                    the same, read from standard input
   --PARAMETER VALUE    any parameter of that file; it wins over the file
-  --shards N|auto      executes commands on N threads, each with a part of the keys; N can change at a restart
+  --threads N|auto     serves clients and runs heavy requests on N threads; auto follows the CPU limit
 
   status [HOST:PORT]   how a running server is, and what is wrong with it; status --help tells more
   --check FILE         all faults of a configuration, with its directories, certificates and ports

@@ -135,6 +135,8 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     if let Some(warning) = directories::unused_log(config) {
         log::say(LogLevel::Warning, &warning);
     }
+    // Each thread needs open files of its own.
+    config.set_cores(cores());
     if let Some(warning) = open_files::raise_limit(config) {
         log::say(LogLevel::Warning, &warning);
     }
@@ -157,6 +159,7 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     }
 }
 
+/// The cores that this process may use, within its affinity mask and the CPU limit of its container.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

@@ -173,8 +173,8 @@ async fn ask_for_size(set: &str) -> Outcome<Answer> {
 
 /// Each shard is a member, and all drain at once, so that none takes the slots of another.
 async fn drain(host: &RealHost, config: &Config) -> Outcome<()> {
-    let count = config.shard_count(crate::cores());
-    if count == 1 || !config.has_cluster_bus() {
+    let count = config.node_count();
+    if count == 1 {
         return drain_member(host, config).await;
     }
     let mut outcome = Ok(());

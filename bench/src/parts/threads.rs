@@ -1,4 +1,4 @@
-//! `shards`, beside one shard and beside the peers with an I/O thread. The servers and the load share two cores.
+//! `threads`, beside one thread and beside the peers with an I/O thread. The servers and the load share two cores.
 
 use std::time::{Duration, Instant};
 
@@ -8,24 +8,25 @@ use crate::launch::Server;
 use crate::load::{self, Load, LoadResult};
 use crate::{Failure, process};
 
-const SHARDS: [&str; 2] = ["2", "8"];
+const THREADS: [&str; 2] = ["2", "8"];
 const SET: &[&str] = &["SET", "key:__rand_few____rand_few__", "value:00000000000000000000000000"];
 const GET: &[&str] = &["GET", "key:__rand_few____rand_few__"];
-const SCRIPT: &str = "for field = 1, 50 do redis.call('HINCRBY', KEYS[1], field, 1) end";
+/// Both heavy requests take a few hundred microseconds.
+const SCRIPT: &str = "for n = 1, 200 do redis.call('HINCRBY', KEYS[1], n % 10, 1) end";
 /// Of one ZADD, to one of a hundred sets of up to 10,000.
-const MEMBERS: usize = 50;
-/// Enough for several seconds, and to fill the sorted sets.
-const HEAVY_REQUESTS: u64 = 50_000;
+const MEMBERS: usize = 150;
+/// Enough for a few seconds, and to fill the sorted sets.
+const HEAVY_REQUESTS: u64 = 20_000;
 const IDLE_TIME: Duration = Duration::from_secs(3);
 
 pub fn columns(comparison: &Comparison<'_>) -> Vec<String> {
     let peers = comparison.servers[1..].iter().map(|peer| peer.name.clone());
-    ["squall", "one shard"].map(str::to_owned).into_iter().chain(peers).collect()
+    ["squall", "one thread"].map(str::to_owned).into_iter().chain(peers).collect()
 }
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, squall) = (comparison.options, &comparison.servers[0]);
-    let own = SHARDS.into_iter().chain(["1"]).map(|count| (squall, ["--shards", count]));
+    let own = THREADS.into_iter().chain(["1"]).map(|count| (squall, ["--threads", count]));
     let all = own.chain(comparison.servers[1..].iter().map(|peer| (peer, ["--io-threads", "2"])));
     let servers = all.map(|(program, arguments)| comparison.start_on_both_cores(program, &arguments));
     let servers: Vec<Server> = servers.collect::<Result<_, _>>()?;
@@ -35,8 +36,8 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         [&["ZADD", "set:__rand_few__"], &["__rand_int__", "__rand_few____rand_few__"].repeat(MEMBERS)[..]]
             .concat();
     let heavy = [
-        ("script with 50 writes", &["EVAL", SCRIPT, "1", "hash:__rand_few__"][..]),
-        ("zadd of 50 members", &zadd),
+        ("script with 200 writes", &["EVAL", SCRIPT, "1", "hash:__rand_few____rand_few__"][..]),
+        ("zadd of 150 members", &zadd),
     ];
     let mut cases = Vec::from(heavy.map(|test| (test, 4, HEAVY_REQUESTS)));
     for &pipeline in &options.pipelines {
@@ -45,7 +46,9 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
                 .map(|test| (test, pipeline, options.requests_in_pipelines_of(pipeline))),
         );
     }
-    let (mut rates, mut times) = (Vec::new(), Vec::new());
+    let mut rates = Vec::new();
+    let mut times = Vec::new();
+    let mut command_times = Vec::new();
     for ((name, command), pipeline, requests) in cases {
         let load = Load { command, pipeline, clients: options.clients, requests, tls: None };
         let run = |side: usize| load::run(&load, &servers[side], &comparison.interrupt);
@@ -58,23 +61,29 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         };
         rates.extend(rows(|result| result.requests_per_second));
         times.extend(rows(|result| result.cpu_us_per_request));
+        command_times.extend(rows(|result| result.command_us_per_request));
     }
     let table = |title: &str, labels: &[&'static str], rows| Table {
         title: title.to_owned(),
-        labels: [labels, &["shards"]].concat(),
+        labels: [labels, &["threads"]].concat(),
         rows,
     };
     Ok(vec![
         table("Requests per second on two cores, with the load", &["test", "pipeline"], rates),
         table("CPU time of all threads per request, µs (less is better)", &["test", "pipeline"], times),
+        table(
+            "CPU time of the command thread per request, µs (less is better)",
+            &["test", "pipeline"],
+            command_times,
+        ),
         table("An empty server at rest", &["figure"], idle),
     ])
 }
 
-/// A row for each of `SHARDS`, beside the other servers.
-fn rows_of(labels: &[&str], rounds: &[Vec<f64>]) -> [Row; SHARDS.len()] {
+/// A row for each of `THREADS`, beside the other servers.
+fn rows_of(labels: &[&str], rounds: &[Vec<f64>]) -> [Row; THREADS.len()] {
     std::array::from_fn(|at| {
-        Row::new(&[labels, &[SHARDS[at]]].concat(), &[&rounds[at..=at], &rounds[SHARDS.len()..]].concat())
+        Row::new(&[labels, &[THREADS[at]]].concat(), &[&rounds[at..=at], &rounds[THREADS.len()..]].concat())
     })
 }
 
