@@ -3,7 +3,8 @@
 //!
 //! - `corpus`: the requests; `state`: what a server holds, and how a request is sent;
 //! - `copies`: the data arrives whole in files, replicas, rewinds and slot migrations;
-//! - `rights`: ACLs and databases; `payloads`: damaged payloads of RESTORE; `repeats`: the budget of replies.
+//! - `rights`: ACLs and databases; `payloads`: damaged payloads of RESTORE; `repeats`: the budget of replies;
+//! - `rounds`: commands on lent keys.
 //!
 //! `SQUALL_LONG=1` draws twenty times as many sequences, and `SQUALL_CASE=text` runs only the cases with that in their name.
 
@@ -13,4 +14,5 @@ mod coverage;
 mod payloads;
 mod repeats;
 mod rights;
+mod rounds;
 mod state;
