@@ -66,11 +66,15 @@ impl Lag {
             record.samples.iter().filter(|sample| sample.at > record.begin && !sample.state.is_primary)
         {
             let Some(point) = streams.lag_at(sample) else { continue };
-            (lag.peak, lag.peak_bytes) = (lag.peak.max(point.time), lag.peak_bytes.max(point.bytes));
+            // A replica that is killed or cut off may never apply the write. Its wait counts up to this sample.
+            if let Some(write) = streams.oldest_missing_write(sample) {
+                let seen = Step { earliest: sample.at, latest: sample.answered, offset: sample.state.offset };
+                lag.add_wait(write, seen);
+            }
+            lag.peak_bytes = lag.peak_bytes.max(point.bytes);
             lag.over_time.entry(sample.node.clone()).or_default().push(point);
         }
         lag.of_writes.sort_unstable();
-        lag.peak_at_most = lag.peak_at_most.map(|bound| bound.max(lag.peak));
         lag
     }
 
@@ -160,8 +164,13 @@ impl<'a> Streams<'a> {
     fn lag_at(&self, sample: &StateSample) -> Option<LagPoint> {
         let (at, offset) = (sample.at, sample.state.offset);
         let stream = self.0.get(sample.state.replid.as_str())?;
-        let time = stream.writes_beyond(offset).first().map_or(Nanos::ZERO, |write| at.since(write.latest));
+        let time = self.oldest_missing_write(sample).map_or(Nanos::ZERO, |write| at.since(write.latest));
         Some(LagPoint { at, bytes: stream.offset_at(at).saturating_sub(offset), time })
+    }
+
+    fn oldest_missing_write(&self, sample: &StateSample) -> Option<Step> {
+        let stream = self.0.get(sample.state.replid.as_str())?;
+        stream.writes_beyond(sample.state.offset).first().copied()
     }
 }
 

@@ -27,6 +27,8 @@ fn samples_give_bounds_of_the_lag() {
     };
     // Written between the first and the second sample, and applied between the third and the fourth.
     assert_eq!(lag([(1_000, 1_000), (3_000, 2_000), (3_000, 2_000), (3_000, 3_000)]), (1, Some(3), 1_000));
+    // The same write is never applied.
+    assert_eq!(lag([(1_000, 1_000), (3_000, 1_000), (3_000, 1_000), (3_000, 1_000)]), (2, Some(3), 2_000));
     // No sample has seen the replica behind.
     assert_eq!(lag([(1_000, 1_000), (3_000, 3_000), (3_000, 3_000), (3_000, 3_000)]), (0, Some(1), 0));
     assert_eq!(
