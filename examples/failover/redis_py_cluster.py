@@ -20,7 +20,8 @@ while time.monotonic() < end:
             # The library repeats a command whose reply was lost. That does no harm to a SET, but would double an INCR.
             cluster.set("last-visit:" + visitor, served + 1)
             served, last[visitor] = served + 1, time.monotonic()
-        except redis.RedisError:
+        except (redis.RedisError, redis.exceptions.RedisClusterException):
+            # The second is no RedisError. The library raises it when it reaches no node at all.
             failed += 1
     time.sleep(0.02)
 
