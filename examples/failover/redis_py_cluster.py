@@ -14,7 +14,10 @@ cluster = RedisCluster(startup_nodes=[ClusterNode(host, int(port)) for host, por
 
 end = time.monotonic() + int(os.environ["SQUALL_FAULTS_SECONDS"])
 served, failed, last = 0, 0, {}
-while time.monotonic() < end:
+is_last_pass = False
+while not is_last_pass:
+    # One pass begins after the end. The one before may have waited for seconds at one key, without asking for the others.
+    is_last_pass = time.monotonic() >= end
     for visitor in ["a", "b", "c", "d", "e", "f"]:
         try:
             # The library repeats a command whose reply was lost. That does no harm to a SET, but would double an INCR.
