@@ -25,7 +25,7 @@ pub(crate) struct OpenClaim {
     pub(crate) group: Option<Bytes>,
 }
 
-/// A command that a server has executed.
+/// A command that a server has executed, or may have executed without replying.
 struct Executed<'a> {
     program: usize,
     position: usize,
@@ -60,7 +60,7 @@ pub(crate) fn open_claims(programs: &[&Traffic]) -> Vec<OpenClaim> {
     let mut executed = Vec::new();
     for (program, traffic) in programs.iter().enumerate() {
         for (position, command) in traffic.commands.iter().enumerate() {
-            if let Some(at) = command.replied.filter(|_| command.result().is_some()) {
+            if let Some(at) = time_of_execution(traffic, command) {
                 executed.push(Executed { program, position, at, command });
             }
         }
@@ -70,6 +70,19 @@ pub(crate) fn open_claims(programs: &[&Traffic]) -> Vec<OpenClaim> {
     claims.extend(claims_of_scripts(programs, &executed));
     claims.sort_by_key(|claim| claim.at);
     claims
+}
+
+/// When a server has executed the command, or may have done so. A write can take effect without any reply:
+///
+/// 1. A consumer confirms its job with LREM.
+/// 2. The server appends that to its log, and crashes while the reply waits for the fsync.
+/// 3. After the restart the job is gone. If only commands with a reply counted, it would seem stranded.
+fn time_of_execution(traffic: &Traffic, command: &Command) -> Option<Mono> {
+    if command.replied.is_some() {
+        return command.result().and(command.replied);
+    }
+    // Where the server's end of the connection is not observed, all that was sent may have arrived.
+    if traffic.connections[command.connection].is_tapped { command.arrived } else { Some(command.sent) }
 }
 
 fn is_write(command: &Command) -> bool {

@@ -278,6 +278,14 @@ fn of_unfinished_jobs() -> Vec<Calibration> {
             .service("500 a BLMOVE q mine LEFT LEFT 0; 1300 a close")
             .program("1100 a RPUSH q one")
             .exactly("stranded-jobs", 1),
+        // The second LREM is in the log when the server crashes, but has got no reply.
+        lasting(4)
+            .alone()
+            .line("server.appendonly = 'yes'\nserver.appendfsync = 'always'")
+            .fault(900, 1_000, "disk", "node = 'a', state = { latency = '400ms' }")
+            .fault(1_600, 1_000, "crash", "node = 'a'")
+            .program("100 a RPUSH q one two")
+            .service("200+300*2 a LMOVE q mine LEFT LEFT; 300 a LREM mine 1 one; 1000 a LREM mine 1 two; 3000 a DEL other"),
         deaf_service(&format!("1100 {fetch}; 1300 a close"))
             .exactly("stranded-jobs", 1)
             .exactly("unjudged-traffic", 1),
