@@ -305,7 +305,9 @@ impl<'a> Lineage<'a> {
         let promotions = self.tracks.iter().flat_map(|(other, track)| {
             let turns =
                 track.turns.iter().skip(1).map(|turn| (track.versions[turn - 1], track.versions[*turn]));
+            // A restarted replica counts as a primary until it has read its role from its files.
             turns
+                .filter(|(was, is)| was.start == is.start)
                 .filter(|(was, is)| !was.is_primary && is.is_primary && id(was) == own)
                 .map(|(_, is)| (is.at, *other))
         });
