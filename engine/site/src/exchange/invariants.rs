@@ -64,6 +64,7 @@ impl Exchange {
                 .map_or(0, |it| it.ledger.log_and_backlog_bytes() + it.versions.memory_bytes() as u64),
             kept_bytes: state.map_or(0, |state| kept_bytes(self, state)),
         };
+        // The dataset of a site that is still joining is about to be replaced, so nothing is promised about it.
         let state = state.filter(|_| self.joins.is_none());
         // A new writer has no earlier turn to compare with.
         let Some(before) = observed.last.replace(after).filter(|last| last.writer == self.writer) else {
@@ -73,18 +74,25 @@ impl Exchange {
             ensure(ledger.stable.of(self.writer) == 0, "no writer goes on with the numbers of another one")?;
             return ledger.check_invariants();
         };
+        // A full sync has been requested in this turn. If a site came or went afterwards, the decision would be
+        // judged by facts that the writer did not have.
         if after.is_syncing && !before.is_syncing && after.connected == before.connected {
             check_full_sync(self, state.map(|state| &state.ledger), now)?;
         }
         let Some(state @ State { ledger, .. }) = state else { return Ok(()) };
+        // While another site announces a fork, the writer holds its new batches back (see `holds_batches`).
+        // Only a batch that some site has already may still be sent to the others.
         if before.awaits_fork && after.awaits_fork && after.sent > before.sent {
             let is_known =
                 peers().flat_map(|peer| &peer.status).any(|it| it.seen.of(self.writer) >= after.sent);
             ensure(is_known, "no new batch leaves before a fork")?;
         }
+        // The serial grows with each status that the writer sends. These checks visit all sites and writers,
+        // which is too slow for every turn, and they count their deadline in statuses.
         if after.serial != before.serial {
             check_peers(self, ledger, &mut observed.served_at)?;
         }
+        // Most turns change no vector of the ledger. The remaining checks would then only repeat their last result.
         let has_settled = (&ledger.stable, &ledger.agreed, &ledger.dropped)
             != (&observed.stable, &observed.agreed, &observed.dropped);
         if has_settled {
@@ -113,6 +121,9 @@ impl Observed {
 /// their batches then leave the log whatever its size.
 fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &State) -> u64 {
     let is_forcing = |peer: &Peer| peer.status.as_ref().is_some_and(|it| it.stable != it.agreed);
+    // A version is forced stable if it is stable without all sites having agreed. That can begin here once the
+    // versions alone fill half of the memory, may have begun already, or is taken over from another site.
+    // Without this exception, the check of the log would report those batches as dropped too early.
     if memory.is_half_full(0) || ledger.stable != ledger.agreed || peers.values().any(is_forcing) {
         return 0;
     }
@@ -154,6 +165,8 @@ fn check_peers(exchange: &Exchange, ledger: &Ledger, served_at: &mut u64) -> Che
         exchange.peers.values().all(|peer| ledger.seen.covers(&peer.settled)),
         "a report counts only after the batches that its sender had",
     )?;
+    // A site is unserved if this log has the next batch that it lacks, this writer has not sent that, and the
+    // site cannot get it from its author. Unless the batch is forwarded, it never becomes stable.
     let is_unserved = |peer: &Peer| {
         let Some(status) = peer.connected().filter(|status| status.origin.is_some()) else { return false };
         exchange.safe.iter().flat_map(VersionVector::iter).any(|(writer, last)| {
@@ -206,9 +219,12 @@ fn check_stability(
             )?;
         }
     }
+    // A site that needs a fork is out of memory, and may give up what the checks below expect it to keep.
     if before.needs_fork || after.needs_fork {
         return Ok(());
     }
+    // All fitted before the turn and no batch was added, so nothing had to go. A batch that leaves too early
+    // costs a returning site a full sync.
     if ledger.seen == old.seen && before.used_bytes <= before.kept_bytes.min(after.kept_bytes) {
         ensure(ledger.dropped == old.dropped, "batches leave the log only for want of room")?;
     }
@@ -218,6 +234,8 @@ fn check_stability(
             "nothing is forced stable before a fork",
         )?;
     }
+    // A connected site is left behind if the log could serve it before this turn, and no longer can. A site
+    // that is getting a snapshot does not count, because it merges nothing from the log yet.
     let writer = exchange.writer;
     let merging = exchange.peers.values().filter(|peer| peer.snapshot.is_none());
     let is_left_behind = merging.filter_map(Peer::connected).any(|status| {
