@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws the pictures in this folder, from a run of the testbed and from bench/results.md."""
+"""Draws the pictures in this folder, from runs of the testbed, a guide's tested output and bench/results.md."""
 
 import argparse
 import json
@@ -15,6 +15,7 @@ from typing import Any
 
 FOLDER = Path(__file__).resolve().parent
 RESULTS = FOLDER.parent.parent / "bench" / "results.md"
+SUITES_GUIDE = FOLDER.parent / "testing" / "suites.md"
 WIDTH = 860
 # Two space-time diagrams stand side by side in the README.
 DIAGRAM_WIDTH = 480
@@ -172,6 +173,32 @@ def stretches(numbers: set[int]) -> list[tuple[int, int]]:
     return [(start, end - start + 1) for start, end in zip(starts, ends, strict=True)]
 
 
+def race(palette: Palette) -> str:
+    """The race that `squall test` reports in its guide, as two lanes. The checks of the docs keep that output true."""
+    guide = SUITES_GUIDE.read_text(encoding="utf-8")
+    finding = guide[guide.index("\nrace in ") :].strip().splitlines()
+    title, read, intrusion, write, verdict = (line.strip() for line in finding[:5])
+    picture = Picture(title)
+    picture.heading()
+    own_lane = 62
+    other_lane = 108
+    for label, y in [("your test", own_lane), ("added by Squall", other_lane)]:
+        picture.text(MARGIN, y + 19, label)
+        picture.box(128, y + 14, WIDTH - MARGIN - 128, 2, "line")
+
+    x = 144
+    for step, y, colour in [(read, own_lane, "primary"), (intrusion, other_lane, "fault"), (write, own_lane, "lost")]:
+        place, _, action = step.rpartition("  ")
+        width = 24 + 7 * len(action)
+        picture.box(x, y, width, 30, colour)
+        picture.text(x + width / 2, y + 19, action, "card", 'text-anchor="middle"')
+        if place:
+            picture.text(x, y - 6, place, "soft")
+        x += width + 16
+    picture.text(MARGIN, 170, verdict, "lost", 'font-weight="600"')
+    return picture.svg(188, palette)
+
+
 # The columns of the results that are drawn, with their labels and colours.
 SERVERS = {
     "squall": ("Squall", "primary"),
@@ -267,6 +294,7 @@ def pictures(squall: Path) -> dict[str, str]:
         "search.svg": ("Server CPU time per full-text query, µs", "search", search),
     }
     return {
+        "race.svg": race(palette),
         "primary-partition.svg": space_time(partition, palette),
         "group-primary-partition.svg": space_time(group, palette),
     } | {
