@@ -3,14 +3,16 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use crate::format::file::Scenario;
-use crate::format::programs::{Additions, shell_word};
-use crate::format::scenario_error::{ScenarioError, closest_name};
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::{Additions, shell_word};
+use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
+
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm, power_cut_swarm,
     proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, threads,
 };
+use crate::measures::{AllMeasures, lack_of_program};
 use crate::report::recording::Recording;
 use crate::run::rehearsal::Rehearsal;
 use crate::run::worker_pool::StopSignal;
@@ -400,14 +402,15 @@ impl LoadedScenario {
         if additions.invents_faults {
             invent_faults(&mut changed, rehearsal, seed);
         }
-        let text = changed.to_toml();
-        let read = Scenario::read(&self.name, &text).map_err(|error| ScenarioError { line: 0, ..error })?;
+        let text = changed.to_toml(&AllMeasures);
+        let read = Scenario::read(&self.name, &text, &AllMeasures)
+            .map_err(|error| ScenarioError { line: 0, ..error })?;
         let scenario = Scenario { options: additions.options(), ..read };
         Ok(LoadedScenario { name: self.name.clone(), text, scenario, recording: self.recording.clone() })
     }
 
     fn variant(&self, name: &str) -> Result<LoadedScenario, ScenarioError> {
-        let (text, scenario) = self.scenario.variant(&self.name, &self.text, name)?;
+        let (text, scenario) = self.scenario.variant(&self.name, &self.text, name, &AllMeasures)?;
         Ok(LoadedScenario { name: format!("{}#{name}", self.name), text, scenario, recording: None })
     }
 }
@@ -426,7 +429,7 @@ impl Source {
         let refuse =
             |message| ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None };
         let without_exec = self.file().filter(|_| additions.programs.is_empty());
-        if let Some(message) = without_exec.and_then(|found| found.scenario.lack_of_program()) {
+        if let Some(message) = without_exec.and_then(|found| lack_of_program(&found.scenario)) {
             return Err(refuse(message));
         }
         if additions == Additions::default() {
@@ -533,7 +536,7 @@ impl Source {
                 threads::add(seed, &mut scenario);
                 LoadedScenario {
                     name: generated.name.to_owned(),
-                    text: scenario.to_toml(),
+                    text: scenario.to_toml(&AllMeasures),
                     scenario,
                     recording: None,
                 }
@@ -557,7 +560,7 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
         }
         None => (name.to_owned(), read_file(name)?, None),
     };
-    let mut scenario = Scenario::read(&file, &text)?;
+    let mut scenario = Scenario::read(&file, &text, &AllMeasures)?;
     if !scenario.programs.is_empty() && recording.as_ref().is_some_and(|it| it.has_shared_entropy) {
         text.insert_str(0, "shared_entropy = true\n");
         scenario.shared_entropy = Some(true);

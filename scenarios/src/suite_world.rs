@@ -12,16 +12,17 @@ use squall_commands::Flag;
 use squall_commands::table::{CommandLookup, CommandTable};
 use squall_guest::{Halt, HaltKind};
 use squall_resp::{Args, Value};
+use squall_scenario_format::access::DEFAULT_PORT;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
 use squall_sim::{Client, Latency, LinkChange, SimHost, Span, Testbed, World, WorldOptions};
 use squall_suite::campaign::{Worker, Worlds};
 use squall_suite::command::Definition;
 use squall_suite::session::Stage;
 
-use crate::format::access::DEFAULT_PORT;
-use crate::format::file::Scenario;
-use crate::format::programs::{PROGRAM, ProgramSpec};
 use crate::guests::suite_machine::RedisRoute;
 use crate::guests::{GuestSetup, Guests};
+use crate::measures::AllMeasures;
 use crate::nodes::sampler::Samples;
 use crate::programs::{Services, environment};
 use crate::run::operator::run_on_machine;
@@ -62,7 +63,8 @@ pub struct SuiteRequest {
 impl SuiteWorlds {
     /// The error says what the scenario has that `squall test` cannot work with.
     pub fn new(request: SuiteRequest) -> Result<SuiteWorlds, String> {
-        let plain = Scenario::read("the default scenario", ONE_NODE).map_err(|error| error.to_string())?;
+        let plain = Scenario::read("the default scenario", ONE_NODE, &AllMeasures)
+            .map_err(|error| error.to_string())?;
         let mut scenario = request.scenario.unwrap_or_else(|| plain.clone());
         if scenario.nodes.is_empty() {
             scenario.nodes = plain.nodes;

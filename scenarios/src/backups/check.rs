@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_backup::cluster::restore_cluster;
 use squall_backup::{BackupError, Keep, Listed, Pace, RestorePoint, RestoreRequest, list, restore, verify};
 use squall_clock::Nanos;
+use squall_scenario_format::backups::BackupJob;
 use squall_sim::{MachineStatus, SimHost, Testbed};
 
 use super::Backups;
@@ -14,7 +15,6 @@ use super::network::SimDialer;
 use super::spare_server::{Files, SpareServer};
 use super::store::FrozenStore;
 use crate::excuses::Excuse;
-use crate::format::backups::BackupJob;
 use crate::nodes::state_history::Digest;
 use crate::run::run_record::BackupVerdict;
 

@@ -13,13 +13,13 @@ use squall_backup::{
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, Host};
 use squall_resp::Value;
+use squall_scenario_format::backups::{BackupJob, StoreRequest};
 use squall_sim::{Client, DiskFault, MachineId, MachineStatus, SimHost, Testbed};
 
 use super::Backups;
 use super::network::SimDialer;
 use super::spare_server::Files;
 use super::store::{FrozenStore, StoreClient};
-use crate::format::backups::{BackupJob, StoreRequest};
 
 /// A service manager starts a continuous backup again after this time.
 const RESTART_DELAY: Nanos = Nanos::from_secs(1);

@@ -18,9 +18,9 @@ use std::rc::Rc;
 use squall_backup::{Key, Repository, Target};
 use squall_clock::{Mono, Nanos};
 use squall_net::Host;
+use squall_scenario_format::file::Scenario;
 use squall_sim::{MachineId, Process, SimHost, World};
 
-use crate::format::file::Scenario;
 use crate::nodes::state_history::StateHistory;
 use crate::run::operator::run_on_machine;
 use crate::run::run_record::BackupVerdict;

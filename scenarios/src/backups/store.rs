@@ -10,10 +10,9 @@ use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use squall_backup::{Listing, Target};
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::backups::StoreRequest;
 use squall_sim::World;
 use squall_sim::random::{below, chance, seeded_rng};
-
-use crate::format::backups::StoreRequest;
 
 /// The longest way of a request, or of its answer, to a healthy store.
 const HEALTHY_LATENCY: Nanos = Nanos::from_millis(4);

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::backups::{BackupJob, BackupStep, StoreRequest};
+use squall_scenario_format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, NodeSpec, OperatorStep, Order, Scenario, Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::group_swarm::node;
 use super::swarm::{draw_each, family_of, pick, promote_and_repoint, scenario_of_course, unspanned};
-use crate::format::backups::{BackupJob, BackupStep, StoreRequest};
-use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, NodeSpec, OperatorStep, Order, Scenario, Setting,
-};
 
 const HOUR_MS: i64 = 3_600_000;
 const REQUESTS: [StoreRequest; 5] = [

@@ -1,6 +1,7 @@
 //! Generates a random cluster whose shards are groups from each seed. Clients, orders and most faults are those of
 //! [`super::cluster_swarm`]. Disks keep what was synced, so every seed expects that nothing is lost.
 
+use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Span};
 
@@ -12,7 +13,6 @@ use super::group_swarm::breaks_promise;
 use super::lasting;
 use super::swarm::{expect_zero, family_of, links};
 use super::templates::ClusterDraft;
-use crate::format::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {

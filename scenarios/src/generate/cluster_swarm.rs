@@ -5,6 +5,10 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, RecoveryPhase, Scenario,
+    Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, WorkKind, Workload, WorkloadKind, slot_of,
@@ -16,10 +20,6 @@ use super::swarm::{
     mixed_command_clients, pick, scenario_of_course, spread_over_databases, unspanned,
 };
 use super::templates::{self, ClusterDraft};
-use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, RecoveryPhase, Scenario,
-    Setting,
-};
 use crate::nodes::roles::slots_of_shard;
 
 const FAULTS_MAX: u64 = 8;

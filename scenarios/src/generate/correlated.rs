@@ -2,12 +2,12 @@
 //! Each shard keeps a copy, so no more may be lost than the last moments of asynchronous replication.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Bound, ClusterSpec, Expectation, Scenario, Setting};
 use squall_sim::random::{below, chance};
 use squall_sim::{Fault, FaultStep, Span};
 
 use super::lasting::{set, start_afresh};
 use super::swarm::{expect_zero, pick, unspanned};
-use crate::format::file::{Bound, ClusterSpec, Expectation, Scenario, Setting};
 
 /// Writes have been acknowledged for several times as long before the cut, so an emptied shard exceeds this.
 pub(super) const LOST_WINDOW_MAX: &str = "2s";

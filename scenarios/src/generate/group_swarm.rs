@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind};
 
@@ -13,7 +14,6 @@ use super::swarm::{
     scenario_of_course, spread_over_databases, unspanned,
 };
 use super::{lasting, templates};
-use crate::format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 
 const FAULTS_MAX: u64 = 12;
 

@@ -6,12 +6,12 @@
 //! failure detection, which is the operator's definition of a node that can communicate.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
 use super::correlated;
 use super::swarm::{expect_zero, family_of, pick, unspanned};
-use crate::format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
 
 /// When the slow faults begin.
 const SLOW_FROM_MS: u64 = 500;

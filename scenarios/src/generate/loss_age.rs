@@ -3,10 +3,10 @@
 //! Asynchronous replication may lose the last writes before a fault, so most scenarios cannot expect that none is lost. But
 //! a write that has had seconds to reach the disks and the replicas has to survive.
 
+use squall_scenario_format::file::{Bound, Expectation, Order, Scenario};
 use squall_sim::{DiskFault, Fault};
 
 use super::swarm::unspanned;
-use crate::format::file::{Bound, Expectation, Order, Scenario};
 use crate::measures::subject::Subject;
 
 /// With a sync or a snapshot each second: that second, the one in which the last began, and one for replicas and disks.

@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, Condition, OperatorStep, Order, Scenario, Setting, Zone,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
@@ -13,9 +16,6 @@ use super::correlated::{LOST_WINDOW_MAX, delay_returns, loss_limit, lost_window_
 use super::group_swarm::breaks_promise;
 use super::swarm::{cache_clients, expect_zero, family_of, links, pick, unspanned};
 use super::templates::ClusterDraft;
-use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, Condition, OperatorStep, Order, Scenario, Setting, Zone,
-};
 
 const LASTING_MS: u64 = 16_000;
 /// The founders have started by then, and have formed the cluster by the second time.

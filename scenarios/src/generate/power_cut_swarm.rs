@@ -8,6 +8,9 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
 
@@ -16,9 +19,6 @@ use super::correlated::lost_window_limit;
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
-use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
-};
 use crate::nodes::roles::slots_of_shard;
 
 /// When the operator saves, where nothing else does.

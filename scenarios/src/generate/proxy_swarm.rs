@@ -1,12 +1,12 @@
 //! The scenarios of the other swarms, with plain clients at `proxy-port` in place of theirs. All expectations stay, so a
 //! group has to be linearizable behind one address, too.
 
+use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, pick, unspanned};
 use super::{cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm};
-use crate::format::file::{ClientGroup, Order, Scenario, Setting};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, Scenario, Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Span, WorkKind, WorkSpec};
 
 use super::cluster_swarm::scenario_of;
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
-use crate::format::file::{
-    ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, Scenario, Setting,
-};
 use crate::nodes::roles::slots_of_shard;
 
 /// The clients have their indexes and some keys by then.

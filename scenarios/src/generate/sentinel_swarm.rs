@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload, WorkloadKind};
 
 use super::group_swarm::node;
 use super::lasting;
 use super::swarm::{draw_each, family_of, links, pick, scenario_of_course, unspanned};
-use crate::format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
-use crate::format::sentinel_group::SentinelGroup;
 
 const FAULTS_MAX: u64 = 10;
 

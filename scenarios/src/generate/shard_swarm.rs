@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     DiskFault, DiskOp, Fault, FaultStep, Size, Span, Workload, WorkloadKind, WriteConfirmation,
@@ -12,9 +15,6 @@ use squall_sim::{
 
 use super::loss_age;
 use super::swarm::{self, expect_zero, pick, unspanned};
-use crate::format::file::{
-    Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
-};
 
 /// Of the faults at a single server.
 const LASTING_MS: u64 = 12_000;

@@ -2,12 +2,12 @@
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
+use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, WorkKind, WorkSpec};
 
 use super::site_swarm::configure;
 use super::swarm::{pick, unspanned};
-use crate::format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario};
 
 /// `site-log-max-size` while many keys expire together. Their tentative expiries would not fit into it at once.
 const MASS_EXPIRY_LIMIT: &str = "2mb";

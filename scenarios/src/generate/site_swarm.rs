@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
+use squall_scenario_format::site_spec::SiteSpec;
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind,
@@ -14,9 +17,6 @@ use squall_sim::{
 use super::group_swarm::breaks_promise;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
 use super::{lasting, site_expiry};
-use crate::format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
-use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
-use crate::format::site_spec::SiteSpec;
 
 const SITES: [(&str, char); 4] = [("fra", 'a'), ("nyc", 'b'), ("sgp", 'c'), ("rio", 'd')];
 const LASTING_MS: u64 = 9_000;

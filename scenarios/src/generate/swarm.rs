@@ -11,6 +11,10 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    Bound, ClientGroup, Expectation, FaultPhase, NodeSpec, Observe, OperatorStep, Order, RecoveryPhase,
+    Route, Scenario, Setting, Zone,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     DiskFault, DiskOp, Fault, FaultPlan, FaultStep, Latency, LinkChange, LinkSettings, LogNormal,
@@ -19,10 +23,6 @@ use squall_sim::{
 use toml::Spanned;
 
 use super::{lasting, templates};
-use crate::format::file::{
-    Bound, ClientGroup, Expectation, FaultPhase, NodeSpec, Observe, OperatorStep, Order, RecoveryPhase,
-    Route, Scenario, Setting, Zone,
-};
 
 const FAMILY_BITS: u32 = 48;
 /// The variants of a family, in addition to its first.

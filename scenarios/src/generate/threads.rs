@@ -1,9 +1,9 @@
 //! Gives some seeds of every swarm several threads, and lets every request that can do so run in a round.
 
+use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 
 use super::swarm::family_of;
-use crate::format::file::{Scenario, Setting};
 
 const THREADS: &str = "threads";
 const HEAVY_FROM: &str = "heavy-request-min-us";

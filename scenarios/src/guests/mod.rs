@@ -20,9 +20,9 @@ use std::task::{Poll, Waker};
 use squall_clock::Nanos;
 use squall_guest::{Command, Halt, HaltKind, MachineFiles, Surroundings, Tracer, TracerOptions, Watchdog};
 use squall_net::Host;
+use squall_scenario_format::file::Scenario;
 use squall_sim::{MachineId, SimHost, World};
 
-use crate::format::file::Scenario;
 use crate::load;
 use crate::nodes::binary::{InstalledServers, ServerProgram, find_on_path};
 use crate::run::run_record::GuestRecord;

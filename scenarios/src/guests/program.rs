@@ -5,16 +5,17 @@ use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::rc::Rc;
 
+use squall_analysis::traffic::SharedTraffic;
 use squall_clock::{Mono, Nanos};
 use squall_guest::{Command, Surroundings, Tap};
 use squall_net::{Address, Endpoint as ListenAt, Host, Listener};
+use squall_scenario_format::access::DEFAULT_PORT;
+use squall_scenario_format::programs::{ENDPOINT_NAMES, ProgramSpec, last_line};
 use squall_sim::{ConnectionId, MachineId, MachineStatus, Process, SimHost, Testbed, World};
 
 use super::Guests;
 use super::supervision::Supervision;
 use super::wiretap::{Peer, Wiretap};
-use crate::format::access::DEFAULT_PORT;
-use crate::format::programs::{ENDPOINT_NAMES, ProgramSpec, last_line};
 use crate::nodes::roles::RoleDirectory;
 use crate::nodes::sampler::Samples;
 use crate::programs::endpoint::{Endpoint, Purpose};
@@ -22,7 +23,6 @@ use crate::programs::sentinel::Sentinel;
 use crate::programs::{Services, environment, url};
 use crate::run::processes::restart_after_exit;
 use crate::run::program::{Guest, OUTPUT_MARK, ProgramEnd, ProgramRun};
-use crate::traffic::SharedTraffic;
 
 /// The names and addresses of `[endpoint]`. No machine has such an address.
 const ENDPOINTS: [(Purpose, &str, Ipv4Addr); 2] = [

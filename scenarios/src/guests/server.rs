@@ -8,12 +8,12 @@ use std::rc::Rc;
 use squall_clock::{Mono, Nanos};
 use squall_guest::{Command, Surroundings, Tap};
 use squall_net::{Address, Host};
+use squall_scenario_format::file::{NodeSpec, Scenario};
+use squall_scenario_format::programs::stuck_after;
+use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::{Client, ConnectionId, Process, Program, SimHost, Testbed};
 
 use super::{Guests, cannot_run};
-use crate::format::file::{NodeSpec, Scenario};
-use crate::format::programs::stuck_after;
-use crate::format::sentinel_group::SentinelGroup;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::exits::{LastLines, ServerExits};
 use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, TIMEOUT};

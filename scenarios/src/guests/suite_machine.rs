@@ -7,11 +7,11 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 
 use squall_guest::{Command, Surroundings, Tap};
+use squall_scenario_format::programs::ProgramSpec;
 use squall_sim::{ConnectionId, MachineId, Process, SimHost, World};
 use squall_suite::session::{Additions, Machine, PROXY_PORT, Variable};
 
 use super::Guests;
-use crate::format::programs::ProgramSpec;
 
 const LINES_KEPT: usize = 100;
 /// Compose files and CI services usually give Redis one of these names.

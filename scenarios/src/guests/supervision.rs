@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::programs::{ProgramSpec, last_line, shell_word};
 use squall_sim::{MachineId, World};
 
-use crate::format::programs::{ProgramSpec, last_line, shell_word};
 use crate::load;
 
 /// What the loop around `ready.run` prints at last.

@@ -3,14 +3,14 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use squall_analysis::traffic::SharedTraffic;
+use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::Mono;
 use squall_guest::Tap;
 use squall_sim::{ConnectionId, World};
 
 use crate::nodes::dataset_log::DatasetLog;
 use crate::run::program::ProgramRun;
-use crate::traffic::SharedTraffic;
-use crate::traffic::connection_log::ConnectionLog;
 
 /// The other end of a connection that a program opens.
 pub(super) struct Peer {

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use serde_norway::{Mapping, Value};
+use squall_scenario_format::programs::shell_word;
 
 use super::variables::{Variables, expand, parse_env_file};
 use super::{STACK_FILES, Service, Stack, base_name, dockerfile, joined, read_text};
-use crate::format::programs::shell_word;
 
 /// The fields of a service that are read, or that mean nothing to a run.
 const KNOWN: &str = "image build command entrypoint environment env_file depends_on links healthcheck ports expose volumes \

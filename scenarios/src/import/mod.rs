@@ -15,10 +15,11 @@ mod variables;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::ProgramSpec;
 use toml::Spanned;
 
-use crate::format::file::Scenario;
-use crate::format::programs::ProgramSpec;
+use crate::measures::AllMeasures;
 pub use requests::LoadOptions;
 
 /// What `squall new` looks for, in this order.
@@ -108,10 +109,13 @@ pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String>
     if scenario.programs.is_empty() && scenario.nodes.is_empty() && scenario.cluster.is_none() {
         return Err(format!("{source}: none of its services can run here{}", lines("\n  ")));
     }
-    Scenario::read(&source, &scenario.to_toml())
+    Scenario::read(&source, &scenario.to_toml(&AllMeasures), &AllMeasures)
         .map_err(|error| format!("{source}: {}{}", error.message, lines("\n  ")))?;
     let head = "# It has no faults, so `squall hunt` draws some. `squall help format` explains every field.";
-    Ok(Imported { text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml()), notes })
+    Ok(Imported {
+        text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml(&AllMeasures)),
+        notes,
+    })
 }
 
 fn read_text(path: &Path) -> Result<String, String> {

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
+
 use super::{Service, Stack};
-use crate::format::programs::{ProgramSpec, Readiness, shell_word};
 use crate::nodes::binary::find_on_path;
 
 const IMAGES: [&str; 5] = ["postgres", "postgresql", "postgis", "pgvector", "timescaledb"];

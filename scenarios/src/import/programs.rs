@@ -3,8 +3,9 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
+
 use super::{Service, Stack, base_name};
-use crate::format::programs::{ProgramSpec, Readiness, shell_word};
 use crate::nodes::binary::find_on_path;
 
 /// Where a machine has its named volumes.

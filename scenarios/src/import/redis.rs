@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use squall_driver::CONFIG_READER;
+use squall_scenario_format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word, config_words};
+use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, Setting};
+use squall_scenario_format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use toml::Spanned;
 
 use super::variables::expand;
 use super::{Service, Stack, base_name, read_text};
-use crate::format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word, config_words};
-use crate::format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, Setting};
-use crate::format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use crate::programs::url_login;
 
 const IMAGES: &str = "redis valkey redis-stack redis-stack-server redis-sentinel valkey-sentinel redis-cluster valkey-cluster \

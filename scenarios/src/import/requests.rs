@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use squall_scenario_format::programs::{LoadSpec, ProgramSpec};
+
 use super::{Service, Stack, programs};
-use crate::format::programs::{LoadSpec, ProgramSpec};
 use crate::load;
 use crate::nodes::binary::find_on_path;
 

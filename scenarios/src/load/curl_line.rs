@@ -4,8 +4,9 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use squall_scenario_format::programs::shell_word;
+
 use super::request::{Request, is_local};
-use crate::format::programs::shell_word;
 
 /// The options whose value could be taken for the URL.
 const WITH_A_VALUE: [&str; 27] = [

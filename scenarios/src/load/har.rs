@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use squall_scenario_format::programs::LoadSpec;
 
 use super::request::{Field, Load, ORIGIN, Request, keep_one_host};
-use crate::format::programs::LoadSpec;
 
 /// curl sets these headers itself, or they refer to the recorded connection and to the browser's cache.
 const DROPPED_HEADERS: [&str; 11] = [

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use squall_scenario_format::programs::LoadSpec;
+
 use super::curl_line;
 use super::request::{FORM, Load, Request, keep_one_host};
-use crate::format::programs::LoadSpec;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 

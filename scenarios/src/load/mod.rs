@@ -15,8 +15,8 @@ mod source_file;
 use std::path::Path;
 
 use serde_json::Value;
+use squall_scenario_format::programs::LoadSpec;
 
-use crate::format::programs::LoadSpec;
 use request::Load;
 use source_file::{parse_document, read_text};
 

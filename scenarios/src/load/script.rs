@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use squall_scenario_format::programs::{LoadSpec, shell_word};
+
 use super::request::{Load, ORIGIN, Request, without_port};
-use crate::format::programs::{LoadSpec, shell_word};
 
 const SCRIPT_FILE: &str = "load.sh";
 const COOKIE_FILE: &str = "cookies.txt";

@@ -4,7 +4,9 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use squall_analysis::outage::{Outage, longest_outage};
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::Amount;
 use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
     LockOverlap, LostWrites, MemoryReport, OffsetSample, PubSubReport, RateLimitReport, SessionViolations,
@@ -14,10 +16,9 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
-use crate::measures::amount::Amount;
 use crate::measures::cluster_checks::ClusterChecks;
 use crate::measures::lag::Lag;
-use crate::measures::latency::{PhaseLatencies, waits_for_elements};
+use crate::measures::latency::PhaseLatencies;
 use crate::measures::losses::Losses;
 use crate::measures::statistics::quantile;
 use crate::nodes::sampler::StateSample;
@@ -152,28 +153,6 @@ impl<'a> CheckedRun<'a> {
     }
 }
 
-/// A time in which a client asked and was not served.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Outage {
-    pub(crate) client: String,
-    pub(crate) from: Mono,
-    pub(crate) to: Mono,
-}
-
-impl Outage {
-    pub(crate) fn length(&self) -> Nanos {
-        self.to.since(self.from)
-    }
-
-    /// The operations that the client began meanwhile.
-    pub(crate) fn operations(&self, history: &[Operation]) -> Vec<OpId> {
-        let during = |operation: &&Operation| {
-            operation.client == self.client && (self.from..self.to).contains(&operation.invoked)
-        };
-        history.iter().filter(during).map(|operation| operation.id).collect()
-    }
-}
-
 /// Changes between consecutive samples since the beginning.
 #[derive(Default)]
 pub(crate) struct SampleChanges {
@@ -228,30 +207,4 @@ fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
         .collect();
     positions.sort_by_key(|position| position.at);
     positions
-}
-
-/// The longest time from the start of an operation until its client was served. After operations that were not served,
-/// it counts from the first of them. A client that pauses, or holds a lock, misses nothing.
-pub(crate) fn longest_outage<'a>(
-    history: impl Iterator<Item = &'a Operation>,
-    stopped: Mono,
-) -> Option<Outage> {
-    let mut waiting: BTreeMap<&str, Mono> = BTreeMap::new();
-    let mut outages = Vec::new();
-    for operation in history {
-        let client = operation.client.as_str();
-        let before = waiting.remove(client);
-        let from = before.unwrap_or(operation.invoked);
-        match operation.completed.filter(|_| operation.is_served()) {
-            Some(to) if before.is_some() || !waits_for_elements(operation) => {
-                outages.push((client, from, to));
-            }
-            Some(_) => {}
-            None => drop(waiting.insert(client, from)),
-        }
-    }
-    outages.extend(waiting.into_iter().map(|(client, from)| (client, from, stopped.max(from))));
-    // Of equal outages, the first.
-    let longest = outages.into_iter().rev().max_by_key(|(_, from, to)| to.since(*from));
-    longest.map(|(client, from, to)| Outage { client: client.to_owned(), from, to })
 }

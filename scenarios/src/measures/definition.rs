@@ -1,13 +1,14 @@
 //! What defines a measure.
 
+use squall_scenario_format::amount::{Amount, Unit};
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::measure_table::MeasureRules;
+use squall_scenario_format::programs::PROGRAM;
 use squall_sim::OpId;
 
-use super::amount::{Amount, Unit};
 use super::checked_run::CheckedRun;
 use super::harms_in;
 use super::subject::Subject;
-use crate::format::file::Scenario;
-use crate::format::programs::PROGRAM;
 
 /// A measure: its name in `[[expect]]`, its description, and the function that computes it.
 #[derive(Clone, Copy)]
@@ -70,11 +71,6 @@ impl Measure {
         Measure { covers_programs: true, ..self }
     }
 
-    /// Whether anything in the scenario can change it.
-    pub(crate) fn is_in(&self, scenario: &Scenario) -> bool {
-        self.subject.is_in(scenario) || self.covers_programs && !scenario.programs.is_empty()
-    }
-
     pub(super) const fn formerly(self, old_name: &'static str) -> Measure {
         Measure { old_name: Some(old_name), ..self }
     }
@@ -112,8 +108,34 @@ impl Measure {
             && program.map_or(is_for_nobody_else, |name| name == PROGRAM)
     }
 
+    pub(super) const fn in_time(self) -> Measure {
+        Measure { unit: Unit::Time, ..self }
+    }
+
+    pub(super) const fn in_bytes(self) -> Measure {
+        Measure { unit: Unit::Bytes, ..self }
+    }
+
+    pub(super) const fn counted(self, rule: &'static str) -> Measure {
+        Measure { rule: Some(rule), ..self }
+    }
+
+    pub(super) const fn with_proof(self, proof: fn(&CheckedRun<'_>) -> Vec<OpId>) -> Measure {
+        Measure { proof, ..self }
+    }
+}
+
+impl MeasureRules for Measure {
+    fn unit(&self) -> Unit {
+        self.unit
+    }
+
+    fn is_in(&self, scenario: &Scenario) -> bool {
+        self.subject.is_in(scenario) || self.covers_programs && !scenario.programs.is_empty()
+    }
+
     /// Fails if nothing in the scenario can change the measure, and names the measures that fit it.
-    pub(crate) fn check_subject(&self, scenario: &Scenario, program: Option<&str>) -> Result<(), String> {
+    fn check_subject(&self, scenario: &Scenario, program: Option<&str>) -> Result<(), String> {
         match program {
             _ if self.awaits_program(scenario, program) => return Ok(()),
             Some(_) if !self.covers_programs => {
@@ -138,22 +160,6 @@ impl Measure {
             self.name,
             self.subject.requirement()
         ))
-    }
-
-    pub(super) const fn in_time(self) -> Measure {
-        Measure { unit: Unit::Time, ..self }
-    }
-
-    pub(super) const fn in_bytes(self) -> Measure {
-        Measure { unit: Unit::Bytes, ..self }
-    }
-
-    pub(super) const fn counted(self, rule: &'static str) -> Measure {
-        Measure { rule: Some(rule), ..self }
-    }
-
-    pub(super) const fn with_proof(self, proof: fn(&CheckedRun<'_>) -> Vec<OpId>) -> Measure {
-        Measure { proof, ..self }
     }
 }
 

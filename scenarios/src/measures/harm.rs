@@ -3,11 +3,11 @@
 //! A measure counts as such if its row in [`MEASURES`] says `.finding()`. A hunt reports, saves and shrinks each kind,
 //! and `strict` makes a run fail on it. An expectation of the measure replaces this rule with its own bound.
 
+use squall_scenario_format::file::Scenario;
 use squall_sim::OpId;
 
 use super::definition::machines_called;
 use super::{MEASURES, Measure, Measures};
-use crate::format::file::Scenario;
 
 /// All cases of one kind of harm, in one program or in the simulated clients.
 #[derive(Clone, PartialEq, Eq, Debug)]

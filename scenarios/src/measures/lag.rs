@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use squall_analysis::datasets::PING_BYTES;
 use squall_clock::{Mono, Nanos};
 
-use crate::nodes::offset_log::{PING_BYTES, Step, Track};
+use crate::nodes::offset_log::{Step, Track};
 use crate::nodes::sampler::StateSample;
 use crate::run::run_record::RunRecord;
 

@@ -1,7 +1,7 @@
 //! The latency of operations before, during and after the faults.
 
+use squall_analysis::outage::waits_for_elements;
 use squall_clock::{Mono, Nanos};
-use squall_sim::{Action, Operation};
 
 use crate::measures::statistics::quantile;
 use crate::run::run_record::RunRecord;
@@ -42,9 +42,4 @@ impl Latencies {
     pub(crate) fn quantile(&self, q: f64) -> Option<Nanos> {
         quantile(&self.0, q)
     }
-}
-
-/// Whether the operation takes as long as a queue or stream is empty, which tells nothing about the server.
-pub(crate) fn waits_for_elements(operation: &Operation) -> bool {
-    matches!(operation.action, Action::Pop | Action::Claim)
 }

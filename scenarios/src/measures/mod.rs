@@ -2,10 +2,10 @@
 //! table.
 
 mod allowances;
-pub(crate) mod amount;
 pub(crate) mod checked_run;
 pub mod cluster_checks;
 mod definition;
+mod expectations;
 pub(crate) mod failover;
 pub mod harm;
 pub mod lag;
@@ -16,20 +16,23 @@ pub mod statistics;
 pub(crate) mod subject;
 mod values;
 
+use squall_analysis::outage::Outage;
 use squall_clock::Nanos;
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::measure_table::MeasureRules;
 use squall_sim::checkers::{Linearizability, TransactionAnomaly};
 use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
 
-use self::amount::Amount;
-use self::checked_run::Outage;
 use self::definition::{measure, of_programs};
 use self::failover::failover;
 use self::latency::Latencies;
 use self::subject::Subject;
 use crate::excuses::Excuse;
-use crate::format::file::Scenario;
 
 pub use definition::Measure;
+pub use expectations::AllMeasures;
+pub(crate) use expectations::lack_of_program;
 pub use values::Measures;
 
 /// The measures that need the exact times of replication offsets.

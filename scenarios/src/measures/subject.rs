@@ -1,12 +1,11 @@
 //! What a measure is about. A scenario without that subject gets zero whatever happens in it, so it may not expect
 //! anything of the measure, and reports do not show it.
 
+use squall_scenario_format::file::Scenario;
 use squall_sim::WorkKind::{
     self, Counters, FencedLocks, Queues, RateLimits, Registers, ReliableQueues, Scripts, Streams,
     Transactions,
 };
-
-use crate::format::file::Scenario;
 
 #[derive(Clone, Copy)]
 pub(crate) enum Subject {

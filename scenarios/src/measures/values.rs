@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use squall_analysis::anomalies::{self, Anomaly, Findings};
+use squall_analysis::outage::Outage;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::{Bound, Expectation, Scenario};
 use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads, TransactionReport};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::definition::machines_called;
 use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
-use crate::anomalies::{self, Anomaly, Findings};
-use crate::excuses::Excuses;
-use crate::format::file::{Bound, Expectation, Scenario};
-use crate::measures::amount::Amount;
-use crate::measures::checked_run::{CheckedRun, Outage};
+use crate::excuses::{Excuse, Excuses};
+use crate::measures::checked_run::CheckedRun;
 use crate::measures::cluster_checks::ClusterChecks;
 use crate::measures::lag::Lag;
 use crate::run::run_record::RunRecord;
@@ -58,11 +59,12 @@ impl Measures {
         let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
         let since = |at: Mono| at.since(record.begin);
-        let findings = anomalies::find(scenario, record);
+        let findings = anomalies::find(scenario, &record.observed());
         let mut excuses = allowances::excuses_of(&run);
-        for granted in [&record.excuses, &run.cluster().excuses, &findings.excuses] {
+        for granted in [&record.excuses, &run.cluster().excuses] {
             excuses.join(granted);
         }
+        excuses.grant(Excuse::StandbyConsumer, findings.standby_consumers);
         Measures {
             amounts,
             proofs,

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
 
-use crate::format::file::Scenario;
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::SLOT_COUNT;
 

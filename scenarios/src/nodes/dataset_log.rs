@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::{Rc, Weak};
 
+use squall_analysis::datasets::{Version, Versions};
 use squall_clock::{Mono, Nanos};
 use squall_driver::{Node, RunningServer};
 use squall_sim::{Fault, FaultPlan, SimHost};
@@ -21,27 +22,6 @@ const UNSYNCED_MAX: Nanos = Nanos::from_secs(3);
 const RETRY_TIME: Nanos = Nanos::from_millis(500);
 /// The sizes of all datasets that one process may digest turn by turn.
 const DIGESTED_BYTES_MAX: u64 = 256 << 20;
-
-/// The dataset of a node at the end of a turn.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Version {
-    pub(crate) at: Mono,
-    /// The number of the process.
-    pub(crate) start: u32,
-    pub(crate) is_primary: bool,
-    /// A hash of the replication ID, and the offset. A node that has never had a replica counts none.
-    pub(crate) position: Option<(u64, u64)>,
-    /// Shows a write where there is no offset.
-    pub(crate) unsaved_changes: u64,
-    /// Zero for an empty dataset.
-    pub(crate) digest: Option<u64>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Versions {
-    pub(crate) proxy_port: u16,
-    pub(crate) list: Vec<Version>,
-}
 
 #[derive(Clone, Default)]
 pub(crate) struct DatasetLog(Rc<RefCell<State>>);

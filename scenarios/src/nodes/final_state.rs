@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::datasets::PING_BYTES;
 use squall_resp::Value;
+use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
 use squall_sim::{
     Action, AnyClient, CONSUMER_GROUP, FinalData, History, Operation, Testbed, TestbedHost, claimed_list_key,
@@ -11,12 +13,10 @@ use squall_sim::{
 };
 
 use crate::excuses::{Excuse, Excuses};
-use crate::format::file::Scenario;
 use crate::nodes::contents::{Contents, ReplicaDifference};
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
 use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, client, query_states};
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
-use crate::nodes::offset_log::PING_BYTES;
 use crate::nodes::sites::{check_at_rest, compare_clusters};
 
 /// Data, digests and views after all nodes have converged.

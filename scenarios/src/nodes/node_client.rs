@@ -6,10 +6,10 @@ use std::sync::Arc;
 use squall_clock::{Mono, Nanos};
 use squall_net::{Address, Host};
 use squall_resp::Value;
+use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample, info_fields};
 use squall_sim::{Client, Testbed, TestbedHost, slot_of};
 
-use crate::format::file::Scenario;
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
 use crate::nodes::site_state::SiteState;
 

@@ -9,9 +9,6 @@ use squall_clock::{Mono, Now};
 use squall_driver::Node;
 use squall_sim::SimHost;
 
-/// The length of a PING in the replication stream.
-pub(crate) const PING_BYTES: u64 = 14;
-
 /// The offsets of one process while it has one role and one replication ID.
 #[derive(Clone, Debug)]
 pub struct Track {

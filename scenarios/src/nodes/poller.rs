@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 use squall_net::{Address, Host};
+use squall_scenario_format::file::Scenario;
 use squall_sim::TestbedHost;
 
-use crate::format::file::Scenario;
 use crate::nodes::node_client::NodeClient;
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::{Registration, RoleDirectory};

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
 use squall_sim::{FaultInjector, Testbed};
 
-use crate::format::file::Scenario;
 use crate::nodes::convergence::disagreement;
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::RoleDirectory;

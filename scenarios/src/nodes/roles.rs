@@ -7,32 +7,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use squall_scenario_format::file::ClusterSpec;
+use squall_scenario_format::roles::{GROUP, Role, RoleKind};
 use squall_sim::RoleResolver;
 use squall_sim::checkers::ClusterView;
 
-use crate::format::file::ClusterSpec;
 use crate::nodes::node_state::NodeState;
 
 pub(crate) const SLOT_COUNT: u32 = 16_384;
-/// Stands for the shard in roles of a group, which has no slots.
-pub const GROUP: u16 = 0;
-
-/// A role, as faults and orders name it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Role {
-    pub role: RoleKind,
-    /// Counted from 1; `GROUP` for servers with `group-members`.
-    pub shard: u16,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RoleKind {
-    Primary,
-    /// Any of the replicas.
-    Replica,
-    Replicas,
-    Nodes,
-}
 
 /// The running processes of a scenario's nodes, and their node IDs.
 #[derive(Clone, Default)]
@@ -59,23 +41,6 @@ impl Drop for Registration {
         if running.get(&self.node).is_some_and(|look| Rc::ptr_eq(look, &self.reader)) {
             running.remove(&self.node);
         }
-    }
-}
-
-impl Role {
-    pub fn parse(name: &str) -> Option<Role> {
-        let (role, shard) = match name.split_once(" of shard ") {
-            Some((role, shard)) => (role, shard.parse().ok().filter(|shard| *shard != GROUP)?),
-            None => (name.strip_suffix(" of the group")?, GROUP),
-        };
-        let role = match role {
-            "primary" => RoleKind::Primary,
-            "replica" => RoleKind::Replica,
-            "replicas" => RoleKind::Replicas,
-            "nodes" => RoleKind::Nodes,
-            _ => return None,
-        };
-        Some(Role { role, shard })
     }
 }
 

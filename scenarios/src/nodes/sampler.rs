@@ -6,10 +6,10 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Observe;
 use squall_sim::checkers::{DatasetSample, MemorySample};
 use squall_sim::{Testbed, TestbedHost};
 
-use crate::format::file::Observe;
 use crate::nodes::dataset_log::DatasetLog;
 use crate::nodes::exits::ServerExits;
 use crate::nodes::invariants::InvariantLog;

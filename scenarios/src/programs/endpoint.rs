@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::programs::EndpointSpec;
 use squall_sim::{ConnectionId, Testbed};
 
-use crate::format::programs::EndpointSpec;
 use crate::nodes::roles::RoleDirectory;
 
 const LOOK_EVERY: Nanos = Nanos::from_millis(50);

@@ -7,11 +7,10 @@ pub(crate) mod sentinel;
 use std::collections::BTreeMap;
 
 use squall_net::Address;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::ProgramSpec;
+use squall_scenario_format::sentinel_group::DEFAULT_GROUP;
 use squall_sim::Testbed;
-
-use crate::format::file::Scenario;
-use crate::format::programs::ProgramSpec;
-use crate::format::sentinel_group::DEFAULT_GROUP;
 
 /// The addresses that the testbed provides in addition to those of the scenario's machines.
 #[derive(Clone, Default)]

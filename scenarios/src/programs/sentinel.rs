@@ -5,16 +5,16 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use bytes::{Buf, BytesMut};
+use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::Nanos;
 use squall_net::Host;
 use squall_resp::{Value, decode};
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::sentinel_group::DEFAULT_GROUP as MASTER_NAME;
 use squall_sim::{Testbed, with_timeout};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::format::file::Scenario;
-use crate::format::sentinel_group::DEFAULT_GROUP as MASTER_NAME;
 use crate::nodes::roles::RoleDirectory;
-use crate::run::operator::CompletedOrder;
 
 const SWITCH_CHANNEL: &str = "+switch-master";
 /// How soon subscribers learn of another primary.

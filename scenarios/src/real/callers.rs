@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::fs::{read_dir, read_link, read_to_string};
 use std::net::SocketAddr;
 
+use squall_analysis::traffic::SharedTraffic;
 use squall_sim::MachineId;
-
-use crate::traffic::SharedTraffic;
 
 /// The machines on which the user's programs run.
 #[derive(Default)]

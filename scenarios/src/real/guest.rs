@@ -9,16 +9,16 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
+use squall_analysis::traffic::SharedTraffic;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
 use squall_sim::{MachineId, Testbed};
 
 use super::services::RealServices;
 use super::world::RealWorld;
-use crate::format::file::Scenario;
-use crate::format::programs::{PROGRAM, ProgramSpec};
 use crate::programs::environment;
 use crate::run::program::{Guest, ProgramEnd, ProgramRun};
-use crate::traffic::SharedTraffic;
 
 /// What works beside the scenario's clients.
 #[derive(Clone, Debug)]

@@ -27,10 +27,10 @@ use std::{fmt, io};
 use squall_clock::Nanos;
 use squall_net::real::RealHost;
 use squall_net::{Address, Host};
+use squall_scenario_format::file::{NodeSpec, Scenario};
+use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::{Process, Program, Run, Testbed, TestbedHost, TraceSummary};
 
-use crate::format::file::{NodeSpec, Scenario};
-use crate::format::sentinel_group::SentinelGroup;
 use crate::generate::threads;
 use crate::nodes::node_client::{NodeClient, TIMEOUT};
 use crate::nodes::poller::poll_state;

@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use socket2::SockRef;
+use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::{Mono, Nanos};
 use squall_sim::{ConnectionId, MachineId, Message, Testbed};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use super::world::RealWorld;
-use crate::traffic::connection_log::ConnectionLog;
 
 /// The delay of the first retransmission; each further delay is twice the one before.
 const RETRANSMIT_FIRST: Nanos = Nanos::from_millis(200);

@@ -5,7 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use squall_analysis::observed_run::CompletedOrder;
 use squall_net::Address;
+use squall_scenario_format::file::Scenario;
 use squall_sim::{MachineStatus, Testbed};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -13,12 +15,10 @@ use super::host::RealMachine;
 use super::network::{connect_through, listen};
 use super::proxy::close_by_reset;
 use super::world::RealWorld;
-use crate::format::file::Scenario;
 use crate::nodes::roles::RoleDirectory;
 use crate::programs::Services;
 use crate::programs::endpoint::{Endpoint, Purpose};
 use crate::programs::sentinel::Sentinel;
-use crate::run::operator::CompletedOrder;
 
 #[derive(Clone, Default)]
 pub(super) struct RealServices {

@@ -3,9 +3,8 @@
 
 use std::fmt;
 
+use squall_scenario_format::file::Scenario;
 use squall_sim::{Fault, FaultStep, WorkKind};
-
-use crate::format::file::Scenario;
 
 /// A part of a scenario that real processes do not support.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -14,9 +14,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fmt, io};
 
 use rustix::process::Signal;
+use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::{Mono, Nanos};
 use squall_net::real::RealHost;
 use squall_net::{Address, Host};
+use squall_scenario_format::programs::PROGRAM;
 use squall_sim::{
     BusFault, BusMessage, ConnectionId, DiskFault, LinkChange, LinkSettings, MachineId, MachineStatus,
     Message, NetworkPaths, Program, Testbed, Timeline,
@@ -29,9 +31,7 @@ use super::host::RealMachine;
 use super::network::{self, Connection};
 use super::process::{Processes, log_tail};
 use super::server::ServerAddress;
-use crate::format::programs::PROGRAM;
 use crate::nodes::binary::ServerProgram;
-use crate::traffic::connection_log::ConnectionLog;
 
 /// A handle to the testbed; a clone is a handle to the same one.
 #[derive(Clone)]

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use squall_guest::HaltKind;
+use squall_scenario_format::file::Scenario;
 use squall_sim::junit::Case;
 
 use crate::catalog::LoadedScenario;
-use crate::format::file::Scenario;
+use crate::measures::AllMeasures;
 use crate::report::Report;
 use crate::report::html_report::to_page;
 use crate::report::recording::VERSION;
@@ -77,7 +78,7 @@ pub fn save_run(directory: &Path, found: &LoadedScenario, ended: &FinishedRun) -
 fn with_seed(found: &LoadedScenario, seed: u64) -> String {
     match found.scenario.seed.is_none() && found.scenario.variants.is_empty() {
         true => format!("seed = {seed}\n{}", found.text),
-        false => Scenario { seed: Some(seed), ..found.scenario.clone() }.to_short_toml(),
+        false => Scenario { seed: Some(seed), ..found.scenario.clone() }.to_short_toml(&AllMeasures),
     }
 }
 

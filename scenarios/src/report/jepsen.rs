@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
 use squall_sim::{Action, Answer, ListAccess, Operation, Outcome, WorkKind};
 
-use crate::format::file::Scenario;
 use crate::run::run_record::RunRecord;
 
 /// The models of Jepsen that workloads are exported for.

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 use squall_driver::Probe;
 use squall_guest::HaltKind;
+use squall_scenario_format::amount::Amount;
 
 use super::{Failure, Report, WallTime};
-use crate::measures::amount::Amount;
 use crate::report::recording::VERSION;
 use crate::run::replay::Replayed;
 

@@ -23,15 +23,15 @@ use serde_json::Value;
 use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
 use squall_guest::Halt;
+use squall_scenario_format::amount::{Amount, Seconds, Unit};
+use squall_scenario_format::file::{Bound, Compatible, Expectation, Scenario};
+use squall_scenario_format::programs::shell_word;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Run, Span};
 
-use crate::format::file::{Bound, Compatible, Expectation, Scenario};
-use crate::format::programs::shell_word;
-use crate::measures::amount::{Amount, Seconds, Unit};
 use crate::measures::harm::{Harm, list_harm};
 use crate::measures::lag::Lag;
-use crate::measures::{LAG_MEASURES, MEASURES, Measures, measure_by_name};
+use crate::measures::{LAG_MEASURES, MEASURES, Measures, lack_of_program, measure_by_name};
 use crate::nodes::binary::ServerProgram;
 use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::replay::Replayed;
@@ -150,7 +150,7 @@ impl Report {
         failures.extend(program_failures(scenario, record));
         let causes = failures.len();
         failures.extend(
-            scenario.lack_of_program().filter(|_| record.programs.is_empty()).map(Failure::without_proof),
+            lack_of_program(scenario).filter(|_| record.programs.is_empty()).map(Failure::without_proof),
         );
         let unserved = measures.findings.programs.iter().filter_map(|program| program.never_served.clone());
         failures.extend(unserved.map(Failure::without_proof));

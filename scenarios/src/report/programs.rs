@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::{Value, json};
+use squall_analysis::anomalies::Anomaly;
 use squall_clock::Mono;
+use squall_scenario_format::programs::last_line;
 
 use super::Report;
-use crate::anomalies::Anomaly;
-use crate::format::programs::last_line;
 use crate::run::program::ProgramEnd;
 
 /// The figures of a program: the measure, its words, and whether it is harm.

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
 use squall_sim::{Fault, InjectedFault, Operation};
 
-use crate::format::file::Scenario;
 use crate::measures::Measures;
-use crate::measures::amount::Amount;
 use crate::nodes::sampler::StateSample;
 use crate::run::run_record::RunRecord;
 

@@ -3,12 +3,12 @@
 use std::fmt::{self, Write};
 
 use squall_clock::Nanos;
+use squall_scenario_format::amount::{Amount, Seconds};
+use squall_scenario_format::file::{Compatible, Observe};
 
 use super::Report;
 use super::transactions::TransactionFindings;
-use crate::format::file::{Compatible, Observe};
 use crate::measures::Measures;
-use crate::measures::amount::{Amount, Seconds};
 use crate::run::replay::Replayed;
 
 /// Rows that consist of counts: the label, and each measure with its words.

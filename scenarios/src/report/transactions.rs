@@ -5,10 +5,10 @@ use std::fmt;
 
 use serde_json::{Value, json};
 use squall_clock::Nanos;
+use squall_scenario_format::amount::Seconds;
 use squall_sim::checkers::{TransactionAnomaly, TransactionReport};
 use squall_sim::{OpId, Outcome};
 
-use crate::measures::amount::Seconds;
 use crate::run::run_record::RunRecord;
 
 /// The findings of the checker of transactions, in words.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use squall_analysis::traffic::{Access, Command, HTTP};
 use squall_clock::Mono;
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
 
-use crate::format::file::Scenario;
-use crate::measures::amount::Amount;
 use crate::measures::{Measures, measure_by_name};
 use crate::run::program::ProgramRun;
 use crate::run::run_record::RunRecord;
-use crate::traffic::{Access, Command, HTTP};
 
 /// A program may try a command once or twice to learn something, as with an XGROUP CREATE of an existing group.
 const REFUSALS_MIN: usize = 3;

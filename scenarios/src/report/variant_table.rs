@@ -3,11 +3,11 @@
 use std::fmt::{self, Write};
 
 use serde_json::json;
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Compatible;
 use squall_sim::page::{embed_data, escaped};
 
 use crate::catalog::LoadedScenario;
-use crate::format::file::Compatible;
-use crate::measures::amount::Amount;
 use crate::measures::{Measure, key_measures, measure_by_name};
 use crate::report::recording::VERSION;
 use crate::report::seed_figures::{SeedFigures, median_and_range, spread};

@@ -2,12 +2,12 @@
 
 use rand_chacha::rand_core::Rng;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::access::ACL_FILE;
+use squall_scenario_format::file::{ClusterFormation, ClusterSpec, NodeSpec, Scenario};
 use squall_sim::checkers::ClusterView;
 use squall_sim::random::seeded_rng;
 use squall_sim::{Testbed, TestbedHost, World};
 
-use crate::format::access::ACL_FILE;
-use crate::format::file::{ClusterFormation, ClusterSpec, NodeSpec, Scenario};
 use crate::nodes::node_client::{await_view, send_until_accepted};
 use crate::nodes::roles::{RoleDirectory, slots_of_shard};
 

@@ -16,10 +16,10 @@ use std::task::{Context, Poll, Waker};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
 use squall_sim::{MachineId, MachineStatus, SimStream, Testbed, World};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::format::file::Scenario;
 use crate::guests::Guests;
 
 const STEP: Nanos = Nanos::from_micros(20);

@@ -8,9 +8,9 @@ use std::sync::mpsc::channel;
 
 use squall_clock::{Mono, Nanos};
 use squall_guest::HaltKind;
+use squall_scenario_format::file::Scenario;
 use squall_sim::Span;
 
-use crate::format::file::Scenario;
 use crate::run::breakpoint::{Breakpoint, StoppedMachine, entry_name};
 use crate::run::play::{RunOptions, record};
 use crate::run::run_record::RunRecord;

@@ -5,11 +5,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order};
 use squall_sim::{FaultInjector, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
-use crate::format::file::{Condition, FailoverMode, OperatorStep, Order};
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::node_client::{
     NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, client, send_to_until_accepted, send_until_accepted,
@@ -20,17 +21,6 @@ use crate::run::reshard::SlotMover;
 
 /// A primary holds writes back for at most this time while its successor catches up.
 const HAND_OVER_TIMEOUT_MS: &str = "5000";
-
-/// An order that a node has accepted.
-#[derive(Clone, PartialEq, Debug)]
-pub(crate) struct CompletedOrder {
-    /// When the operator began to give it.
-    pub(crate) began: Mono,
-    pub(crate) at: Mono,
-    pub(crate) order: Order,
-    /// The machines that the order named, or that had the named roles when it was given.
-    pub(crate) machines: Vec<String>,
-}
 
 /// Executes orders, with everything that they need besides sending commands.
 pub(crate) struct Operator<H: TestbedHost> {
@@ -85,35 +75,6 @@ pub(crate) async fn run_orders<H: TestbedHost>(
             order: step.order,
             machines,
         });
-    }
-}
-
-impl CompletedOrder {
-    /// The replica that the order made a primary.
-    pub(crate) fn promoted(&self) -> Option<&str> {
-        match &self.order {
-            Order::Promote { node } | Order::HandOver { node, .. } => Some(node),
-            _ => None,
-        }
-    }
-
-    /// Whether the order ends a process, or replaces a primary that may have writes which its successor lacks.
-    pub(crate) fn may_lose_writes(&self) -> bool {
-        match &self.order {
-            Order::Promote { .. } | Order::Replicate { .. } => true,
-            Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
-            Order::Failover { how, .. } => *how != FailoverMode::Agreed,
-            Order::Send { words, .. } | Order::SendOnce { words, .. } => {
-                let is_failover = words.iter().take(2).any(|word| word.eq_ignore_ascii_case("failover"));
-                is_failover || words.first().is_some_and(|word| word.eq_ignore_ascii_case("replicaof"))
-            }
-            _ => false,
-        }
-    }
-
-    /// Whether the order asked a working primary to hand over to its replica.
-    pub(crate) fn is_hand_over(&self) -> bool {
-        matches!(self.order, Order::Failover { how: FailoverMode::Agreed, .. } | Order::HandOver { .. })
     }
 }
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use squall_analysis::anomalies;
 use squall_clock::Nanos;
 use squall_driver::tls_settings;
 use squall_guest::{Halt, HaltKind};
+use squall_scenario_format::file::Scenario;
 use squall_sim::{Run, RunFailure, TraceSink, World, WorldOptions, run};
 
-use crate::anomalies;
 use crate::backups::Backups;
-use crate::format::file::Scenario;
 use crate::guests::{GuestSetup, Guests};
 use crate::measures::LAG_MEASURES;
 use crate::nodes::offset_log::OffsetLog;
@@ -96,7 +96,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
 pub fn record(scenario: &Scenario, options: RunOptions) -> Result<Run<RunRecord>, RunFailure> {
     let calm = RunOptions { cancel: options.cancel.clone(), ..RunOptions::verdict(options.seed) };
     let mut run = simulate(scenario, options, None)?;
-    if anomalies::find(scenario, &run.outcome).needs_comparison {
+    if anomalies::find(scenario, &run.outcome.observed()).needs_comparison {
         add_run_without_faults(scenario, calm, &mut run.outcome)?;
     }
     Ok(run)

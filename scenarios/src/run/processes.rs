@@ -13,9 +13,9 @@ use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start_shards,
 };
 use squall_net::Host;
+use squall_scenario_format::file::{NodeSpec, Scenario, Setting};
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
-use crate::format::file::{NodeSpec, Scenario, Setting};
 use crate::nodes::binary::InstalledServers;
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;

@@ -7,17 +7,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use squall_analysis::traffic::activity::{Activity, SLACK, patience};
+use squall_analysis::traffic::claims::{open_claims, redelivery_time};
+use squall_analysis::traffic::{Command, SharedTraffic, Traffic};
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::{Amount, Seconds};
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::programs::{PROGRAM, exec_option, last_line};
 use squall_sim::Testbed;
 
-use crate::format::file::Scenario;
-use crate::format::programs::{PROGRAM, exec_option, last_line};
-use crate::measures::amount::{Amount, Seconds};
 use crate::measures::statistics::quantile;
 use crate::run::cause::cause;
-use crate::traffic::activity::{Activity, SLACK, patience};
-use crate::traffic::claims::{open_claims, redelivery_time};
-use crate::traffic::{Command, SharedTraffic, Traffic};
 
 /// Begins a line of a program's output in the trace.
 pub(crate) const OUTPUT_MARK: &str = "out ";

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeSet;
 
+use squall_analysis::traffic::Access;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
 use squall_sim::{Span, slot_of};
 
-use crate::format::file::Scenario;
 use crate::run::play::{RunOptions, record};
 use crate::run::program::ProgramRun;
 use crate::run::run_record::RunRecord;
 use crate::run::worker_pool::StopSignal;
-use crate::traffic::Access;
 
 const SEED: u64 = 1;
 /// Services and simulated clients have shown their usual work after this time.

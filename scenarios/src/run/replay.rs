@@ -7,9 +7,9 @@ use std::io::{self, BufRead, BufReader, Seek, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use squall_clock::Mono;
+use squall_scenario_format::amount::Seconds;
 use squall_sim::TraceSink;
 
-use crate::measures::amount::Seconds;
 use crate::run::program::OUTPUT_MARK;
 use crate::run::run_record::RunRecord;
 

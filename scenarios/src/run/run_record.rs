@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::datasets::Versions;
+use squall_analysis::observed_run::{CompletedOrder, ObservedProgram, ObservedRun, ReplicationSample};
 use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
 use squall_guest::{Halt, Inputs};
@@ -13,11 +15,9 @@ use squall_sim::{Action, Fault, FinalData, InjectedFault, ListAccess, OpId, Oper
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::contents::ReplicaDifference;
-use crate::nodes::dataset_log::Versions;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
-use crate::run::operator::CompletedOrder;
 use crate::run::program::ProgramRun;
 
 /// The kind of digest that each release of the server returns.
@@ -120,6 +120,43 @@ pub(crate) struct GuestRecord {
 }
 
 impl RunRecord {
+    /// Returns the parts of the record that the checkers of programs read.
+    pub(crate) fn observed(&self) -> ObservedRun<'_> {
+        let programs = self.programs.iter().map(|program| ObservedProgram {
+            machine: program.machine.clone(),
+            is_background: program.is_background,
+            ended: program.ended,
+            traffic: &program.traffic,
+        });
+        let samples = self.samples.iter().map(|sample| ReplicationSample {
+            at: sample.at,
+            node: &sample.node,
+            start: sample.start,
+            is_primary: sample.state.is_primary,
+            replid: &sample.state.replid,
+            offset: sample.state.offset,
+        });
+        ObservedRun {
+            programs: programs.collect(),
+            client_operations: self.history.len(),
+            begin: self.begin,
+            stopped: self.stopped,
+            was_aborted: self.abort_reason.is_some(),
+            never_began: self.never_began(),
+            has_recovered: self.recovered.is_some(),
+            injected_faults: &self.injected_faults,
+            completed_orders: &self.completed_orders,
+            first_fault: self.first_fault(),
+            first_trouble: self.first_trouble(),
+            datasets: &self.datasets,
+            samples: samples.collect(),
+            memory: &self.memory,
+            final_datasets: &self.final_datasets,
+            has_final_data: self.final_data.is_some(),
+            without_faults: self.without_faults.as_ref().map(|calm| Box::new(calm.observed())),
+        }
+    }
+
     /// Different servers compute different digests of the same data, so only those of one server can be compared.
     /// All releases of Squall count as one server. A simulated node is sampled with a quicker digest, but answers with theirs
     /// at the end.

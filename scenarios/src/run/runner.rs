@@ -9,16 +9,17 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use rand_chacha::rand_core::Rng;
+use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
+use squall_scenario_format::programs::PROGRAM;
+use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::seeded_rng;
 use squall_sim::{
     FaultInjector, FaultPlan, History, MachineId, Process, Program, Testbed, TestbedHost, World,
 };
 
 use crate::backups::Backups;
-use crate::format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
-use crate::format::programs::PROGRAM;
-use crate::format::sentinel_group::SentinelGroup;
 use crate::guests::Guests;
 use crate::measures::checked_run::LINKS_RECOVER_WITHIN;
 use crate::nodes::binary::ServerProgram;
@@ -31,11 +32,12 @@ use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::offset_log::OffsetLog;
 use crate::nodes::recovery_watch::{AgreedSince, watch_recovery};
 use crate::nodes::sampler::{Samples, StateSample};
+use crate::nodes::sites::{apply_site_links, have_all_sites_written};
 use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::cancellation::Cancellation;
 use crate::run::command_trigger::await_command;
-use crate::run::operator::{CompletedOrder, Operator, run_on_machine, run_orders};
+use crate::run::operator::{Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
 use crate::run::run_record::RunRecord;
@@ -161,7 +163,7 @@ impl<W: Testbed> Runner<W> {
                 world.add_machine(&name);
             }
         }
-        scenario.apply_site_links(&world);
+        apply_site_links(scenario, &world);
         apply_zone_links(&world, scenario);
         Runner {
             operator,
@@ -536,7 +538,7 @@ impl<W: Testbed> Runner<W> {
                 let since = host.world().now();
                 loop {
                     let served = served.as_ref().is_none_or(|(history, since)| {
-                        history.has_write_since(*since) && scenario.have_all_sites_written(history, *since)
+                        history.has_write_since(*since) && have_all_sites_written(&scenario, history, *since)
                     });
                     // The directly sampled states avoid useless requests, but only the nodes' replies count.
                     let seen = samples.roles.states();

@@ -9,10 +9,10 @@ use squall_driver::sentinel::{
 use squall_driver::{LogLevel, LogLine};
 use squall_net::Address;
 use squall_resp::Value;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::{Process, Program, SimHost, Testbed, TestbedHost};
 
-use crate::format::file::Scenario;
-use crate::format::sentinel_group::SentinelGroup;
 use crate::nodes::node_client::client;
 use crate::nodes::node_state::NodeState;
 use crate::tls::{ServerHost, TlsPorts};
@@ -20,17 +20,6 @@ use crate::tls::{ServerHost, TlsPorts};
 const FILE: &str = "sentinel.conf";
 /// How long a sentinel may take to say what it knows.
 const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(1);
-
-impl Scenario {
-    /// The primary that a group of sentinels watches.
-    pub(crate) fn watched_primary(&self, group: &SentinelGroup) -> String {
-        let first = || {
-            let mut nodes = self.nodes.iter().map(|node| node.get_ref());
-            nodes.find(|node| node.replica_of.is_none()).expect("a chain of replicas ends").name.clone()
-        };
-        group.watch.clone().unwrap_or_else(first)
-    }
-}
 
 /// The program of a sentinel's machine. It reads the file that it has written before, if there is one.
 pub(crate) fn sentinel_program(

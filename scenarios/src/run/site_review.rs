@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_driver::LOST_VALUES_FILE;
 use squall_resp::Value;
+use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::lost_writes;
 use squall_sim::{Action, Answer, BROKEN_PROMISE, LOST_PROLONGED_KEY, Outcome, World, pair_key};
 
 use crate::excuses::Excuse;
-use crate::format::file::Scenario;
 use crate::guests::Guests;
 use crate::nodes::node_state::reply_text;
 use crate::run::run_record::RunRecord;

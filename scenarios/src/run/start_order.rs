@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
 use squall_sim::Testbed;
 
-use crate::format::file::Scenario;
 use crate::run::program::Guest;
 
 const POLL_INTERVAL: Nanos = Nanos::from_millis(10);

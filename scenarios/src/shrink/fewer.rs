@@ -1,9 +1,10 @@
 //! Smaller versions of a scenario: without one of its nodes, or with a smaller cluster. Everything that refers to
 //! removed machines is removed as well.
 
+use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Order, Scenario};
+use squall_scenario_format::roles::Role;
+
 use super::unspanned;
-use crate::format::file::{ClusterFormation, ClusterSpec, Order, Scenario};
-use crate::nodes::roles::Role;
 
 /// The scenario without one of its nodes; `None` if the rest would make no sense.
 pub(super) fn without_node(scenario: &Scenario, name: &str) -> Option<Scenario> {

@@ -17,12 +17,13 @@ use std::fmt;
 
 use squall_clock::Nanos;
 use squall_guest::Halt;
+use squall_scenario_format::file::{ClientGroup, Order, Scenario};
 use squall_sim::experiment::remove_parts;
 use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
-use crate::format::file::{ClientGroup, Order, Scenario};
+use crate::measures::AllMeasures;
 use crate::report::Report;
 use crate::run::play::{RunOptions, play};
 use crate::run::replay::{ReplayCheck, Replayed};
@@ -180,7 +181,7 @@ impl Shrunk {
     pub fn to_toml(&self, name: &str, seed: u64) -> String {
         let failure = self.failure.replace('\n', " ");
         let scenario = Scenario { seed: Some(seed), ..self.scenario.clone() };
-        format!("# Shrunk from {name}, seed {seed}: {failure}\n{}", scenario.to_short_toml())
+        format!("# Shrunk from {name}, seed {seed}: {failure}\n{}", scenario.to_short_toml(&AllMeasures))
     }
 }
 
@@ -199,7 +200,7 @@ impl ScenarioSize {
 impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     /// Tries every reduction once; returns whether any succeeded.
     fn round(&mut self) -> bool {
-        let before = self.best.to_toml();
+        let before = self.best.to_toml(&AllMeasures);
         self.cut(|scenario| &mut scenario.faults);
         self.cut(|scenario| &mut scenario.clients);
         self.cut(|scenario| &mut scenario.operator);
@@ -213,7 +214,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.slow_clients();
         self.shorten();
         self.narrow_moves();
-        self.best.to_toml() != before
+        self.best.to_toml(&AllMeasures) != before
     }
 
     /// Removes entries of a list: first half of them at once, then fewer, down to one.
@@ -342,7 +343,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
 
     /// Tries a candidate, unless it equals the best scenario so far.
     fn try_change(&mut self, candidate: Scenario) -> bool {
-        candidate.to_toml() != self.best.to_toml() && self.accept(candidate)
+        candidate.to_toml(&AllMeasures) != self.best.to_toml(&AllMeasures) && self.accept(candidate)
     }
 
     /// Runs the candidate. If it is valid and fails like the original, it becomes the best so far.
@@ -351,7 +352,10 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             return false;
         }
         prune_zones(&mut candidate);
-        let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml()) else { return false };
+        let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml(&AllMeasures), &AllMeasures)
+        else {
+            return false;
+        };
         self.tried += 1;
         let is_allowed =
             |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));

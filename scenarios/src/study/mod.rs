@@ -19,9 +19,9 @@ use std::path::Path;
 
 use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
+use squall_scenario_format::file::Scenario;
 use squall_sim::RunFailure;
 
-use crate::format::file::Scenario;
 use crate::measures::statistics::Estimate;
 use crate::report::text_table::aligned;
 use crate::report::{Detail, Report};

@@ -4,16 +4,17 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use squall_scenario_format::amount::Unit;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::measure_table::MeasureRules;
+use squall_scenario_format::scenario_error::closest_name;
+use squall_scenario_format::variants::chosen_entry;
 use squall_sim::{Rate, Size, Span};
 use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
 use crate::catalog::LoadedScenario;
-use crate::format::file::Scenario;
-use crate::format::scenario_error::closest_name;
-use crate::format::variants::chosen_entry;
-use crate::measures::amount::Unit;
-use crate::measures::{MEASURES, current_name, key_measures, measure_by_name};
+use crate::measures::{AllMeasures, MEASURES, current_name, key_measures, measure_by_name};
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -127,7 +128,7 @@ fn read(
     value: &str,
 ) -> Result<Scenario, String> {
     let text = toml::to_string(text).map_err(|error| error.to_string())?;
-    let mut scenario = Scenario::read(name, &text).map_err(|error| {
+    let mut scenario = Scenario::read(name, &text, &AllMeasures).map_err(|error| {
         let others: String = series.iter().map(|label| format!(" and {label}")).collect();
         // The line is one of a text that the user has never seen.
         let suggestion = error.suggestion.map(|word| format!("; did you mean `{word}`?")).unwrap_or_default();

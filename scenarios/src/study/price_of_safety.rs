@@ -1,6 +1,7 @@
 //! What it costs not to lose a write: the same clients and the same fault under five ways to keep data safe.
 
-use crate::format::file::Scenario;
+use squall_scenario_format::file::Scenario;
+
 use crate::study::questions::{PrimaryFault, points, read, value_of};
 use crate::study::{Study, StudyOutcome, Sweep};
 

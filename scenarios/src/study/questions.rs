@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::format::file::Scenario;
+use squall_scenario_format::file::Scenario;
+
+use crate::measures::AllMeasures;
 use crate::study::{
     Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, price_of_safety,
     staleness,
@@ -219,7 +221,7 @@ impl FailoverParameters {
 }
 
 pub(super) fn read(text: &str) -> Scenario {
-    Scenario::read("study", text).unwrap_or_else(|error| panic!("{error}\n{text}"))
+    Scenario::read("study", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 pub(super) fn points<P: Copy>(

@@ -2,8 +2,8 @@
 //! 2012).
 
 use squall_clock::Nanos;
+use squall_scenario_format::file::Scenario;
 
-use crate::format::file::Scenario;
 use crate::report::Report;
 use crate::study::questions::{points, read, value_of};
 use crate::study::{Experiment, Outcome, Point, Study, StudyOutcome, Sweep};

@@ -2,7 +2,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 use serde_json::{Value, json};
-use squall_scenarios::Scenario;
+use squall_scenarios::{AllMeasures, Scenario};
 
 use crate::guests::{has, project, report, squall, text};
 
@@ -177,7 +177,12 @@ fn server_errors_of_http_are_an_outage() {
 fn a_scenario_that_is_written_out_keeps_its_bounds_on_programs() {
     let text =
         format!("[[node]]\nname = 'a'\n[[program]]\nrun = 'true'\n{}", bound("lost-writes", "at_most = 0"));
-    assert!(Scenario::read("", &text).expect("it is valid").to_toml().contains("lost-writes"));
+    assert!(
+        Scenario::read("", &text, &AllMeasures)
+            .expect("it is valid")
+            .to_toml(&AllMeasures)
+            .contains("lost-writes")
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The reference of scenario files: it is up to date, its examples are valid, and short forms mean what it says.
 
-use squall_scenarios::Scenario;
-use squall_scenarios::format::format_reference;
+use squall_scenario_format::format_reference;
+use squall_scenarios::{AllMeasures, Scenario};
 
 const BASE: &str = "[cluster]\nprimaries = 3\nreplicas = 1\n[[clients]]\ncount = 3\n";
 
@@ -30,7 +30,11 @@ fn every_example_of_a_fault_and_an_order_is_valid() {
         let nodes =
             if example.contains("cluster") { "cluster.primaries = 1" } else { "node = [{ name = 'a1' }]" };
         let text = format!("backup = [{}]\n{nodes}", example.replace("\"a\"", "\"a1\""));
-        assert_eq!(Scenario::read("example", &text).err().map(|error| error.to_string()), None, "{text}");
+        assert_eq!(
+            Scenario::read("example", &text, &AllMeasures).err().map(|error| error.to_string()),
+            None,
+            "{text}"
+        );
     }
     let examples: Vec<&str> = before
         .lines()
@@ -46,15 +50,16 @@ fn every_example_of_a_fault_and_an_order_is_valid() {
             example.replace("\"a\"", "\"a1\"").replace("\"b\"", "\"a2\"").replace("\"c\"", "\"a3\"");
         let text = format!("{section} = [{{ {example}]\n{BASE}");
         assert!(
-            Scenario::read("example", &text).is_ok(),
+            Scenario::read("example", &text, &AllMeasures).is_ok(),
             "{text}{:?}",
-            Scenario::read("example", &text).err()
+            Scenario::read("example", &text, &AllMeasures).err()
         );
     }
 }
 
 fn read(text: &str) -> Scenario {
-    Scenario::read("short.toml", &format!("{BASE}{text}")).unwrap_or_else(|error| panic!("{error}\n{text}"))
+    Scenario::read("short.toml", &format!("{BASE}{text}"), &AllMeasures)
+        .unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 #[test]
@@ -89,13 +94,15 @@ fn no_error_speaks_of_the_program() {
         "[observe]\nevery = true\n",
     ];
     for text in wrong {
-        let error = Scenario::read("wrong.toml", &format!("{BASE}{text}")).expect_err(text).to_string();
+        let error =
+            Scenario::read("wrong.toml", &format!("{BASE}{text}"), &AllMeasures).expect_err(text).to_string();
         for word in
             ["struct", "enum", "variant", "untagged", "u32", "u64", "f64", "sequence", "map,", "invalid type"]
         {
             assert!(!error.contains(word), "{text}{error}");
         }
     }
-    let misplaced = Scenario::read("wrong.toml", &format!("{BASE}[[clients]]\nname = \"x\"\nrate = 20\n"));
+    let misplaced =
+        Scenario::read("wrong.toml", &format!("{BASE}[[clients]]\nname = \"x\"\nrate = 20\n"), &AllMeasures);
     assert!(misplaced.expect_err("it is refused").to_string().contains("belongs in `work`"));
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
+use squall_scenarios::AllMeasures;
 
 const GUESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/guests");
 const BUGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/bugs");
@@ -172,7 +173,8 @@ fn the_upgrades_from_the_previous_release_are_valid() {
     assert!(!files.is_empty());
     for file in files {
         let text = std::fs::read_to_string(file.path()).expect("a scenario");
-        let scenario = squall_scenarios::Scenario::read(&file.file_name().to_string_lossy(), &text);
+        let scenario =
+            squall_scenarios::Scenario::read(&file.file_name().to_string_lossy(), &text, &AllMeasures);
         assert!(scenario.expect("it is valid").expects("unfinished-orders"));
     }
 }

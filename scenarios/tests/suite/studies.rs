@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use squall_scenarios::Scenario;
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::own_file::{Axis, set};
 use squall_scenarios::study::{Experiment, STUDIES, Variation, conduct, find};
+use squall_scenarios::{AllMeasures, Scenario};
 use toml::{Table, Value};
 
 fn text_of(directory: &Path, name: &str) -> String {
@@ -66,8 +66,8 @@ fn every_point_of_every_study_is_valid() {
         for sweep in (study.sweeps)() {
             for point in sweep.points {
                 let Experiment::Scenario(scenario) = point.experiment else { continue };
-                let text = scenario.to_toml();
-                let read = Scenario::read(study.name, &text);
+                let text = scenario.to_toml(&AllMeasures);
+                let read = Scenario::read(study.name, &text, &AllMeasures);
                 assert!(read.is_ok(), "{} {} at {}: {:?}", study.name, sweep.name, point.x, read.err());
             }
         }

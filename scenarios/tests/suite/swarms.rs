@@ -1,17 +1,18 @@
 //! Scenarios generated from a seed.
 
-use squall_scenarios::Scenario;
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
     cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm, site_swarm, swarm,
 };
+use squall_scenarios::{AllMeasures, Scenario};
 
 /// Every generated scenario is valid, and survives being written to a file and read back.
 fn a_file_can_hold_each_of(seeds: u64, draw: fn(u64) -> Scenario) {
     for seed in (0..seeds).map(|n| with_variant(n, n % 3)) {
-        let text = draw(seed).to_toml();
-        let again = Scenario::read("swarm.toml", &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
-        assert_eq!(again.to_toml(), text);
+        let text = draw(seed).to_toml(&AllMeasures);
+        let again = Scenario::read("swarm.toml", &text, &AllMeasures)
+            .unwrap_or_else(|error| panic!("{error}\n{text}"));
+        assert_eq!(again.to_toml(&AllMeasures), text);
     }
 }
 

@@ -218,6 +218,9 @@ fn what_only_linux_has_is_in_one_module_with_a_fallback() {
     assert_eq!(items("linux.rs"), items("portable.rs"));
 }
 
+/// The simulator, and the crates that may use it.
+const SIMULATED: &[&str] = &["sim", "guest", "suite", "scenario-format", "analysis", "scenarios"];
+
 /// The crates that each crate may use, as the table of `docs/architecture.md` has them.
 fn allowed_crates() -> BTreeMap<&'static str, Vec<&'static str>> {
     let page = include_str!("../../../docs/architecture.md");
@@ -240,7 +243,7 @@ fn crates_use_only_the_allowed_crates() {
             faults.push(format!("{name}: is missing from the table of docs/architecture.md"));
             continue;
         };
-        let simulated = ["sim", "guest", "suite", "scenarios"].contains(&name.as_str());
+        let simulated = SIMULATED.contains(&name.as_str());
         for dependency in &package.dependencies {
             let target = dependency.name.trim_start_matches("squall-");
             let ours = dependency.name.starts_with("squall-");
@@ -251,7 +254,7 @@ fn crates_use_only_the_allowed_crates() {
                 ));
             }
             // Not even as a dev-dependency or an optional one: Cargo unifies features, so the server would link it.
-            if !simulated && ["sim", "guest", "suite", "scenarios", "madsim"].contains(&target) {
+            if !simulated && (SIMULATED.contains(&target) || target == "madsim") {
                 faults.push(format!("{name} -> {target}: production code knows no simulator"));
             }
         }
@@ -266,7 +269,9 @@ const PARTS_OF_ENGINE: &[&str] = &["context", "node_control", "tasks"];
 /// The modules of these crates can be read one after the other, as no two of them depend on each other.
 #[test]
 fn the_modules_of_commands_node_and_scenarios_form_no_circle() {
-    for folder in [COMMANDS, "engine/node/src/", "scenarios/src/"] {
+    for folder in
+        [COMMANDS, "engine/node/src/", "scenarios/src/", "scenarios/format/src/", "scenarios/analysis/src/"]
+    {
         let modules = modules_in_circles(imports_by_module(folder));
         assert!(modules.is_empty(), "these modules depend on each other: {modules:?}");
     }
@@ -306,7 +311,7 @@ fn imports_by_module(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
     // In these folders, each file is a module of its own.
     let module = |path: &str| match path.split_once(['/', ':']) {
-        Some((group @ ("format" | "nodes" | "run" | "measures" | "report" | "state"), rest)) => {
+        Some((group @ ("nodes" | "run" | "measures" | "report" | "state"), rest)) => {
             let inner = name(rest.trim_start_matches(':'));
             let is_file = ["", ".rs"].map(|end| root().join(format!("{folder}{group}/{inner}{end}")));
             let is_module = !["", "mod"].contains(&inner.as_str()) && is_file.iter().any(|it| it.exists());

@@ -1,9 +1,9 @@
 //! The commands of a user's program, and the cause in its output.
 
+use squall_analysis::traffic::SharedTraffic;
+use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::Mono;
 use squall_scenarios::run::cause::cause;
-use squall_scenarios::traffic::SharedTraffic;
-use squall_scenarios::traffic::connection_log::ConnectionLog;
 
 /// Each command with its reply. The bytes pass one by one, and a space in `replies` ends a line.
 fn paired(commands: &[&str], replies: &str) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! No result looks better than the run was.
 
-use squall_scenarios::{Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
 
 const PAIR: &str = r#"
 node = [{ name = "a" }, { name = "b", replica_of = "a" }]
@@ -19,7 +19,8 @@ operator = [{{ at = "2s", do = "promote", node = "b" }}, {{ at = "6s", do = "rep
 }
 
 fn played(text: &str) -> Report {
-    let scenario = Scenario::read("test.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+    let scenario =
+        Scenario::read("test.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
     play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
 }
 
@@ -31,7 +32,8 @@ fn value(report: &Report, measure: &str) -> f64 {
 fn lost_jobs_cannot_hide_behind_the_measure_of_other_writes() {
     let jobs = split_brain("kind = 'reliable-queues'");
     let expecting = format!("{jobs}expect = [{{ measure = 'lost-writes', at_most = 0 }}]");
-    let refusal = Scenario::read("jobs.toml", &expecting).expect_err("nothing can break it").to_string();
+    let refusal =
+        Scenario::read("jobs.toml", &expecting, &AllMeasures).expect_err("nothing can break it").to_string();
     assert!(refusal.starts_with("jobs.toml:8: ") && refusal.contains("`missing-deliveries`"), "{refusal}");
     let report = played(&jobs);
     assert_eq!(report.verdict(), "passed, with 100 jobs lost");

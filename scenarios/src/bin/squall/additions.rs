@@ -1,8 +1,8 @@
 //! The options that put real programs and servers into a simulated run, and what such a run adds to the output.
 
 use clap::Args;
+use squall_scenario_format::programs::Additions;
 use squall_scenarios::catalog::Source;
-use squall_scenarios::format::programs::Additions;
 use squall_scenarios::{Halt, HaltKind, Report};
 
 use crate::EXIT_INVALID;

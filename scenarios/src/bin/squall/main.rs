@@ -18,8 +18,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use squall_driver::Probe;
+use squall_scenario_format::format_reference;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, find_source};
-use squall_scenarios::format::format_reference;
 use squall_scenarios::report::recording::VERSION;
 use squall_scenarios::{MEASURES, Report, ScenarioError};
 use squall_sim::WorkKind;

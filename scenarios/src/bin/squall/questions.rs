@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum, value_parser};
-use squall_scenarios::format::starter::{Answers, Servers, Setup, Trouble, Work};
+use squall_scenario_format::starter::{Answers, Servers, Setup, Trouble, Work};
 use squall_scenarios::import::{Imported, LoadOptions, STACK_FILES, import, is_stack_file};
 use squall_scenarios::report::artefacts::prepare_output;
 

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Condition, FailoverMode, Order, Setting};
 use squall_sim::random::{below, chance};
 use squall_sim::{Fault, Latency, LinkChange, Span};
 
 use super::plan::Plan;
 use super::topology::{Leadership, ReplicaSet};
-use crate::format::file::{Condition, FailoverMode, Order, Setting};
 use crate::generate::swarm::pick;
 
 /// Once a failure has been noticed, the election and the promotion take less than this.

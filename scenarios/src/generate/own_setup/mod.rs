@@ -18,13 +18,13 @@ mod slot_moves;
 mod topology;
 
 use squall_clock::Nanos;
+use squall_scenario_format::file::Scenario;
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Fault, Span};
 
 use self::plan::Plan;
 use self::topology::{Leadership, ReplicaSet, replica_sets};
 use super::swarm::{family_of, pick, unspanned};
-use crate::format::file::Scenario;
 use crate::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 
 /// The share of the seeds whose main episode is a failover, if the set-up has a replica.

@@ -2,12 +2,12 @@
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
+use squall_scenario_format::file::Order;
 use squall_sim::random::below;
 use squall_sim::{Fault, FaultPlan, RandomPlanOptions, Span};
 
 use super::plan::Plan;
 use super::topology::{Leadership, ReplicaSet, configured_primary};
-use crate::format::file::Order;
 use crate::generate::swarm::pick;
 
 /// The longest fault of [`any_fault`].

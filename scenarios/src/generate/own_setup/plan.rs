@@ -2,11 +2,11 @@
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
+use squall_scenario_format::file::{OperatorStep, Order, Scenario};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Span};
 
 use super::topology::ReplicaSet;
-use crate::format::file::{OperatorStep, Order, Scenario};
 use crate::generate::swarm::pick;
 use crate::run::rehearsal::{Rehearsal, RehearsedCommand};
 

@@ -1,8 +1,9 @@
 //! The episode in which a cluster moves slots that its clients use.
 
+use squall_scenario_format::file::Order;
+
 use super::plan::Plan;
 use super::topology::{Leadership, ReplicaSet, Shard};
-use crate::format::file::Order;
 use crate::generate::swarm::pick;
 
 /// Each slot takes several round trips, which are expensive with real servers.

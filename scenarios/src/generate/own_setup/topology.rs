@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
+use squall_scenario_format::file::{ClusterSpec, Scenario, Setting, SiteSpec};
+use squall_scenario_format::sentinel_group::{DOWN_AFTER_MS, SentinelGroup};
 use toml::Spanned;
 
-use crate::format::file::{ClusterSpec, Scenario, Setting, SiteSpec};
-use crate::format::sentinel_group::{DOWN_AFTER_MS, SentinelGroup};
 use crate::nodes::roles::slots_of_shard;
 use crate::run::rehearsal::Rehearsal;
 

@@ -1,11 +1,11 @@
 //! A template about durability: power losses and crashes, with disks that are slow, fail or are full.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::Setting;
 use squall_sim::random::{below, chance};
 use squall_sim::{DiskFault, DiskOp, Fault, Size, Span, TornTail, Workload, WorkloadKind};
 
 use super::{Draft, appending_clients, client_group, coin_flip, disk, large_values, step, text};
-use crate::format::file::Setting;
 use crate::generate::swarm::{pick, promote_and_repoint};
 
 /// Limits the number of crashes and power losses.

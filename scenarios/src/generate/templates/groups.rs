@@ -2,11 +2,11 @@
 //! lost or a read is wrong. The first member leads at the beginning, because it founds the group.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{ClientGroup, Setting};
 use squall_sim::random::{below, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
 use super::{Draft, Template, attempt, client_group, coin_flip, disk, step, text};
-use crate::format::file::{ClientGroup, Setting};
 use crate::generate::swarm::{family_of, pick};
 
 const TEMPLATES: [Template; 6] = [

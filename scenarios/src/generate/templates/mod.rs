@@ -10,10 +10,10 @@ mod replication;
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, LinkChange, Size, Span, Workload, WorkloadKind};
 
-use crate::format::file::{Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Setting};
 use crate::generate::swarm::family_of;
 
 pub(super) use clusters::{ClusterDraft, draw as of_cluster};

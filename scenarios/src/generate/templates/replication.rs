@@ -1,6 +1,7 @@
 //! Templates about replication: slow full synchronisations, planned failovers, and writes confirmed by every replica.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Setting};
 use squall_sim::random::{below, chance};
 use squall_sim::{
     DiskFault, Fault, Latency, LinkChange, Rate, Span, TornTail, Workload, WorkloadKind, WriteConfirmation,
@@ -9,7 +10,6 @@ use squall_sim::{
 use super::{
     Draft, appending_clients, at_most, attempt, client_group, coin_flip, disk, large_values, path, step, text,
 };
-use crate::format::file::{Bound, ClientGroup, OperatorStep, Order, Setting};
 use crate::generate::swarm::{expect_zero, pick, promote_and_repoint};
 
 /// Replicas without data receive a large dataset over a slow link, while writes continue, links break and processes

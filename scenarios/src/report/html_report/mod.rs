@@ -5,12 +5,12 @@ mod states;
 
 use serde_json::{Value, json};
 use squall_clock::Mono;
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
 use squall_sim::page::{OperationTable, TimelineView, render};
 use squall_sim::{OpId, Run};
 
-use crate::format::file::Scenario;
 use crate::measures::MEASURES;
-use crate::measures::amount::Amount;
 use crate::report::Report;
 use crate::report::recording::VERSION;
 use crate::report::transactions::TransactionFindings;

@@ -1,12 +1,12 @@
 //! Templates in which shards lose their primary. They check which replica takes over, how soon, and with which data.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::Bound;
 use squall_sim::random::below;
 use squall_sim::{BusMessage, Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 
 use super::super::{at_most, client_group};
 use super::{ClusterDraft, appending, bus_delay, power_loss};
-use crate::format::file::Bound;
 use crate::generate::swarm::{expect_zero, pick};
 
 /// Less than half of the primaries lose power at once, and some bus messages are delayed. Each shard soon has one new

@@ -2,12 +2,12 @@
 //! gossip.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::Setting;
 use squall_sim::random::below;
 use squall_sim::{BusMessage, DiskFault, Fault, Size, Span, Workload, WorkloadKind};
 
 use super::super::{client_group, coin_flip, disk};
 use super::{ClusterDraft, NODE_TIMEOUT, bus_delay, command, crash, fail_over_to, power_loss};
-use crate::format::file::Setting;
 use crate::generate::swarm::expect_zero;
 
 /// Nodes are restarted in turn, as for an upgrade; a primary hands over first. Clients hardly notice.

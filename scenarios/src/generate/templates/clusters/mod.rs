@@ -8,14 +8,14 @@ mod slots;
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{
+    Bound, ClientGroup, ClusterFormation, ClusterSpec, Expectation, FailoverMode, OperatorStep, Order,
+    Setting,
+};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{BusMessage, Fault, FaultStep, LinkSettings, Span, Workload, WorkloadKind};
 
 use super::{at_most, client_group, coin_flip, step};
-use crate::format::file::{
-    Bound, ClientGroup, ClusterFormation, ClusterSpec, Expectation, FailoverMode, OperatorStep, Order,
-    Setting,
-};
 use crate::generate::swarm::{family_of, links, pick};
 
 /// A cluster with its faults, and the expected results.

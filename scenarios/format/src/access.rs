@@ -1,0 +1,255 @@
+//! How the nodes are reached: ports, TLS and passwords. Where the default user is locked, the testbed's own clients get
+//! an ACL user, so that programs meet the configuration as it is.
+
+#![allow(clippy::disallowed_methods, reason = "ACL files and certificates are the user's real files")]
+
+use std::fmt::Write;
+
+use squall_driver::{CONFIG_READER, Config};
+use squall_resp::{Args, split_line};
+use squall_sim::WorkKind;
+use toml::Spanned;
+
+use crate::file::{NodeSpec, Scenario};
+use crate::sentinel_group::SentinelGroup;
+
+pub const DEFAULT_PORT: u16 = 6379;
+/// A node's copy of the user's `aclfile`.
+pub const ACL_FILE: &str = "users.acl";
+const LOGIN: &str = "squall-testbed";
+pub const NEEDED_COMMANDS: [&str; 4] = ["info", "debug", "multi", "exec"];
+pub const TLS_PATHS: [&str; 6] = [
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-cert-file",
+    "tls-ca-cert-dir",
+    "tls-client-cert-file",
+    "tls-client-key-file",
+];
+
+fn login_line() -> String {
+    format!("user {LOGIN} on >{LOGIN} ~* &* +@all\n")
+}
+
+/// A word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
+pub fn config_word(text: &str) -> String {
+    let is_plain = |letter: char| !letter.is_whitespace() && !letter.is_control() && !"\"'".contains(letter);
+    if text.chars().all(is_plain) && !text.is_empty() {
+        return text.to_owned();
+    }
+    let mut quoted = String::from('"');
+    for letter in text.chars() {
+        if letter.is_control() || "\"\\".contains(letter) {
+            quoted.push_str(&letter.to_string().as_bytes().escape_ascii().to_string());
+        } else {
+            quoted.push(letter);
+        }
+    }
+    quoted + "\""
+}
+
+/// The words of a line of redis.conf, as the server reads them. `None` if a quote is open, or a word is not UTF-8.
+pub fn config_words(line: &str) -> Option<Vec<String>> {
+    let mut text = Vec::new();
+    let mut ranges = Vec::new();
+    split_line(line.as_bytes(), &mut text, &mut ranges).ok()?;
+    Args::from_ranges(&text, &ranges).iter().map(|word| String::from_utf8(word.to_vec()).ok()).collect()
+}
+
+impl Scenario {
+    /// The arguments of each line that a node has for this directive.
+    fn directives(&self, node: &str, directive: &str) -> Vec<String> {
+        let spec = self.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == node);
+        let settings =
+            self.server.get(directive).into_iter().chain(spec.and_then(|spec| spec.config.get(directive)));
+        settings
+            .flat_map(|setting| setting.config_lines(""))
+            .map(|line| line.trim().replace("{node}", node))
+            .collect()
+    }
+
+    /// The value that counts, unless it is empty.
+    pub fn directive(&self, node: &str, directive: &str) -> Option<String> {
+        let last = self.directives(node, directive).pop()?;
+        let value = config_words(&last).map_or(last, |words| words.join(" "));
+        Some(value).filter(|value| !value.is_empty())
+    }
+
+    fn is_on(&self, node: &str, directive: &str) -> bool {
+        self.directive(node, directive).is_some_and(|value| value.eq_ignore_ascii_case("yes"))
+    }
+
+    fn sets_anywhere(&self, directives: &[&str]) -> bool {
+        let mut names =
+            self.server.keys().chain(self.nodes.iter().flat_map(|node| node.get_ref().config.keys()));
+        names.any(|name| directives.contains(&name.as_str()))
+    }
+
+    /// The nodes that the testbed has to reach.
+    fn judged_nodes(&self) -> impl Iterator<Item = &NodeSpec> {
+        self.nodes.iter().map(Spanned::get_ref).filter(|node| !self.recovery.without.contains(&node.name))
+    }
+
+    /// The configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
+    pub fn parsed_config(&self, node: &NodeSpec) -> Config {
+        let mut text = self.config_text(node);
+        text.extend(self.directive(&node.name, "unixsocket").map(|_| "unixsocket \"\"\n"));
+        CONFIG_READER.text(&node.name, text.as_bytes()).expect("the scenario has been checked")
+    }
+
+    fn plain_port(&self, node: &str) -> u16 {
+        self.directive(node, "port").and_then(|port| port.parse().ok()).unwrap_or(DEFAULT_PORT)
+    }
+
+    pub fn tls_port(&self, node: &str) -> Option<u16> {
+        self.directive(node, "tls-port")?.parse().ok().filter(|port| *port != 0)
+    }
+
+    /// Whether others know the node by its `tls-port`.
+    pub fn prefers_tls(&self, node: &str) -> bool {
+        let has_peers = self.nodes.len() + self.sentinels.len() > 1;
+        self.tls_port(node).is_some()
+            && (self.plain_port(node) == 0
+                || has_peers && (self.is_on(node, "tls-replication") || self.is_on(node, "tls-cluster")))
+    }
+
+    pub fn port_of(&self, node: &str) -> u16 {
+        self.tls_port(node).filter(|_| self.prefers_tls(node)).unwrap_or_else(|| self.plain_port(node))
+    }
+
+    pub(crate) fn peer_address(&self, node: &str) -> String {
+        format!("{node}:{}", self.port_of(node))
+    }
+
+    /// The ACL user of the testbed's clients, if they need one.
+    pub fn login(&self) -> Option<&'static str> {
+        let restricts_default = |line: &String| {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let rights: [&[&str]; 4] = [&["on"], &["nopass"], &["+@all", "allcommands"], &["~*", "allkeys"]];
+            let mut removed = words.iter().filter_map(|word| word.strip_prefix('-'));
+            let is_open = rights.iter().all(|spellings| spellings.iter().any(|word| words.contains(word)))
+                && !removed.any(|name| name.starts_with('@') || NEEDED_COMMANDS.contains(&name));
+            words.first() == Some(&"default") && !is_open
+        };
+        let is_locked = |node: &NodeSpec| {
+            self.directive(&node.name, "requirepass").is_some()
+                || self.directives(&node.name, "user").iter().any(restricts_default)
+                || self.acl_file(node).is_some()
+        };
+        let of_nodes =
+            self.sets_anywhere(&["requirepass", "user", "aclfile"]) && self.judged_nodes().any(is_locked);
+        let of_sentinels =
+            self.sentinels.iter().any(|group| group.get_ref().config.contains_key("requirepass"));
+        (of_nodes || of_sentinels).then_some(LOGIN)
+    }
+
+    /// The user's `aclfile`, with the testbed's user in it.
+    pub fn acl_file(&self, node: &NodeSpec) -> Option<Vec<u8>> {
+        let users = std::fs::read(self.directive(&node.name, "aclfile")?).ok()?;
+        Some([login_line().into_bytes(), users].concat())
+    }
+
+    /// The password of the default user, if the scenario has it in clear.
+    pub fn password(&self, node: &NodeSpec) -> Option<String> {
+        let config = self.parsed_config(node);
+        let default = config.users.iter().find(|words| words.first().is_some_and(|name| name == b"default"));
+        let of_user = default.and_then(|rules| rules.iter().find_map(|rule| rule.strip_prefix(b">")));
+        let password = of_user.map_or(config.requirepass.as_str().into(), String::from_utf8_lossy);
+        (!password.is_empty()).then(|| password.into_owned())
+    }
+
+    /// The last lines of a node's redis.conf.
+    pub(crate) fn access_config(&self, node: &NodeSpec) -> String {
+        let mut text = String::new();
+        if self.login().is_some() {
+            text = self.acl_file(node).map_or_else(login_line, |_| format!("aclfile {ACL_FILE}\n"));
+            // A file that gives it to only some nodes has a mistake which a failover should show.
+            if !self.sets_anywhere(&["masterauth", "primaryauth"]) {
+                let _ = write!(text, "masteruser {LOGIN}\nmasterauth {LOGIN}\n");
+            }
+        }
+        // The simulator knows the bus by its port.
+        if self.port_of(&node.name) != DEFAULT_PORT {
+            text.push_str("cluster-port 16379\n");
+        }
+        // A real server starts in a folder of its own.
+        for directive in TLS_PATHS {
+            if let Some(Ok(path)) = self.directive(&node.name, directive).map(std::path::absolute) {
+                let _ = writeln!(text, "{directive} {}", config_word(&path.to_string_lossy()));
+            }
+        }
+        text
+    }
+
+    /// The last lines of a sentinel.conf. Sentinels have the certificates of their primary.
+    pub fn sentinel_access_config(&self, group: &SentinelGroup) -> String {
+        let (mut text, name, primary) = (String::new(), group.group(), self.watched_primary(group));
+        if self.login().is_some() {
+            text = login_line();
+            if !group.config.contains_key("auth-pass") {
+                let _ =
+                    write!(text, "sentinel auth-user {name} {LOGIN}\nsentinel auth-pass {name} {LOGIN}\n");
+            }
+        }
+        if let Some(node) =
+            self.judged_nodes().find(|node| node.name == primary && self.prefers_tls(&primary))
+        {
+            text.extend(self.config_text(node).split_inclusive('\n').filter(|line| line.starts_with("tls-")));
+            let _ = write!(
+                text,
+                "port 0\ntls-port {}\ntls-replication yes\n",
+                group.port.unwrap_or(DEFAULT_PORT)
+            );
+        }
+        text
+    }
+
+    /// A setting with which the simulated nodes could not be judged, or could not reach each other.
+    pub fn lockout(&self) -> Option<String> {
+        let mut works = self.clients.iter().map(|group| group.get_ref().work.kind);
+        if works.any(|kind| kind == WorkKind::CompareAndSwap) && self.login().is_some() {
+            return Some("the clients of compare-and-swap have no password for memcached-port".to_owned());
+        }
+        self.judged_nodes().find_map(|node| {
+            Some(format!("the configuration of `{}`: {}", node.name, self.lockout_of(node)?))
+        })
+    }
+
+    fn lockout_of(&self, spec: &NodeSpec) -> Option<&'static str> {
+        let node = spec.name.as_str();
+        let is_public = |bind: &str| {
+            bind.split(' ').any(|host| {
+                ["*", "0.0.0.0", "::", "::*", node].contains(&host.trim_start_matches('-'))
+                    || host.starts_with("10.")
+            })
+        };
+        let is_needed = |line: &String| {
+            NEEDED_COMMANDS.iter().any(|name| line.to_lowercase().split(' ').next() == Some(name))
+        };
+        let replicates =
+            self.elects_primaries() || self.nodes.iter().any(|node| node.get_ref().replica_of.is_some());
+        Some(if self.port_of(node) == 0 {
+            "it has neither a port nor a tls-port"
+        } else if self.prefers_tls(node) && !self.real_servers().is_empty() {
+            "the testbed reaches real servers without TLS, so they need a port, and no tls-replication or tls-cluster"
+        } else if self.prefers_tls(node) && replicates && !self.is_on(node, "tls-replication") {
+            "its replicas would speak plain text to tls-port; set tls-replication"
+        } else if self.prefers_tls(node) && self.cluster.is_some() && !self.is_on(node, "tls-cluster") {
+            "a cluster at tls-port needs tls-cluster"
+        } else if self.directive(node, "bind").is_some_and(|bind| !is_public(&bind)) {
+            "with this bind, no other machine reaches it"
+        } else if self.is_on(node, "protected-mode") && self.login().is_none() {
+            "with protected-mode and no password, no other machine reaches it"
+        } else if self.directives(node, "rename-command").iter().any(is_needed) {
+            "rename-command takes away one of INFO, DEBUG, MULTI and EXEC, with which the testbed judges a node"
+        } else if self.directive(node, "enable-debug-command").is_some()
+            && !self.is_on(node, "enable-debug-command")
+        {
+            "the testbed compares data with DEBUG DIGEST, so enable-debug-command has to stay on"
+        } else if self.directive(node, "aclfile").is_some() && self.acl_file(spec).is_none() {
+            "its aclfile cannot be read; a relative path starts at the current folder"
+        } else {
+            return None;
+        })
+    }
+}

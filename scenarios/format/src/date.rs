@@ -1,0 +1,82 @@
+//! The date at which a run begins. It is fixed, so that a seed replays on any day. A newer certificate would not be
+//! valid yet, so the certificates of the project move it.
+
+#![allow(clippy::disallowed_methods, reason = "certificates are read before any world begins")]
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+use x509_parser::pem::Pem;
+
+use crate::access::TLS_PATHS;
+use crate::file::Scenario;
+
+/// 1 January 2026.
+const DEFAULT_SECONDS: i64 = 1_767_225_600;
+/// So that a clock may also be a little behind.
+const MARGIN_SECONDS: i64 = 60;
+const FOLDER_DEPTH_MAX: u32 = 3;
+const FILE_BYTES_MAX: u64 = 64 << 10;
+
+impl Scenario {
+    /// `date` in microseconds since 1970, if it is set and valid.
+    pub fn date_micros(&self) -> Option<i64> {
+        let text = self.date.as_ref()?;
+        let time = text
+            .parse::<Timestamp>()
+            .or_else(|_| Offset::UTC.to_timestamp(text.parse::<DateTime>()?))
+            .ok()?;
+        (1971..=2200).contains(&Offset::UTC.to_datetime(time).year()).then(|| time.as_microsecond())
+    }
+
+    /// The date that the certificates need, if the default is too early. Those count that the scenario names, and those
+    /// near the top of the current folder.
+    pub fn date_for_certificates(&self) -> Option<String> {
+        static OF_PROJECT: LazyLock<Option<i64>> =
+            LazyLock::new(|| newest_below(Path::new("."), FOLDER_DEPTH_MAX));
+        if self.date.is_some() || self.programs.is_empty() {
+            return None;
+        }
+        let of_nodes = self
+            .nodes
+            .iter()
+            .flat_map(|node| TLS_PATHS.map(|name| self.directive(&node.get_ref().name, name)));
+        let texts =
+            self.programs.iter().flat_map(|spec| spec.get_ref().env.values().chain([&spec.get_ref().run]));
+        let words = texts.flat_map(|text| text.split([' ', '=', '&', '"', '\'']));
+        let named = of_nodes
+            .flatten()
+            .map(|path| newest_in(Path::new(&path)))
+            .chain(words.map(|word| newest_below(Path::new(word), 0)));
+        let newest = named.chain([*OF_PROJECT]).max()?.filter(|seconds| *seconds > DEFAULT_SECONDS)?;
+        Some(Timestamp::from_second(newest + MARGIN_SECONDS).ok()?.to_string())
+    }
+}
+
+fn newest_below(path: &Path, depth: u32) -> Option<i64> {
+    if path
+        .extension()
+        .is_some_and(|extension| ["pem", "crt", "cert", "cer"].iter().any(|known| extension == *known))
+    {
+        return newest_in(path);
+    }
+    let depth = depth.checked_sub(1)?;
+    let entries = std::fs::read_dir(path).ok()?.flatten();
+    let own = entries.filter(|entry| {
+        ![".git", "node_modules", "target", "vendor"].iter().any(|name| entry.file_name() == *name)
+    });
+    own.filter_map(|entry| newest_below(&entry.path(), depth)).max()
+}
+
+/// When the last of a file's certificates became valid. One that is not valid yet in reality is meant to be refused.
+fn newest_in(path: &Path) -> Option<i64> {
+    path.metadata().ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?;
+    let text = std::fs::read(path).ok()?;
+    let starts = Pem::iter_from_buffer(&text)
+        .map_while(Result::ok)
+        .filter_map(|pem| Some(pem.parse_x509().ok()?.validity().not_before.timestamp()));
+    starts.filter(|start| *start <= Timestamp::now().as_second()).max()
+}

@@ -1,0 +1,113 @@
+//! Which fault applies to whom. The check of a run, random faults and the reference all read this table.
+
+use std::fmt::Write;
+
+use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, is_role};
+
+use crate::file::{RandomFaults, Scenario};
+
+/// What runs on a machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target {
+    Simulated,
+    RealServer,
+    Program,
+}
+
+/// Faults by their names in a file, and those to whom they apply.
+struct Row(&'static str, &'static [Target]);
+
+const EVERYONE: &[Target] = &[Target::Simulated, Target::RealServer, Target::Program];
+const NETWORK: Row =
+    Row("cut partition isolate bridge ring flapping link reset blackhole source-nat", EVERYONE);
+const PROCESS: Row = Row("crash power-loss change-address pause cpu-stall", EVERYONE);
+const CLOCK: Row = Row("clock-jump clock-drift", EVERYONE);
+const BUS: Row = Row("bus", &[Target::Simulated, Target::RealServer]);
+const DISK: Row = Row("disk flip-bit", &[Target::Simulated]);
+
+/// The match is exhaustive, so every new fault needs a decision here.
+fn row_of(fault: &Fault) -> Row {
+    match fault {
+        Fault::Cut { .. }
+        | Fault::Partition { .. }
+        | Fault::Isolate { .. }
+        | Fault::Bridge { .. }
+        | Fault::Ring { .. }
+        | Fault::Flapping { .. }
+        | Fault::Link { .. }
+        | Fault::Reset { .. }
+        | Fault::Blackhole { .. }
+        | Fault::SourceNat { .. } => NETWORK,
+        Fault::Crash { .. }
+        | Fault::PowerLoss { .. }
+        | Fault::ChangeAddress { .. }
+        | Fault::Pause { .. }
+        | Fault::CpuStall { .. } => PROCESS,
+        Fault::ClockJump { .. } | Fault::ClockDrift { .. } => CLOCK,
+        Fault::Bus { .. } => BUS,
+        Fault::Disk { .. } | Fault::FlipBit { .. } => DISK,
+    }
+}
+
+/// The section of the reference.
+pub(crate) fn markdown() -> String {
+    let mut text = "\n## Which fault applies to whom\n\nA run with any other pair is refused, and random faults draw none.\n\n\
+        | fault | Squall's nodes and sentinels | real servers | programs |\n| --- | --- | --- | --- |\n".to_owned();
+    for Row(names, targets) in [NETWORK, PROCESS, CLOCK, BUS, DISK] {
+        let cells = EVERYONE.iter().map(|target| if targets.contains(target) { " yes |" } else { " no |" });
+        let _ = writeln!(text, "| `{}` |{}", names.replace(' ', "` `"), cells.collect::<String>());
+    }
+    text
+}
+
+impl Scenario {
+    /// Why the fault cannot be played, if one of its sides has no machine that it applies to.
+    pub fn misapplied(&self, fault: &Fault) -> Option<String> {
+        let (Row(names, targets), (left, right)) = (row_of(fault), fault.sides());
+        let is_spared = |name: &&str| !targets.contains(&self.target_on(name));
+        let name = [left, right]
+            .into_iter()
+            .find_map(|side| side.first().copied().filter(|_| side.iter().all(is_spared)))?;
+        let what = if self.target_on(name) == Target::Program { "a program" } else { "a real server" };
+        Some(format!("`{name}` is {what}, which takes no {} faults ({fault})", names.replace(' ', " or ")))
+    }
+
+    /// A role may fall to any node.
+    fn target_on(&self, name: &str) -> Target {
+        if self.program_machines().any(|(machine, _)| machine == name) {
+            Target::Program
+        } else if self.real_servers().iter().any(|(machine, _)| machine == name || is_role(name)) {
+            Target::RealServer
+        } else {
+            Target::Simulated
+        }
+    }
+
+    /// All faults of a run, including the random ones of this seed.
+    pub fn fault_plan(&self, seed: u64) -> FaultPlan {
+        let mut steps: Vec<FaultStep> = self.faults.iter().map(|step| step.get_ref().clone()).collect();
+        steps.extend(self.random_plan(seed).steps);
+        steps.iter_mut().for_each(|step| step.fault.expand(|name| self.zone(name).map(<[String]>::to_vec)));
+        FaultPlan { steps }
+    }
+
+    /// The scenario without its faults, orders and backups. Its phases keep their lengths, because programs can read those.
+    pub fn without_faults(&self) -> Scenario {
+        let mut calm = self.clone();
+        calm.faults.clear();
+        calm.random_faults = None;
+        calm.operator.clear();
+        calm.backups.clear();
+        calm
+    }
+
+    /// The random faults of this seed. A zone gets only those of the network.
+    pub fn random_plan(&self, seed: u64) -> FaultPlan {
+        let Some(RandomFaults { steps, nodes }) = &self.random_faults else { return FaultPlan::default() };
+        let options =
+            RandomPlanOptions { nodes: nodes.clone(), within: self.fault_phase.duration, steps: *steps };
+        FaultPlan::random_where(seed, &options, |fault| {
+            self.misapplied(fault).is_none() && fault.machine().is_none_or(|name| self.zone(name).is_none())
+        })
+    }
+}

@@ -1,0 +1,54 @@
+//! The format of scenario files: how they are read, checked and written. This crate is internal, and runs nothing;
+//! `squall-scenarios` plays what it has read.
+//!
+//! # Terms
+//!
+//! - A **scenario** describes a test in TOML: the machines, what happens to them, and what has to hold.
+//! - A **node** is a server. **Clients** are simulated and follow a workload, while a **program** is one of the user's
+//!   own. Each of them runs on a **machine**, and a **zone** is a named set of machines.
+//! - A **fault** is something that goes wrong, such as a crash. An **order** is an action of the operator, such as a
+//!   promotion. Both can name a node by its **role**, such as `primary of shard 2`.
+//! - A **measure** is a named figure of a run, such as `lost-writes`, and an **amount** is its value. An
+//!   **expectation** sets bounds for a measure.
+//! - A **short form** stands for several machines, as the pattern `a*` does.
+//! - A **variant** is a set of changes within the file, which makes a scenario of its own.
+//!
+//! # The normal course
+//!
+//! 1. [`file::Scenario::read`] parses the text into the types of [`mod@file`].
+//! 2. It writes out what the file only implies: the nodes of a cluster or a site, short forms, and the duration.
+//! 3. It checks the result (`check`), and asks the caller's [`measure_table::MeasureTable`] about the expectations.
+//!    The first mistake becomes a [`scenario_error::ScenarioError`] with its line.
+//! 4. The caller asks the scenario for what a run needs, such as each node's redis.conf and the faults of a seed.
+//! 5. [`file::Scenario::to_toml`] turns a generated or shrunk scenario into a file again.
+//!
+//! Users read the doc comments of the types that derive `JsonSchema`, because [`format_reference`] makes the JSON schema
+//! and `docs/testing/format.md` from them.
+#![forbid(unsafe_code)]
+
+pub mod access;
+pub mod amount;
+pub mod backups;
+mod check;
+mod compatible;
+mod date;
+mod fault_targets;
+pub mod file;
+pub mod format_reference;
+pub mod measure_table;
+mod names;
+mod order;
+mod order_text;
+pub mod programs;
+mod replica_sets;
+pub mod roles;
+pub mod scenario_error;
+pub mod sentinel_group;
+mod setting;
+pub mod site_spec;
+mod sites;
+pub mod starter;
+mod to_toml;
+pub mod variants;
+pub mod warnings;
+mod with_programs;

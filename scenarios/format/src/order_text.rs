@@ -1,0 +1,53 @@
+//! The operator's orders in words, for reports.
+
+use std::fmt;
+
+use crate::file::{Condition, FailoverMode, OperatorStep, Order};
+
+impl fmt::Display for OperatorStep {
+    /// `at 5s: promote b`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "at {}: {}", self.at, self.order)
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Order::Promote { node } => write!(f, "promote {node}"),
+            Order::Replicate { node, of } => write!(f, "{node} replicates {of}"),
+            Order::HandOver { node, of } => write!(f, "{of} hands over to {node}"),
+            Order::Send { node, words } => write!(f, "{} to {node}", words.join(" ")),
+            Order::SendToProxy { node, words } => {
+                write!(f, "{} to the proxy port of {node}", words.join(" "))
+            }
+            Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
+            Order::Restart { node, .. } => write!(f, "restart {node}"),
+            Order::Upgrade { node, binary } => write!(f, "upgrade {node} to {binary}"),
+            Order::RollingRestart { nodes } => write!(f, "restart {} in turn", nodes.join(", ")),
+            Order::Failover { node, how: FailoverMode::Agreed } => write!(f, "fail over to {node}"),
+            Order::Failover { node, .. } => write!(f, "fail over to {node} by force"),
+            Order::Reshard { from, to, slots: [first, last] } => {
+                write!(f, "move slots {first} to {last} from {from} to {to}")
+            }
+            Order::Close { slot } => write!(f, "close slot {slot}"),
+            Order::Transaction { node, commands } => {
+                write!(f, "a transaction of {} commands to {node}", commands.len())
+            }
+            Order::Await { node, until } => write!(f, "wait until {node} is {until}"),
+            Order::Heal => f.write_str("end all faults"),
+        }
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Condition::Primary => "a primary",
+            Condition::Linked => "linked to its primary",
+            Condition::Syncing => "receiving a snapshot",
+            Condition::ClusterOk => "in a cluster that serves",
+            Condition::ClusterDown => "in a cluster that is down",
+        })
+    }
+}

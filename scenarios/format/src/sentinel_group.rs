@@ -1,0 +1,83 @@
+//! `[[sentinel]]`: the sentinels of a scenario, and their configuration file.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use squall_net::Address;
+
+use crate::setting::Setting;
+
+/// The name of the monitored group, unless the scenario names the primary.
+pub const DEFAULT_GROUP: &str = "mymaster";
+
+/// The `down-after-milliseconds` of sentinels for which the scenario gives none.
+pub const DOWN_AFTER_MS: i64 = 5_000;
+
+/// Sentinels with the same configuration.
+#[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct SentinelGroup {
+    /// Their machines are named after it: `s1`, `s2`, ...
+    pub name: String,
+    /// The number of sentinels.
+    pub count: u32,
+    /// The primary that they watch, under its own name. Default: the first node that is no replica, as `mymaster`.
+    pub watch: Option<String>,
+    /// The name under which they know it, in place of that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub monitor: Option<String>,
+    /// How many have to agree that the primary is down. Default: a majority.
+    pub quorum: Option<u32>,
+    /// Their port in the simulator. Default: 6379.
+    pub port: Option<u16>,
+    /// A real server for them, in place of those of `binaries`.
+    pub binary: Option<String>,
+    /// Settings as in sentinel.conf. Default: `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub config: BTreeMap<String, Setting>,
+}
+
+impl Default for SentinelGroup {
+    fn default() -> SentinelGroup {
+        SentinelGroup {
+            name: "s".to_owned(),
+            count: 3,
+            watch: None,
+            monitor: None,
+            quorum: None,
+            port: None,
+            binary: None,
+            config: BTreeMap::new(),
+        }
+    }
+}
+
+impl SentinelGroup {
+    pub fn machine_names(&self) -> impl Iterator<Item = String> + '_ {
+        (1..=self.count).map(|number| format!("{}{number}", self.name))
+    }
+
+    /// The name under which the primary is monitored.
+    pub fn group(&self) -> &str {
+        self.monitor.as_deref().or(self.watch.as_deref()).unwrap_or(DEFAULT_GROUP)
+    }
+
+    /// The file with which a sentinel starts for the first time.
+    pub fn file_text(&self, port: u16, primary: &Address) -> String {
+        let quorum = self.quorum.unwrap_or(self.count / 2 + 1);
+        let (group, Address { host, port: primary_port }) = (self.group(), primary);
+        let mut text = format!("port {port}\nsentinel monitor {group} {host} {primary_port} {quorum}\n");
+        let defaults = [("down-after-milliseconds", DOWN_AFTER_MS), ("failover-timeout", 60_000)];
+        let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
+        let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
+        for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {
+            let directive = if name == "requirepass" { name } else { format!("sentinel {name} {group}") };
+            for line in setting.config_lines(&directive) {
+                let _ = writeln!(text, "{line}");
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,52 @@
+//! Parts of a valid scenario that probably do not mean what their author thinks.
+
+use std::fmt;
+
+use squall_sim::Fault;
+
+use crate::file::Scenario;
+use crate::scenario_error::line_number;
+
+/// A remark about a line of a scenario file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Warning {
+    /// Counted from 1.
+    pub line: usize,
+    pub text: String,
+}
+
+impl Scenario {
+    /// The warnings for this scenario; `text` is the file that it was read from.
+    pub fn warnings(&self, text: &str) -> Vec<Warning> {
+        let mut found: Vec<Warning> = Vec::new();
+        let duration = self.fault_phase.duration;
+        for step in &self.faults {
+            let line = line_number(text, step.span().start);
+            let mut warn = |text: String| found.push(Warning { line, text });
+            let step = step.get_ref();
+            if let Fault::Isolate { nodes } = &step.fault
+                && let Some(zone) =
+                    nodes.iter().find(|name| self.zone(name).is_some_and(|zone| zone.len() > 1))
+            {
+                warn(format!(
+                    "`isolate` cuts every machine of {zone} off from every other one, also within {zone}; to cut off \
+                     {zone} as a whole: fault = \"partition\", left = [\"{zone}\"], right = [\"*\"]"
+                ));
+            }
+            if let Some(lasting) = step.lasting.filter(|lasting| step.at.0.0 + lasting.0.0 > duration.0.0) {
+                warn(format!(
+                    "the fault at {} should last {lasting}, but all faults end after {duration}, the duration of [faults]",
+                    step.at
+                ));
+            }
+        }
+        found.dedup();
+        found
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: warning: {}", self.line, self.text)
+    }
+}
