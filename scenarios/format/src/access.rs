@@ -14,7 +14,7 @@ use crate::file::{NodeSpec, Scenario};
 use crate::sentinel_group::SentinelGroup;
 
 pub const DEFAULT_PORT: u16 = 6379;
-/// A node's copy of the user's `aclfile`.
+/// A node keeps its copy of the user's `aclfile` under this name.
 pub const ACL_FILE: &str = "users.acl";
 const LOGIN: &str = "squall-testbed";
 pub const NEEDED_COMMANDS: [&str; 4] = ["info", "debug", "multi", "exec"];
@@ -31,7 +31,7 @@ fn login_line() -> String {
     format!("user {LOGIN} on >{LOGIN} ~* &* +@all\n")
 }
 
-/// A word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
+/// Writes the text as one word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
 pub fn config_word(text: &str) -> String {
     let is_plain = |letter: char| !letter.is_whitespace() && !letter.is_control() && !"\"'".contains(letter);
     if text.chars().all(is_plain) && !text.is_empty() {
@@ -48,7 +48,8 @@ pub fn config_word(text: &str) -> String {
     quoted + "\""
 }
 
-/// The words of a line of redis.conf, as the server reads them. `None` if a quote is open, or a word is not UTF-8.
+/// Returns the words of a line of redis.conf, as the server reads them. `None` if a quote is open, or a word is not
+/// UTF-8.
 pub fn config_words(line: &str) -> Option<Vec<String>> {
     let mut text = Vec::new();
     let mut ranges = Vec::new();
@@ -57,7 +58,7 @@ pub fn config_words(line: &str) -> Option<Vec<String>> {
 }
 
 impl Scenario {
-    /// The arguments of each line that a node has for this directive.
+    /// Returns the arguments of each line that a node has for this directive.
     fn directives(&self, node: &str, directive: &str) -> Vec<String> {
         let spec = self.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == node);
         let settings =
@@ -68,7 +69,7 @@ impl Scenario {
             .collect()
     }
 
-    /// The value that counts, unless it is empty.
+    /// Returns the value of a directive that is in effect at this node, unless it is empty.
     pub fn directive(&self, node: &str, directive: &str) -> Option<String> {
         let last = self.directives(node, directive).pop()?;
         let value = config_words(&last).map_or(last, |words| words.join(" "));
@@ -85,12 +86,12 @@ impl Scenario {
         names.any(|name| directives.contains(&name.as_str()))
     }
 
-    /// The nodes that the testbed has to reach.
+    /// Returns the nodes that the testbed has to reach.
     fn judged_nodes(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().map(Spanned::get_ref).filter(|node| !self.recovery.without.contains(&node.name))
     }
 
-    /// The configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
+    /// Returns the configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
     pub fn parsed_config(&self, node: &NodeSpec) -> Config {
         let mut text = self.config_text(node);
         text.extend(self.directive(&node.name, "unixsocket").map(|_| "unixsocket \"\"\n"));
@@ -105,7 +106,7 @@ impl Scenario {
         self.directive(node, "tls-port")?.parse().ok().filter(|port| *port != 0)
     }
 
-    /// Whether others know the node by its `tls-port`.
+    /// Tells whether others know the node by its `tls-port`.
     pub fn prefers_tls(&self, node: &str) -> bool {
         let has_peers = self.nodes.len() + self.sentinels.len() > 1;
         self.tls_port(node).is_some()
@@ -121,7 +122,7 @@ impl Scenario {
         format!("{node}:{}", self.port_of(node))
     }
 
-    /// The ACL user of the testbed's clients, if they need one.
+    /// Returns the ACL user of the testbed's clients, if they need one.
     pub fn login(&self) -> Option<&'static str> {
         let restricts_default = |line: &String| {
             let words: Vec<&str> = line.split_whitespace().collect();
@@ -143,13 +144,13 @@ impl Scenario {
         (of_nodes || of_sentinels).then_some(LOGIN)
     }
 
-    /// The user's `aclfile`, with the testbed's user in it.
+    /// Returns the user's `aclfile`, with the testbed's user in it.
     pub fn acl_file(&self, node: &NodeSpec) -> Option<Vec<u8>> {
         let users = std::fs::read(self.directive(&node.name, "aclfile")?).ok()?;
         Some([login_line().into_bytes(), users].concat())
     }
 
-    /// The password of the default user, if the scenario has it in clear.
+    /// Returns the password of the default user, if the scenario has it in clear.
     pub fn password(&self, node: &NodeSpec) -> Option<String> {
         let config = self.parsed_config(node);
         let default = config.users.iter().find(|words| words.first().is_some_and(|name| name == b"default"));
@@ -158,7 +159,7 @@ impl Scenario {
         (!password.is_empty()).then(|| password.into_owned())
     }
 
-    /// The last lines of a node's redis.conf.
+    /// Returns the last lines of a node's redis.conf.
     pub(crate) fn access_config(&self, node: &NodeSpec) -> String {
         let mut text = String::new();
         if self.login().is_some() {
@@ -181,9 +182,11 @@ impl Scenario {
         text
     }
 
-    /// The last lines of a sentinel.conf. Sentinels have the certificates of their primary.
+    /// Returns the last lines of a sentinel.conf. Sentinels have the certificates of their primary.
     pub fn sentinel_access_config(&self, group: &SentinelGroup) -> String {
-        let (mut text, name, primary) = (String::new(), group.group(), self.watched_primary(group));
+        let mut text = String::new();
+        let name = group.group();
+        let primary = self.watched_primary(group);
         if self.login().is_some() {
             text = login_line();
             if !group.config.contains_key("auth-pass") {
@@ -204,7 +207,7 @@ impl Scenario {
         text
     }
 
-    /// A setting with which the simulated nodes could not be judged, or could not reach each other.
+    /// Returns a setting with which the simulated nodes could not be judged, or could not reach each other.
     pub fn lockout(&self) -> Option<String> {
         let mut works = self.clients.iter().map(|group| group.get_ref().work.kind);
         if works.any(|kind| kind == WorkKind::CompareAndSwap) && self.login().is_some() {

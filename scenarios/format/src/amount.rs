@@ -24,11 +24,11 @@ pub enum Unit {
     Time,
 }
 
-/// Below this, milliseconds are easier to read than seconds.
+/// Below this duration, milliseconds are easier to read than seconds.
 const MILLISECONDS_BELOW: Nanos = Nanos::from_millis(10);
 
 impl Amount {
-    /// The value for two groups of clients: counts add up, and of times the longer one counts.
+    /// Returns the value for two groups of clients: counts add up, and of times the longer one counts.
     pub fn together(self, other: Amount) -> Amount {
         match (self, other) {
             (Amount::Count(one), Amount::Count(other)) => Amount::Count(one + other),
@@ -38,7 +38,7 @@ impl Amount {
         }
     }
 
-    /// With words in the plural: `2 writes lost`, `1 write lost`.
+    /// Writes the amount before `what`, which is given in the plural: `2 writes lost`, `1 write lost`.
     pub fn of(self, what: &str) -> String {
         match self {
             Amount::Count(1) => {
@@ -57,7 +57,7 @@ impl Amount {
         }
     }
 
-    /// As a number, if there is one: a count, bytes or nanoseconds.
+    /// Returns the amount as a number, if there is one: a count, bytes or nanoseconds.
     pub fn number(self) -> Option<u64> {
         match self {
             Amount::Count(number) | Amount::Bytes(number) => Some(number),
@@ -66,7 +66,7 @@ impl Amount {
         }
     }
 
-    /// As a number for tables and figures: a count, bytes or seconds.
+    /// Returns the amount as a number for tables and figures: a count, bytes or seconds.
     pub fn as_f64(self) -> Option<f64> {
         match self {
             Amount::Time(time) => Some(time.0 as f64 / 1e9),
@@ -76,7 +76,7 @@ impl Amount {
 }
 
 impl Unit {
-    /// `number` in this unit.
+    /// Returns the amount that `number` means in this unit.
     pub fn amount(self, number: u64) -> Amount {
         match self {
             Unit::Count => Amount::Count(number),
@@ -85,7 +85,7 @@ impl Unit {
         }
     }
 
-    /// What a limit in this unit looks like in a scenario file.
+    /// Returns what a limit in this unit looks like in a scenario file.
     pub(crate) fn example(self) -> &'static str {
         match self {
             Unit::Count => "a count, such as 3",

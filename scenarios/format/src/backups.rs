@@ -105,7 +105,7 @@ pub enum StoreRequest {
 }
 
 impl BackupJob {
-    /// The node that it names.
+    /// Returns the node that the job names.
     pub fn node(&self) -> Option<&str> {
         match self {
             BackupJob::BackUp { node, .. }
@@ -121,7 +121,7 @@ impl BackupJob {
         }
     }
 
-    /// Its `--keep`.
+    /// Returns the job's value for `--keep`.
     pub fn keep(&self) -> Option<&str> {
         match self {
             BackupJob::BackUp { keep, .. }

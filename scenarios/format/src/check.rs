@@ -22,7 +22,7 @@ use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
 /// The default configuration of every node: reachable from all machines, no automatic snapshots.
 const BASE_CONFIG: &str = "bind *\nprotected-mode no\nenable-debug-command yes\nsave \"\"\n";
-/// A longer run is probably a typo.
+/// The faults may last this long. A longer duration is probably a typo.
 const FAULT_SECONDS_MAX: u64 = 24 * 3600;
 const CLIENTS_MAX: u32 = 10_000;
 const CLUSTER_NODES_MAX: u32 = 200;
@@ -62,7 +62,7 @@ impl Scenario {
         }
     }
 
-    /// The names of all machines: nodes, sentinels, clients, programs, operator and observer.
+    /// Returns the names of all machines: nodes, sentinels, clients, programs, operator and observer.
     pub fn machine_names(&self) -> Vec<String> {
         let nodes = self.nodes.iter().map(|node| node.get_ref().name.clone());
         let clients = self.clients.iter().flat_map(|group| group.get_ref().machine_names());
@@ -76,7 +76,7 @@ impl Scenario {
             .collect()
     }
 
-    /// The redis.conf of a node.
+    /// Returns the redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
         if self.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::KeyspaceEvents) {
@@ -101,7 +101,8 @@ impl Scenario {
         text + &self.access_config(node)
     }
 
-    /// What follows for a cluster that runs itself from `[cluster]` and `[[zone]]`. The file's own lines come later.
+    /// Derives the configuration of a cluster that runs itself from `[cluster]` and `[[zone]]`. The file's own lines
+    /// come later.
     fn management_config(&self, node: &NodeSpec) -> String {
         let Some(spec) = self.cluster.filter(|_| self.is_managed() && node.is_generated) else {
             return String::new();
@@ -245,7 +246,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// A chain of replicas must end at a primary.
+    /// Checks that a chain of replicas ends at a primary.
     fn check_chain(&self, node: &Spanned<NodeSpec>) -> Result<(), ScenarioError> {
         let primary_of = |name: &String| {
             let spec = self.scenario.nodes.iter().find(|node| node.get_ref().name == *name);
@@ -360,12 +361,14 @@ impl Checker<'_> {
         for step in &self.scenario.faults {
             let (left, right) = step.get_ref().fault.sides();
             for name in left.into_iter().chain(right).filter(|name| *name != "*") {
-                match is_role(name) {
-                    true => self.check_role(step.span(), name)?,
-                    false => self.check_name(step.span(), name, &machines, "machine")?,
+                if is_role(name) {
+                    self.check_role(step.span(), name)?;
+                } else {
+                    self.check_name(step.span(), name, &machines, "machine")?;
                 }
             }
-            let (fault, place) = (&step.get_ref().fault, step.span());
+            let fault = &step.get_ref().fault;
+            let place = step.span();
             fault.check_fields().map_err(|message| self.field_error(place, message))?;
             if step.get_ref().at > self.scenario.fault_phase.duration {
                 let message = format!(
@@ -464,7 +467,7 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// All names that zones and faults may use.
+    /// Returns all names that zones and faults may use.
     fn known_machines(&self) -> Vec<String> {
         self.scenario.machine_names().into_iter().chain([PROGRAM.to_owned()]).collect()
     }
@@ -529,13 +532,13 @@ impl Checker<'_> {
         ScenarioError { file: self.file.to_owned(), line, message, suggestion }
     }
 
-    /// An error at the field whose name begins the message, if the table has it.
+    /// Returns an error at the field whose name begins the message, if the table has it.
     fn field_error(&self, table: Range<usize>, message: String) -> ScenarioError {
         let field = message.split([' ', ';']).next().unwrap_or_default();
         self.error_at(self.locate_key(table, field), message, None)
     }
 
-    /// The position of a field in a table or its subtables, or else of the table itself.
+    /// Returns the position of a field in a table or its subtables, or else of the table itself.
     fn locate_key(&self, table: Range<usize>, field: &str) -> Range<usize> {
         let Some(text) = self.text.get(table.start..).filter(|_| !field.is_empty()) else { return table };
         let mut begin = table.start;
@@ -558,7 +561,7 @@ impl Checker<'_> {
         table
     }
 
-    /// The position of `word` within a table, or else of the table itself.
+    /// Returns the position of `word` within a table, or else of the table itself.
     fn locate_word(&self, place: Range<usize>, word: &str) -> Range<usize> {
         let quoted = format!("\"{word}\"");
         match self.text.get(place.start..).and_then(|text| text.find(&quoted)) {
@@ -567,12 +570,12 @@ impl Checker<'_> {
         }
     }
 
-    /// The position of a word in the file, for values whose position the parser does not keep.
+    /// Returns the position of a word in the file, for values whose position the parser does not keep.
     fn find_text(&self, word: &str) -> Range<usize> {
         self.text.find(word).map_or(0..0, |start| start..start + word.len())
     }
 
-    /// The position of a word, or of the older word for the same.
+    /// Returns the position of a word, or of the older word for the same.
     fn find_either(&self, word: &str, old: &str) -> Range<usize> {
         let place = self.find_text(word);
         if place.end == 0 { self.find_text(old) } else { place }

@@ -24,15 +24,15 @@ replica-keep-dataset no
 ";
 
 impl Compatible {
-    /// Lines of redis.conf. Those of the scenario follow, and override them.
-    pub fn server_config(self) -> &'static str {
+    /// Returns the lines of redis.conf that select this behaviour. Those of the scenario follow, and override them.
+    pub(crate) fn server_config(self) -> &'static str {
         match self {
             Compatible::Squall => "",
             Compatible::Redis => AS_REDIS,
         }
     }
 
-    /// Lines of sentinel.conf for a monitored primary.
+    /// Returns the lines of sentinel.conf for a monitored primary.
     pub fn sentinel_config(self, primary: &str) -> String {
         match self {
             Compatible::Squall => String::new(),
@@ -40,7 +40,7 @@ impl Compatible {
         }
     }
 
-    /// Which servers ran, for reports.
+    /// Says for a report which servers ran.
     pub fn description(self) -> &'static str {
         match self {
             Compatible::Squall => "Squall, with its own timing and behaviour",

@@ -14,15 +14,15 @@ use x509_parser::pem::Pem;
 use crate::access::TLS_PATHS;
 use crate::file::Scenario;
 
-/// 1 January 2026.
+/// By default, a run begins on 1 January 2026.
 const DEFAULT_SECONDS: i64 = 1_767_225_600;
-/// So that a clock may also be a little behind.
+/// A run begins at least this long after a certificate became valid, so that a clock may be a little behind.
 const MARGIN_SECONDS: i64 = 60;
 const FOLDER_DEPTH_MAX: u32 = 3;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
 impl Scenario {
-    /// `date` in microseconds since 1970, if it is set and valid.
+    /// Returns `date` in microseconds since 1970, if it is set and valid.
     pub fn date_micros(&self) -> Option<i64> {
         let text = self.date.as_ref()?;
         let time = text
@@ -32,8 +32,8 @@ impl Scenario {
         (1971..=2200).contains(&Offset::UTC.to_datetime(time).year()).then(|| time.as_microsecond())
     }
 
-    /// The date that the certificates need, if the default is too early. Those count that the scenario names, and those
-    /// near the top of the current folder.
+    /// Returns the date that the certificates need, if the default is too early. Those count that the scenario names,
+    /// and those near the top of the current folder.
     pub fn date_for_certificates(&self) -> Option<String> {
         static OF_PROJECT: LazyLock<Option<i64>> =
             LazyLock::new(|| newest_below(Path::new("."), FOLDER_DEPTH_MAX));
@@ -71,7 +71,8 @@ fn newest_below(path: &Path, depth: u32) -> Option<i64> {
     own.filter_map(|entry| newest_below(&entry.path(), depth)).max()
 }
 
-/// When the last of a file's certificates became valid. One that is not valid yet in reality is meant to be refused.
+/// Tells when the last of a file's certificates became valid. One that is not valid yet in reality is meant to be
+/// refused.
 fn newest_in(path: &Path) -> Option<i64> {
     path.metadata().ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?;
     let text = std::fs::read(path).ok()?;

@@ -6,7 +6,7 @@ use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, is_role};
 
 use crate::file::{RandomFaults, Scenario};
 
-/// What runs on a machine.
+/// A target is the kind of process that runs on a machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Target {
     Simulated,
@@ -14,7 +14,7 @@ enum Target {
     Program,
 }
 
-/// Faults by their names in a file, and those to whom they apply.
+/// A row has the names of some faults in a file, and the targets to which they apply.
 struct Row(&'static str, &'static [Target]);
 
 const EVERYONE: &[Target] = &[Target::Simulated, Target::RealServer, Target::Program];
@@ -25,7 +25,7 @@ const CLOCK: Row = Row("clock-jump clock-drift", EVERYONE);
 const BUS: Row = Row("bus", &[Target::Simulated, Target::RealServer]);
 const DISK: Row = Row("disk flip-bit", &[Target::Simulated]);
 
-/// The match is exhaustive, so every new fault needs a decision here.
+/// Returns the row of a fault. The match is exhaustive, so every new fault needs a decision here.
 fn row_of(fault: &Fault) -> Row {
     match fault {
         Fault::Cut { .. }
@@ -49,7 +49,7 @@ fn row_of(fault: &Fault) -> Row {
     }
 }
 
-/// The section of the reference.
+/// Writes the table as a section of the reference.
 pub(crate) fn markdown() -> String {
     let mut text = "\n## Which fault applies to whom\n\nA run with any other pair is refused, and random faults draw none.\n\n\
         | fault | Squall's nodes and sentinels | real servers | programs |\n| --- | --- | --- | --- |\n".to_owned();
@@ -61,9 +61,10 @@ pub(crate) fn markdown() -> String {
 }
 
 impl Scenario {
-    /// Why the fault cannot be played, if one of its sides has no machine that it applies to.
+    /// Tells why the fault cannot be played, if one of its sides has no machine that it applies to.
     pub fn misapplied(&self, fault: &Fault) -> Option<String> {
-        let (Row(names, targets), (left, right)) = (row_of(fault), fault.sides());
+        let Row(names, targets) = row_of(fault);
+        let (left, right) = fault.sides();
         let is_spared = |name: &&str| !targets.contains(&self.target_on(name));
         let name = [left, right]
             .into_iter()
@@ -72,7 +73,7 @@ impl Scenario {
         Some(format!("`{name}` is {what}, which takes no {} faults ({fault})", names.replace(' ', " or ")))
     }
 
-    /// A role may fall to any node.
+    /// Returns what runs on the named machine. A role may fall to any node.
     fn target_on(&self, name: &str) -> Target {
         if self.program_machines().any(|(machine, _)| machine == name) {
             Target::Program
@@ -83,7 +84,7 @@ impl Scenario {
         }
     }
 
-    /// All faults of a run, including the random ones of this seed.
+    /// Returns all faults of a run, including the random ones of this seed.
     pub fn fault_plan(&self, seed: u64) -> FaultPlan {
         let mut steps: Vec<FaultStep> = self.faults.iter().map(|step| step.get_ref().clone()).collect();
         steps.extend(self.random_plan(seed).steps);
@@ -91,7 +92,8 @@ impl Scenario {
         FaultPlan { steps }
     }
 
-    /// The scenario without its faults, orders and backups. Its phases keep their lengths, because programs can read those.
+    /// Returns the scenario without its faults, orders and backups. Its phases keep their lengths, because programs can
+    /// read those.
     pub fn without_faults(&self) -> Scenario {
         let mut calm = self.clone();
         calm.faults.clear();
@@ -101,7 +103,7 @@ impl Scenario {
         calm
     }
 
-    /// The random faults of this seed. A zone gets only those of the network.
+    /// Returns the random faults of this seed. A zone gets only those of the network.
     pub fn random_plan(&self, seed: u64) -> FaultPlan {
         let Some(RandomFaults { steps, nodes }) = &self.random_faults else { return FaultPlan::default() };
         let options =

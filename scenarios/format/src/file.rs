@@ -316,7 +316,7 @@ impl Default for FaultPhase {
     }
 }
 
-/// The duration of a file that gives none; [`Scenario::set_duration`] replaces it.
+/// Returns the duration of a file that gives none; [`Scenario::set_duration`] replaces it.
 fn open_end() -> Span {
     Span(Nanos(u64::MAX))
 }
@@ -391,29 +391,31 @@ pub struct Observe {
 
 impl Default for Observe {
     fn default() -> Observe {
-        let (every, digest_every) = (Span::from_millis(500), Span::from_secs(2));
+        let every = Span::from_millis(500);
+        let digest_every = Span::from_secs(2);
         Observe { every, digest_every, lag_of: None, lag_step: Span::from_secs(5) }
     }
 }
 
 impl Scenario {
-    /// The first node that is no replica at the start.
+    /// Returns the first node that is no replica at the start.
     pub fn first_primary(&self) -> &NodeSpec {
         let mut nodes = self.nodes.iter().map(Spanned::get_ref);
         nodes.find(|node| node.replica_of.is_none()).expect("a chain of replicas ends")
     }
 
-    /// Whether a primary that fails is replaced without an order.
+    /// Tells whether a primary that fails is replaced without an order.
     pub fn elects_primaries(&self) -> bool {
         self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group() || self.has_cluster_sites()
     }
 
-    /// Whether the cluster is formed while the faults happen.
+    /// Tells whether the cluster is formed while the faults happen.
     pub fn forms_by_itself(&self) -> bool {
         self.cluster.is_some_and(|spec| spec.formed == ClusterFormation::ByItself)
     }
 
-    /// Whether some server of a cluster is given `shards`, at its start or by an order, and so runs several nodes.
+    /// Tells whether some server of a cluster is given `shards`, at its start or by an order, and so runs several
+    /// nodes.
     pub fn has_shards(&self) -> bool {
         let restarts = self.operator.iter().filter_map(|step| match &step.get_ref().order {
             Order::Restart { config, .. } => Some(config),
@@ -425,12 +427,12 @@ impl Scenario {
         sets("shards") && (self.cluster.is_some() || sets("cluster-enabled"))
     }
 
-    /// Whether the cluster runs itself.
+    /// Tells whether the cluster runs itself.
     pub fn is_managed(&self) -> bool {
         self.forms_by_itself() || self.server.contains_key("cluster-seeds")
     }
 
-    /// Whether the nodes elect their primary among themselves.
+    /// Tells whether the nodes elect their primary among themselves.
     pub fn has_group(&self) -> bool {
         self.server.contains_key("group-members")
     }
@@ -478,7 +480,7 @@ impl Scenario {
         self.fault_phase.duration = Span(Nanos(last) + Nanos::from_secs(5));
     }
 
-    /// Whether a zone or a fault names the user's program.
+    /// Tells whether a zone or a fault names the user's program.
     pub fn names_program(&self) -> bool {
         let in_zone = self.zones.iter().flat_map(|zone| &zone.get_ref().machines).any(|name| name == PROGRAM);
         let is_hit = |step: &Spanned<FaultStep>| {
@@ -489,12 +491,12 @@ impl Scenario {
         in_zone || is_drawn || self.faults.iter().any(is_hit)
     }
 
-    /// Whether the scenario expects something of this measure.
+    /// Tells whether the scenario expects something of this measure.
     pub fn expects(&self, measure: &str) -> bool {
         self.expectations.iter().any(|expectation| expectation.get_ref().measure == measure)
     }
 
-    /// The machines of a zone.
+    /// Returns the machines of a zone.
     pub fn zone(&self, name: &str) -> Option<&[String]> {
         let zone = self.zones.iter().map(Spanned::get_ref).find(|zone| zone.name == name);
         zone.map(|zone| zone.machines.as_slice())
@@ -522,7 +524,7 @@ fn read_orders<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Spanned<Operato
 }
 
 impl ClusterSpec {
-    /// All primaries, then the first replica of each, and so on.
+    /// Returns all primaries, then the first replica of each, and so on.
     pub fn member_names(self) -> Vec<String> {
         let row =
             |letter: u8| (1..=self.primaries).map(move |shard| format!("{}{shard}", char::from(letter)));
@@ -531,7 +533,7 @@ impl ClusterSpec {
 }
 
 impl NodeSpec {
-    /// The node with additional configuration.
+    /// Returns the node with additional configuration.
     pub fn with_config(&self, more: &BTreeMap<String, Setting>) -> NodeSpec {
         let mut spec = self.clone();
         spec.config.extend(more.clone());
@@ -546,7 +548,7 @@ impl ClientGroup {
 }
 
 impl Bound {
-    /// As a number of this unit: a count, nanoseconds or bytes. Zero needs no unit.
+    /// Returns the bound as a number of this unit: a count, nanoseconds or bytes. Zero needs no unit.
     pub fn number_in(&self, unit: Unit) -> Result<u64, String> {
         match (self, unit) {
             (Bound::Count(0), _) => Ok(0),

@@ -8,17 +8,17 @@ use serde_json::Value;
 use crate::fault_targets;
 use crate::file::Scenario;
 
-/// Sections that a file repeats with double brackets.
+/// A file repeats these sections with double brackets.
 const REPEATED: &[&str] = &[
     "site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "operator", "backup",
     "expect",
 ];
-/// The order of the page; what is not listed follows.
+/// The page has its sections in this order. Those that are not listed follow.
 const ORDER: &[&str] = &[
     "title", "about", "node", "cluster", "sentinel", "server", "clients", "program", "endpoint", "fault",
     "operator", "backup", "faults", "recovery", "expect",
 ];
-/// Example values by field, where the type alone gives none.
+/// These fields need an example value, because their type alone gives none.
 const EXAMPLES: &[(&str, &str)] = &[
     ("about", "\"what it shows\""),
     ("between", "[\"east\", \"west\"]"),
@@ -59,12 +59,12 @@ does not name. Where one machine stands, a pattern, a group or a zone repeats th
 each of its machines, at the interval `every`. There, a pattern that matches nodes stands only for those.
 ";
 
-/// The JSON schema of scenario files.
+/// Returns the JSON schema of scenario files.
 pub fn schema() -> Value {
     schema_for!(Scenario).to_value()
 }
 
-/// The page `docs/testing/format.md`.
+/// Returns the page `docs/testing/format.md`.
 pub fn markdown() -> String {
     let reference = Reference { schema: schema() };
     let mut page = INTRODUCTION.to_owned();
@@ -92,7 +92,7 @@ pub fn markdown() -> String {
     page
 }
 
-/// The parts of the reference that are about a word: a section, a field, a fault, an order.
+/// Returns the parts of the reference that are about a word: a section, a field, a fault, an order.
 pub fn about(word: &str) -> Option<String> {
     let page = markdown();
     let parts: Vec<&str> = page.split("\n#").skip(1).collect();
@@ -100,14 +100,15 @@ pub fn about(word: &str) -> Option<String> {
         |part: &&&str| part.lines().next().is_some_and(|title| title.contains(&format!("`{word}`")));
     let mentions =
         |part: &&&str| part.contains(&format!("| `{word}` |")) || part.contains(&format!("[{word}]"));
-    let found: Vec<&str> = match parts.iter().any(|part| is_titled(&part)) {
-        true => parts.iter().filter(is_titled).copied().collect(),
-        false => parts.iter().filter(mentions).copied().collect(),
+    let found: Vec<&str> = if parts.iter().any(|part| is_titled(&part)) {
+        parts.iter().filter(is_titled).copied().collect()
+    } else {
+        parts.iter().filter(mentions).copied().collect()
     };
     (!found.is_empty()).then(|| found.iter().map(|part| format!("#{part}\n")).collect())
 }
 
-/// Where a field that stands in a wrong place belongs.
+/// Tells where a field that stands in a wrong place belongs.
 pub(crate) fn home_of(field: &str, here: &[&str]) -> Option<String> {
     if here.iter().any(|known| strsim::damerau_levenshtein(field, known) < 2) {
         return None;
@@ -134,7 +135,7 @@ struct Reference {
 }
 
 impl Reference {
-    /// The definition behind a reference, a list or an optional value.
+    /// Returns the definition behind a reference, a list or an optional value.
     fn resolve<'a>(&'a self, schema: &'a Value) -> &'a Value {
         if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
             return self.resolve(&self.schema["$defs"][name]);
@@ -152,7 +153,7 @@ impl Reference {
         self.resolve(section)["properties"].as_object().into_iter().flatten().collect()
     }
 
-    /// The fields, and for a choice of several tables each of them with an example.
+    /// Writes the fields of a section. For a choice of several tables, it writes each of them with an example.
     fn write_section(&self, page: &mut String, section: &Value) {
         let definition = self.resolve(section);
         let required = required(definition);
@@ -236,7 +237,7 @@ impl Reference {
         }
     }
 
-    /// A value that the field accepts, in a step called `step`.
+    /// Returns a value that the field accepts, in a step called `step`.
     fn example(&self, field: &str, schema: &Value, step: &str) -> String {
         let definition = self.resolve(schema);
         let given =
@@ -256,12 +257,12 @@ fn required(schema: &Value) -> Vec<&str> {
     schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
 }
 
-/// The description in one line.
+/// Returns the description of a schema in one line.
 fn text(schema: &Value) -> String {
     schema["description"].as_str().unwrap_or_default().replace('\n', " ").replace('|', "\\|")
 }
 
-/// `link change` for `LinkChange`.
+/// Turns the name of a type into a heading, such as `link change` for `LinkChange`.
 fn heading(name: &str) -> String {
     let mut words = String::new();
     for letter in name.chars() {

@@ -133,7 +133,7 @@ impl Scenario {
     }
 }
 
-/// Each thing with its time: all at once, or one after the other.
+/// Gives each thing its time: all at once, or one after the other.
 fn in_turn<T>(first: Span, every: Option<Span>, things: Vec<T>) -> impl Iterator<Item = (Span, T)> {
     let interval = every.unwrap_or_default().0.0;
     let at = move |number: usize| Span(Nanos(first.0.0 + number as u64 * interval));
@@ -176,7 +176,7 @@ impl Names {
         *list = expanded;
     }
 
-    /// The machines that a short form stands for; `None` if the name is none, or matches nothing.
+    /// Returns the machines that a short form stands for; `None` if the name is none, or matches nothing.
     fn matches(&self, name: &str, with_clients: bool) -> Option<Vec<String>> {
         if name == "*" || self.nodes.iter().any(|node| node == name) {
             return None;
@@ -198,14 +198,15 @@ impl Names {
         (!found.is_empty()).then_some(found)
     }
 
-    /// The machines of a short form where one machine stands. Nodes come first, so `*` is every node if there is any.
+    /// Returns the machines of a short form where one machine stands. Nodes come first, so `*` is every node if there
+    /// is any.
     fn in_place_of_one(&self, name: &str) -> Option<Vec<String>> {
         let pattern = if name == "*" { "**" } else { name };
         self.matches(pattern, false).or_else(|| self.matches(pattern, true))
     }
 }
 
-/// Whether the text matches a pattern in which `*` stands for any letters.
+/// Tells whether the text matches a pattern in which `*` stands for any letters.
 fn is_match(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
@@ -216,7 +217,7 @@ fn is_match(pattern: &str, text: &str) -> bool {
 }
 
 impl Order {
-    /// The node of an order that can be given to several nodes in turn.
+    /// Returns the node of an order that can be given to several nodes in turn.
     fn node_mut(&mut self) -> Option<&mut String> {
         match self {
             Order::Promote { node }
@@ -234,7 +235,7 @@ impl Order {
         }
     }
 
-    /// The same order for another node.
+    /// Returns the same order for another node.
     fn of_node(&self, name: &str) -> Option<Order> {
         let mut order = self.clone();
         name.clone_into(order.node_mut()?);

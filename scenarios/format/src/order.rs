@@ -146,7 +146,7 @@ pub enum Condition {
 }
 
 impl Order {
-    /// The nodes in the order's fields.
+    /// Returns the nodes in the order's fields.
     pub fn node_names(&self) -> Vec<&str> {
         match self {
             Order::Promote { node }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::file::{Condition, FailoverMode, OperatorStep, Order};
 
 impl fmt::Display for OperatorStep {
-    /// `at 5s: promote b`.
+    /// Writes the step in the form `at 5s: promote b`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "at {}: {}", self.at, self.order)
     }

@@ -117,7 +117,7 @@ pub struct EndpointSpec {
     pub closes_connections: bool,
 }
 
-/// What `--exec`, `--exec-in`, `--server`, `--random-faults` and `--strict` add to a scenario.
+/// The additions are what `--exec`, `--exec-in`, `--server`, `--random-faults` and `--strict` add to a scenario.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Additions {
     /// Each command, with its zone.
@@ -141,7 +141,8 @@ pub fn stuck_after() -> Span {
 
 impl ProgramSpec {
     pub fn new(name: &str, run: &str, zone: Option<String>) -> ProgramSpec {
-        let (name, run) = (name.to_owned(), run.to_owned());
+        let name = name.to_owned();
+        let run = run.to_owned();
         ProgramSpec {
             run,
             load: None,
@@ -158,7 +159,7 @@ impl ProgramSpec {
         }
     }
 
-    /// What stands for the program in messages: its command, or what its load does.
+    /// Returns what stands for the program in messages: its command, or what its load does.
     pub fn description(&self) -> String {
         match &self.load {
             Some(LoadSpec { to, file: Some(file), .. }) => format!("the requests of {file} to {to}"),
@@ -174,7 +175,7 @@ impl ProgramSpec {
 }
 
 impl Additions {
-    /// The options, each after a space.
+    /// Writes the additions as options of the command line, each after a space.
     pub fn options(&self) -> String {
         let servers = self.binaries.iter().map(|binary| format!(" --server {}", shell_word(binary)));
         servers
@@ -185,7 +186,7 @@ impl Additions {
     }
 }
 
-/// The option that runs a command, after a space.
+/// Returns the option that runs a command, after a space.
 pub fn exec_option(zone: Option<&str>, command: &str) -> String {
     match zone {
         None => format!(" --exec {}", quoted(command)),
@@ -193,7 +194,7 @@ pub fn exec_option(zone: Option<&str>, command: &str) -> String {
     }
 }
 
-/// What stands for a script in a message.
+/// Returns what stands for a script in a message.
 pub fn last_line(script: &str) -> String {
     script
         .trim()
@@ -205,7 +206,7 @@ fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }
 
-/// The text in quotes, if a shell would need them.
+/// Returns the text in quotes, if a shell would need them.
 pub fn shell_word(text: &str) -> String {
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+:".contains(letter));
     if is_plain && !text.is_empty() && !text.starts_with('#') { text.to_owned() } else { quoted(text) }

@@ -9,7 +9,7 @@ use crate::file::{ClientGroup, Scenario};
 use crate::sentinel_group::SentinelGroup;
 
 impl Scenario {
-    /// The primary that a group of sentinels watches.
+    /// Returns the primary that a group of sentinels watches.
     pub fn watched_primary(&self, group: &SentinelGroup) -> String {
         let first = || {
             let mut nodes = self.nodes.iter().map(|node| node.get_ref());
@@ -18,7 +18,7 @@ impl Scenario {
         group.watch.clone().unwrap_or_else(first)
     }
 
-    /// The primary that this node follows at the start, directly or through others. It gives the set its name.
+    /// Returns the primary that this node follows at the start, directly or through others. It gives the set its name.
     pub fn replica_set_of<'a>(&'a self, node: &'a str) -> &'a str {
         let primary_of = |name: &&str| {
             self.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == *name)?.replica_of.as_deref()
@@ -26,7 +26,7 @@ impl Scenario {
         std::iter::successors(Some(node), primary_of).take(self.nodes.len()).last().unwrap_or(node)
     }
 
-    /// Whether the nodes that must agree belong to several replica sets.
+    /// Tells whether the nodes that must agree belong to several replica sets.
     pub fn has_independent_primaries(&self) -> bool {
         if self.cluster.is_some() || !self.sites.is_empty() {
             return false;
@@ -40,8 +40,8 @@ impl Scenario {
         judged.map(|spec| self.replica_set_of(&spec.name)).collect::<BTreeSet<_>>().len() > 1
     }
 
-    /// Clients that would use one key at two independent primaries, and what to do about it. The checkers would take
-    /// the two for one value.
+    /// Finds clients that would use one key at two independent primaries, and what to do about it. The checkers would
+    /// take the two for one value.
     pub(crate) fn shared_keys_fault(&self) -> Option<(&Spanned<ClientGroup>, String)> {
         if !self.has_independent_primaries() {
             return None;

@@ -1,21 +1,21 @@
 //! The roles by which faults and orders can name a node, such as `primary of shard 2`. Which node has a role is
 //! decided during the run.
 
-/// Stands for the shard in roles of a group, which has no slots.
+/// This number stands for the shard in roles of a group, which has no slots.
 pub const GROUP: u16 = 0;
 
 /// A role, as faults and orders name it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Role {
     pub role: RoleKind,
-    /// Counted from 1; `GROUP` for servers with `group-members`.
+    /// The shard is counted from 1. It is `GROUP` for servers with `group-members`.
     pub shard: u16,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RoleKind {
     Primary,
-    /// Any of the replicas.
+    /// The role falls to any one of the replicas.
     Replica,
     Replicas,
     Nodes,

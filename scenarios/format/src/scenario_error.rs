@@ -5,17 +5,17 @@ use std::fmt;
 
 use crate::format_reference::home_of;
 
-/// Why a scenario is invalid.
+/// The error says why a scenario is invalid.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ScenarioError {
     pub file: String,
-    /// Counted from 1; 0 if the error concerns the whole file.
+    /// The line is counted from 1. It is 0 if the error concerns the whole file.
     pub line: usize,
     pub message: String,
     pub suggestion: Option<String>,
 }
 
-/// Words of earlier versions. They still work, but no message recommends them.
+/// These words are from earlier versions. They still work, but no message recommends them.
 const OLD_WORDS: &[&str] = &[
     "drawn",
     "chaos",
@@ -126,7 +126,7 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// The known name that is most similar to `wrong`.
+/// Returns the known name that is most similar to `wrong`.
 pub fn closest_name<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
     let distances = known.map(|name| (strsim::damerau_levenshtein(wrong, name), name));
     let (distance, name) = distances.min()?;

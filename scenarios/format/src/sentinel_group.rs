@@ -59,15 +59,16 @@ impl SentinelGroup {
         (1..=self.count).map(|number| format!("{}{number}", self.name))
     }
 
-    /// The name under which the primary is monitored.
+    /// Returns the name under which the primary is monitored.
     pub fn group(&self) -> &str {
         self.monitor.as_deref().or(self.watch.as_deref()).unwrap_or(DEFAULT_GROUP)
     }
 
-    /// The file with which a sentinel starts for the first time.
+    /// Returns the file with which a sentinel starts for the first time.
     pub fn file_text(&self, port: u16, primary: &Address) -> String {
         let quorum = self.quorum.unwrap_or(self.count / 2 + 1);
-        let (group, Address { host, port: primary_port }) = (self.group(), primary);
+        let group = self.group();
+        let Address { host, port: primary_port } = primary;
         let mut text = format!("port {port}\nsentinel monitor {group} {host} {primary_port} {quorum}\n");
         let defaults = [("down-after-milliseconds", DOWN_AFTER_MS), ("failover-timeout", 60_000)];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));

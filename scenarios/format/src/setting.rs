@@ -14,7 +14,7 @@ pub enum Setting {
 }
 
 impl Setting {
-    /// The lines of redis.conf for this value.
+    /// Returns the lines of redis.conf for this value.
     pub fn config_lines(&self, name: &str) -> Vec<String> {
         let line = |value: &str| format!("{name} {}", if value.is_empty() { "\"\"" } else { value });
         match self {

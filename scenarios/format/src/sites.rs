@@ -57,7 +57,7 @@ impl Scenario {
         self.sites.iter().any(|site| site.shards.is_some())
     }
 
-    /// What is wrong with the sites, if anything.
+    /// Returns what is wrong with the sites, if anything.
     pub(crate) fn site_fault(&self) -> Option<String> {
         self.sites.first()?;
         if self.cluster.is_some() || self.has_group() {

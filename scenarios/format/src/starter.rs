@@ -56,9 +56,9 @@ pub enum Trouble {
 pub struct Answers {
     pub setup: Setup,
     pub servers: Servers,
-    /// Of each primary; from 1 to 6, and even in a group.
+    /// Each primary has this many replicas, from 1 to 6. In a group, the number is even.
     pub replicas: usize,
-    /// Data centres, from 1 to 3.
+    /// The machines stand in this many data centres, from 1 to 3.
     pub places: usize,
     pub work: Work,
     pub trouble: Trouble,
@@ -69,7 +69,7 @@ const MIN_REPLICAS: &str = "server.min-replicas-to-write = 1\nserver.min-replica
 const WAIT: &str = "clients.work.wait = { replicas = 1, within = \"500ms\" }\n";
 
 impl Work {
-    /// The subject of the title, the fields of the workload, and the measure that should be zero.
+    /// Returns the subject of the title, the fields of the workload, and the measure that should be zero.
     fn parts(self) -> [&'static str; 3] {
         match self {
             Work::Jobs => ["A job queue", "\"reliable-queues\", reads = 0.4", "missing-deliveries"],
@@ -87,7 +87,8 @@ impl Work {
 
 impl Answers {
     pub fn to_file(self) -> String {
-        let ([subject, _, measure], primary) = (self.work.parts(), &self.nodes()[0]);
+        let [subject, _, measure] = self.work.parts();
+        let primary = &self.nodes()[0];
         let (event, fault) = match self.trouble {
             Trouble::Partition if self.places > 1 => {
                 ("'s data centre is cut off", "\"partition\"\nleft = [\"east\"]\nright = [\"*\"]".to_owned())
@@ -118,7 +119,7 @@ impl Answers {
         .concat()
     }
 
-    /// The first one is the primary that the fault hits.
+    /// Returns the names of the nodes. The first one is the primary that the fault hits.
     fn nodes(self) -> Vec<String> {
         let rows = ('a'..='w').take(self.replicas + 1);
         match self.setup {
@@ -148,7 +149,8 @@ impl Answers {
         text
     }
 
-    /// The first place has the primary and one sentinel, so that the others can do without it.
+    /// Writes the clients and the places. The first place has the primary and one sentinel, so that the others can do
+    /// without it.
     fn clients_and_places(self) -> String {
         // The keys of a cluster lie in the shard that the fault hits.
         let slots = if self.setup == Setup::Cluster { ", slots = [0, 5000]" } else { "" };
@@ -164,7 +166,8 @@ impl Answers {
         let sentinels: Vec<String> =
             (1..=3).filter(|_| self.setup == Setup::Sentinel).map(|number| format!("s{number}")).collect();
         let place_of = |number: usize| number.checked_sub(1).map_or(0, |other| 1 + other % (self.places - 1));
-        let (nodes, mut text) = (self.nodes(), String::new());
+        let nodes = self.nodes();
+        let mut text = String::new();
         for (place, name) in PLACES.iter().take(self.places).enumerate() {
             let app = format!("{name}-app");
             let numbered = nodes.iter().enumerate().chain(sentinels.iter().enumerate());

@@ -4,7 +4,8 @@ use crate::file::Scenario;
 use crate::measure_table::MeasureTable;
 
 impl Scenario {
-    /// The scenario as TOML. Expectations that nothing in it can break are left out, since a file may not have them.
+    /// Returns the scenario as TOML. Expectations that nothing in it can break are left out, since a file may not have
+    /// them.
     pub fn to_toml(&self, measures: &dyn MeasureTable) -> String {
         let mut written = self.clone();
         written.nodes.retain(|node| !node.get_ref().is_generated);
@@ -14,7 +15,8 @@ impl Scenario {
         toml::to_string(&written).expect("a scenario can be written down")
     }
 
-    /// The same without the lines that only repeat a default: those without which the file means the same.
+    /// Returns the scenario as TOML without the lines that only repeat a default: those without which the file means
+    /// the same.
     pub fn to_short_toml(&self, measures: &dyn MeasureTable) -> String {
         let whole = self.to_toml(measures);
         let meaning = |lines: &[&str]| {

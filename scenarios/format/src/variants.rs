@@ -8,13 +8,13 @@ use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
 /// The name of the file without any change, unless an empty variant gives it one.
 const BASE: &str = "base";
-/// What an entry of each section is called if the file does not say.
+/// An entry of each section has this name if the file gives none.
 const DEFAULT_NAMES: [(&str, &str); 3] = [("program", "program"), ("sentinel", "s"), ("clients", "c")];
-/// Values that have several forms, whose fields do not mix.
+/// A variant replaces these values whole, because they have several forms whose fields do not mix.
 const REPLACED_WHOLE: &[&str] = &["latency"];
 
 impl Scenario {
-    /// The variants in the order of the file, after the unchanged scenario; empty if the file has none.
+    /// Returns the variants in the order of the file, after the unchanged scenario; empty if the file has none.
     pub fn variant_names(&self) -> Vec<&str> {
         let mut names: Vec<_> = self.variants.keys().collect();
         names.sort_by_key(|name| name.span().start);
@@ -24,12 +24,12 @@ impl Scenario {
         base.into_iter().chain(names.into_iter().map(|name| name.get_ref().as_str())).collect()
     }
 
-    /// What a variant changes, a line for each value.
+    /// Returns what a variant changes, a line for each value.
     pub fn variant_changes(&self, name: &str) -> Vec<String> {
         self.variants.get(name).map(assignments).unwrap_or_default()
     }
 
-    /// The text and the scenario of one variant. This scenario was read from `text`.
+    /// Returns the text and the scenario of one variant. This scenario was read from `text`.
     pub fn variant(
         &self,
         file: &str,
@@ -112,7 +112,7 @@ fn merge_entries(entries: &mut [Value], list: &str, changes: &Table) -> Result<(
     })
 }
 
-/// The position of the entry that `step` names by its number or its name, if it names one.
+/// Returns the position of the entry that `step` names by its number or its name, if it names one.
 pub fn chosen_entry(entries: &[Value], list: &str, step: &str) -> Result<Option<usize>, String> {
     match step.parse::<usize>() {
         Ok(number) if (1..=entries.len()).contains(&number) => Ok(Some(number - 1)),

@@ -10,13 +10,13 @@ use crate::scenario_error::line_number;
 /// A remark about a line of a scenario file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Warning {
-    /// Counted from 1.
+    /// The line is counted from 1.
     pub line: usize,
     pub text: String,
 }
 
 impl Scenario {
-    /// The warnings for this scenario; `text` is the file that it was read from.
+    /// Returns the warnings for this scenario; `text` is the file that it was read from.
     pub fn warnings(&self, text: &str) -> Vec<Warning> {
         let mut found: Vec<Warning> = Vec::new();
         let duration = self.fault_phase.duration;

@@ -9,13 +9,13 @@ use crate::programs::{Additions, LoadSpec, OWN_SERVER, PROGRAM, ProgramSpec, Rea
 const PROGRAMS_MAX: u32 = 100;
 
 impl Scenario {
-    /// The machines of all programs.
+    /// Returns the machines of all programs.
     pub fn program_machines(&self) -> impl Iterator<Item = (String, &ProgramSpec)> {
         let specs = self.programs.iter().map(Spanned::get_ref);
         specs.flat_map(|spec| spec.machine_names().map(move |name| (name, spec)))
     }
 
-    /// The machines of nodes and sentinels that run a real server, and its binary.
+    /// Returns the machines of nodes and sentinels that run a real server, and its binary.
     pub fn real_servers(&self) -> Vec<(String, &str)> {
         let nodes = self.nodes.iter().map(Spanned::get_ref).map(|node| (node.name.clone(), &node.binary));
         let groups = self.sentinels.iter().map(Spanned::get_ref);
@@ -27,7 +27,7 @@ impl Scenario {
             .collect()
     }
 
-    /// The node and the binary of each `upgrade`.
+    /// Returns the node and the binary of each `upgrade`.
     pub fn upgrades(&self) -> impl Iterator<Item = (&str, &str)> {
         self.operator.iter().filter_map(|step| match &step.get_ref().order {
             Order::Upgrade { node, binary } => Some((node.as_str(), binary.as_str())),
@@ -35,7 +35,7 @@ impl Scenario {
         })
     }
 
-    /// Why an `upgrade` cannot be played. The simulated server has another kind of disk than real ones.
+    /// Tells why an `upgrade` cannot be played. The simulated server has another kind of disk than real ones.
     pub fn impossible_upgrade(&self) -> Option<String> {
         let is_real = |name: &str| self.real_servers().iter().any(|(machine, _)| machine == name);
         let are_all_real = || self.nodes.iter().all(|node| is_real(&node.get_ref().name));
@@ -45,7 +45,7 @@ impl Scenario {
         Some(format!("`{node}` has to run a real server before and after an upgrade, such as squall-server"))
     }
 
-    /// Whether a simulated run has real processes.
+    /// Tells whether a simulated run has real processes.
     pub fn has_guests(&self) -> bool {
         !self.programs.is_empty() || !self.real_servers().is_empty()
     }
@@ -63,7 +63,7 @@ impl Scenario {
         }
     }
 
-    /// Why a `[[program]]` is invalid. The message begins with the field.
+    /// Tells why a `[[program]]` is invalid. The message begins with the field.
     pub fn program_fault(&self, spec: &ProgramSpec) -> Option<String> {
         let is_variable = |name: &String| !name.is_empty() && !name.contains(['=', '\0']);
         Some(match spec {
@@ -93,14 +93,15 @@ impl Scenario {
         })
     }
 
-    /// The program that a load's `to` names, by its own name, by one of its machines, or by a name of `[hosts]`.
+    /// Returns the program that a load's `to` names, by its own name, by one of its machines, or by a name of
+    /// `[hosts]`.
     fn receiver_of(&self, load: &LoadSpec) -> Option<&ProgramSpec> {
         let host = load.to.rsplit_once(':').map_or(load.to.as_str(), |(host, _)| host);
         let machine = self.hosts.get(host).map_or(host, String::as_str);
         self.program_machines().find(|(name, _)| name == machine).map(|(_, spec)| spec)
     }
 
-    /// A load is a service, and starts when the program that gets it is ready.
+    /// Makes each load a service, which starts when the program that gets it is ready.
     pub fn complete_loads(&mut self) {
         for number in 0..self.programs.len() {
             let Some(load) = &self.programs[number].get_ref().load else { continue };
@@ -113,7 +114,7 @@ impl Scenario {
         }
     }
 
-    /// Why a `load` is invalid. Its file is read only when a run begins.
+    /// Tells why a `load` is invalid. Its file is read only when a run begins.
     fn load_fault(&self, load: &LoadSpec) -> Option<String> {
         let to = &load.to;
         if to.contains('/') || to.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
@@ -134,7 +135,8 @@ impl Scenario {
     }
 
     fn start_order_fault(&self, spec: &ProgramSpec) -> Option<String> {
-        let (mut earlier, mut next): (Vec<&String>, usize) = (spec.after.iter().collect(), 0);
+        let mut earlier: Vec<&String> = spec.after.iter().collect();
+        let mut next = 0;
         while let Some(&name) = earlier.get(next) {
             next += 1;
             if *name == spec.name {
@@ -154,7 +156,7 @@ impl Scenario {
         None
     }
 
-    /// Whether the machine runs a job that others wait for, such as a migration. It ends before the faults.
+    /// Tells whether the machine runs a job that others wait for, such as a migration. It ends before the faults.
     pub fn is_setup(&self, machine: &str) -> bool {
         let is_awaited = |name| self.programs.iter().any(|other| other.get_ref().after.contains(name));
         self.program_machines().any(|(name, spec)| {
@@ -162,7 +164,7 @@ impl Scenario {
         })
     }
 
-    /// In a scenario without nodes: a word of the file that needs one, and the message.
+    /// If the scenario has no nodes, returns a word of the file that needs one, and the message.
     pub(crate) fn lack_of_nodes(&self) -> Option<(&'static str, String)> {
         if !self.nodes.is_empty() {
             return None;
