@@ -58,14 +58,23 @@ impl Change {
 }
 
 async fn publish(disk: &impl Disk, steps: impl Iterator<Item = String>) -> Result<(), String> {
-    let (path, text) = (temporary(Layout::JOURNAL), HEADER.to_owned() + &steps.collect::<String>());
+    let path = temporary(Layout::JOURNAL);
+    let text = HEADER.to_owned() + &steps.collect::<String>();
     // A loss of power within a rename may leave this as a second name of the journal.
     found(&path, disk.remove(&path).await)?;
-    if let Err(reason) = files::write(disk, &path, text.into()).await {
+    if let Err(reason) = files::write(disk, &path, text.clone().into()).await {
         let _ = disk.remove(&path).await;
         return Err(reason);
     }
-    disk.rename(&path, Layout::JOURNAL).await.map_err(about(&path))
+    let renamed = disk.rename(&path, Layout::JOURNAL).await.map_err(about(&path));
+    // A rename can take effect although the disk reports an error. The new steps will then be taken, so the
+    // caller must not go on as if the old files held.
+    if renamed.is_err()
+        && files::read(disk, Layout::JOURNAL).await?.is_some_and(|stored| stored == text.as_bytes())
+    {
+        return Ok(());
+    }
+    renamed
 }
 
 /// Takes the steps of the journal. False if there is none.

@@ -34,6 +34,8 @@ pub(crate) async fn commit_with<H: Host>(
     let mut pending = driver.late_merge.lock().await;
     let Unmerged { layout, config } = pending.as_deref()?;
     let is_manifest = to == files::manifest_of(config);
+    // A snapshot under a name from CONFIG SET replaces nothing. A restart with the same configuration would not
+    // load it, and still needs the files of the shards.
     if !is_manifest && to != config.dbfilename {
         return None;
     }
