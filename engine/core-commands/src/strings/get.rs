@@ -76,7 +76,8 @@ pub(super) fn getex(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn mget(context: &mut DataContext<'_>) -> CommandResult {
     let keys = context.args.skip(1);
     context.reply.array(keys.len());
-    for key in keys {
+    for (index, key) in keys.iter().enumerate() {
+        super::prefetch_keys(context, keys, index, 1);
         let entry = context.data.lookup_read(context.db, key);
         match entry.and_then(|entry| Some((entry, entry.string()?))) {
             Some((entry, value)) => reply_string(&mut context.reply, entry, value),

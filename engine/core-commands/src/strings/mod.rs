@@ -17,9 +17,23 @@ mod set;
 
 pub use command_table::COMMANDS;
 
-use squall_dataset::{CommandResult, string_of};
-use squall_resp::Reply;
+use squall_dataset::{CommandResult, DataContext, string_of};
+use squall_resp::{Args, Reply};
+use squall_store::db::PREFETCHED_KEYS_MAX;
 use squall_store::{Entry, StringRef};
+
+/// Lets the cache misses of a command with many keys overlap. The command calls this before it looks up the key at
+/// `index` of `args`, in which the keys are `stride` arguments apart. Every few calls load the next group of keys.
+#[inline]
+fn prefetch_keys(context: &DataContext<'_>, args: Args<'_>, index: usize, stride: usize) {
+    let begins_group = index.is_multiple_of(stride * PREFETCHED_KEYS_MAX) && index + stride < args.len();
+    if begins_group && let Some(mut prefetch) = context.data.keyspace.db(context.db).prefetch() {
+        for at in (index..args.len()).step_by(stride).take(PREFETCHED_KEYS_MAX) {
+            prefetch.add(args.at(at), None);
+        }
+        prefetch.load();
+    }
+}
 
 /// Replies with a string value, or null for a missing key.
 fn reply_value(reply: &mut Reply<'_>, entry: Option<&Entry>) -> CommandResult {

@@ -117,7 +117,9 @@ fn count_existing(context: &mut DataContext<'_>, pairs: Args<'_>) -> usize {
 
 fn set_all(context: &mut DataContext<'_>, pairs: Args<'_>) {
     for index in (0..pairs.len()).step_by(2) {
-        let (db, key) = (context.db, pairs.at(index));
+        super::prefetch_keys(context, pairs, index, 2);
+        let db = context.db;
+        let key = pairs.at(index);
         context.data.set_string(db, key, pairs.at(index + 1), None);
         context.data.notify(EventClass::String, "set", db, key);
     }
