@@ -21,7 +21,7 @@ impl Prefetcher {
     /// `usize::MAX` means that the rest of the input needs no prefetch. `spared` counts the client's batches
     /// that are still to be skipped.
     ///
-    /// No command is looked up. The guess is that the first argument is a key, and the second a member of it.
+    /// No command is looked up. The guess is that the first argument is a key, and that a member of it follows.
     pub fn prefetch(
         &mut self,
         engine: &Engine,
@@ -43,9 +43,9 @@ impl Prefetcher {
         while !warming.is_full()
             && let Ok(Parsed::Command { consumed }) = self.parser.parse(&input[seen..], limits)
         {
-            let arg = |index| self.parser.arg_in(&input[seen..], index);
-            if let Some(key) = arg(1) {
-                let member = arg(2);
+            let request = &input[seen..];
+            if let Some(key) = self.parser.arg_in(request, 1) {
+                let member = self.likely_member(request);
                 warming.add(key, member);
                 if let Some(place) = places.next() {
                     *place = member.map(|_| key);
@@ -87,11 +87,20 @@ impl Prefetcher {
                     && consumed == input.len()
                     && let Some(key) = self.parser.arg_in(input, 1)
                 {
-                    warming.add(key, self.parser.arg_in(input, 2));
+                    warming.add(key, self.likely_member(input));
                 }
                 self.parser.reset();
             }
             warming.load();
         }
+    }
+
+    /// The argument of the parsed request that probably names a member of its key. That is the one after the key,
+    /// except in ZADD and ZINCRBY, which have a score in between.
+    #[inline]
+    fn likely_member<'i>(&self, request: &'i [u8]) -> Option<&'i [u8]> {
+        let arg = |index| self.parser.arg_in(request, index);
+        let after_score = arg(3).filter(|_| matches!(arg(0), Some([b'Z' | b'z', ..])));
+        after_score.or_else(|| arg(2))
     }
 }

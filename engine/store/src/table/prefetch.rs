@@ -1,8 +1,11 @@
 //! Prefetching the records of several lookups. Each step reads what the next one needs, so that all lookups
 //! take one step before any of them takes the next.
 
-use super::Table;
+use std::sync::Arc;
+
 use super::chunk::Chunk;
+use super::{PAGE_CHUNKS, Table};
+use crate::hnsw::prefetch;
 
 /// A smaller table stays in the cache without prefetching.
 const TABLE_RECORDS_MIN: usize = 10_000;
@@ -10,7 +13,8 @@ const TABLE_RECORDS_MIN: usize = 10_000;
 #[derive(Clone, Copy)]
 #[doc(hidden)]
 pub struct RecordPrefetch<'a> {
-    chunk: &'a Chunk,
+    /// The place of the chunk in its page. Following it is a cache miss already, which is left to the first step.
+    chunk: &'a Arc<Chunk>,
     hash: u64,
 }
 
@@ -22,14 +26,19 @@ impl Table {
             return None;
         }
         let hash = self.hasher.hash(key);
-        Some(RecordPrefetch { chunk: self.chunk(self.number(hash)), hash })
+        let number = self.number(hash);
+        let chunk = &self.pages[number / PAGE_CHUNKS].chunks[number % PAGE_CHUNKS];
+        prefetch(chunk);
+        Some(RecordPrefetch { chunk, hash })
     }
 }
 
 impl RecordPrefetch<'_> {
     /// Reads the chunk.
     pub fn load_chunk(&self) -> u64 {
-        self.chunk.len() as u64
+        // A write also reads the reference count, which can lie in another cache line.
+        prefetch(&**self.chunk);
+        Arc::strong_count(self.chunk) as u64
     }
 
     /// Reads the tags of the records.

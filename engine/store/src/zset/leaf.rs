@@ -9,12 +9,15 @@ use std::cmp::Ordering;
 
 use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
 use crate::defrag::Defrag;
+use crate::hnsw::prefetch;
 
 /// A leaf with more members or more text is split.
 pub const LEAF_MEMBERS_MAX: usize = 64;
 pub const LEAF_TEXT_BYTES_MAX: usize = 4 << 10;
 /// A leaf with fewer members is merged with a neighbour if possible.
 const LEAF_MEMBERS_MIN: usize = 16;
+/// With the scores and the ends, this is about as many cache lines as a core can load at once.
+const PREFETCHED_TEXT_BYTES: usize = 512;
 
 #[derive(Default)]
 pub struct Leaf {
@@ -67,9 +70,25 @@ impl Leaf {
     /// The index of this member, or the index at which it would be inserted.
     #[inline]
     pub fn find(&self, score: f64, text: &[u8]) -> Result<usize, usize> {
-        let at = self.partition_point(|other, member| order((other, member), (score, text)).is_lt());
+        // Most scores differ, and then the search need not look at any text.
+        let mut at = self.scores.partition_point(|other| *other < score);
+        if self.scores.get(at) != Some(&score) {
+            return Err(at);
+        }
+        if self.get(at).1 < text {
+            at = self.partition_point(|other, member| order((other, member), (score, text)).is_lt());
+        }
         let is_found = at < self.len() && order(self.get(at), (score, text)).is_eq();
         if is_found { Ok(at) } else { Err(at) }
+    }
+
+    /// Begins to load the three buffers at once. A change would otherwise wait for one after the other.
+    #[inline]
+    pub(super) fn prefetch(&self) {
+        prefetch(&self.scores[..]);
+        prefetch(&self.ends[..]);
+        // A change moves the texts that follow its member, so it always needs the last ones.
+        prefetch(&self.texts[self.texts.len().saturating_sub(PREFETCHED_TEXT_BYTES)..]);
     }
 
     pub fn insert(&mut self, index: usize, score: f64, text: &[u8]) {
@@ -78,10 +97,12 @@ impl Leaf {
         self.reserve(1, text.len());
         self.scores.insert(index, score);
         self.ends.insert(index, start as u32);
-        for end in &mut self.ends[index..] {
-            *end = end.checked_add(len).expect("a leaf has few members if they are long");
-        }
         let old_len = self.texts.len();
+        // One check for all ends lets the compiler add to several at once.
+        assert!(u32::try_from(old_len + text.len()).is_ok(), "a leaf has few members if they are long");
+        for end in &mut self.ends[index..] {
+            *end = end.wrapping_add(len);
+        }
         self.texts.resize(old_len + text.len(), 0);
         self.texts.copy_within(start..old_len, start + text.len());
         self.texts[start..start + text.len()].copy_from_slice(text);
@@ -92,7 +113,10 @@ impl Leaf {
         self.texts.drain(start..end);
         self.scores.remove(index);
         self.ends.remove(index);
-        self.ends[index..].iter_mut().for_each(|other| *other -= (end - start) as u32);
+        let len = (end - start) as u32;
+        for later_end in &mut self.ends[index..] {
+            *later_end = later_end.wrapping_sub(len);
+        }
         shrink_if_sparse(&mut self.scores);
         shrink_if_sparse(&mut self.ends);
         shrink_if_sparse(&mut self.texts);

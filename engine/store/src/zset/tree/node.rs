@@ -64,6 +64,7 @@ impl Node {
     ) -> Option<Split> {
         match self {
             Node::Leaf(leaf) => {
+                leaf.prefetch();
                 let leaf = Arc::make_mut(leaf);
                 let before = leaf.heap_bytes();
                 let at = leaf.find(score, text).expect_err("the member does not exist");
@@ -97,6 +98,7 @@ impl Node {
     pub fn remove(&mut self, score: f64, text: &[u8], heap_bytes: &mut usize) -> bool {
         match self {
             Node::Leaf(leaf) => {
+                leaf.prefetch();
                 let Ok(at) = leaf.find(score, text) else { return false };
                 let leaf = Arc::make_mut(leaf);
                 let before = leaf.heap_bytes();
@@ -135,6 +137,10 @@ impl Node {
             }
             Node::Branch(branch) => {
                 let at = branch.child_for(old, text);
+                // A member that moves far usually shows that at the root, which saves the way down.
+                if at != branch.child_for(score, text) {
+                    return false;
+                }
                 Arc::make_mut(branch).children[at].node.set_score_in_place(old, text, score)
             }
         }
@@ -182,6 +188,11 @@ impl Branch {
 
     /// The child for this member.
     pub fn child_for(&self, score: f64, text: &[u8]) -> usize {
+        // A search by scores alone has no branch that the processor could mispredict.
+        let by_score = self.last_child_where(|separator| separator.score <= score);
+        if self.children[by_score].separator.score != score {
+            return by_score;
+        }
         self.last_child_where(|separator| order((separator.score, &separator.text), (score, text)).is_le())
     }
 
