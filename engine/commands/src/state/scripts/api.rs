@@ -91,16 +91,24 @@ fn version_number() -> u32 {
     REDIS_VERSION.split('.').fold(0, |number, part| number << 8 | part.parse::<u32>().unwrap_or(0))
 }
 
+/// A copy of a request up to this size is too small to matter for the budget.
+const SHORT_REQUEST_BYTES: usize = 16 << 10;
+
 /// `redis.call` and `redis.pcall`. The second returns an error instead of raising it.
 fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::Result<usize> {
-    check_arguments(stack, channel)?;
     if channel.call.borrow().steps > SLICE_STEPS {
         channel.call.borrow_mut().steps = 0;
         channel.pause()?;
     }
     let mut call = channel.call.borrow_mut();
-    let read = read_request(stack, &mut call.request);
-    (call.protocol, call.recorded) = (channel.protocol.get(), channel.recorded.get());
+    // Nearly all requests are short. They are read in one pass, without measuring their arguments first.
+    let mut read = read_request(stack, &mut call.request, SHORT_REQUEST_BYTES);
+    if read.is_err() {
+        check_arguments(stack, channel)?;
+        read = read_request(stack, &mut call.request, usize::MAX);
+    }
+    call.protocol = channel.protocol.get();
+    call.recorded = channel.recorded.get();
     drop(call);
     stack.truncate(0);
     match read {
@@ -134,16 +142,18 @@ fn check_arguments(stack: &Stack<'_>, channel: &ScriptChannel) -> mlua::Result<(
     channel.budget.borrow().check_bytes((1..=stack.top()).map(len).sum()).map_err(over_budget)
 }
 
-/// Replaces `request` by the arguments. Only strings and numbers are allowed.
+/// Replaces `request` by the arguments. Only strings and numbers are allowed, and no string beyond `bytes_max` in all.
 #[inline]
-fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs) -> Result<(), &'static [u8]> {
+fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs, bytes_max: usize) -> Result<(), &'static [u8]> {
     if stack.top() == 0 {
         return Err(b"ERR Please specify at least one argument for this redis lib call");
     }
     request.clear();
     for place in 1..=stack.top() {
         let error: &[u8] = match stack.get(place) {
-            Item::String(text) if request.push(text) => continue,
+            Item::String(text) if request.bytes_len() + text.len() <= bytes_max && request.push(text) => {
+                continue;
+            }
             Item::Number(number) if with_argument(number, |text| request.push(text.as_bytes())) => continue,
             Item::String(_) | Item::Number(_) => b"ERR Lua redis lib command arguments are too long",
             _ => b"ERR Lua redis lib command arguments must be strings or integers",
@@ -252,7 +262,7 @@ fn check_permission(stack: &mut Stack<'_>, channel: &ScriptChannel) -> mlua::Res
         true => {
             Err(b"ERR Please specify at least one argument for this redis.acl_check_cmd() call".as_slice())
         }
-        false => read_request(stack, &mut request).map_err(|_| {
+        false => read_request(stack, &mut request, usize::MAX).map_err(|_| {
             b"ERR redis.acl_check_cmd() command arguments must be strings or integers".as_slice()
         }),
     };
