@@ -49,7 +49,7 @@ const fn test(name: &'static str, words: &'static [&'static str]) -> Test {
 
 /// The commands that redis-benchmark tests, on one key; commands on the data of `prepare`; and some with random keys
 /// or members among a million.
-const TESTS: [Test; 19] = [
+const TESTS: [Test; 21] = [
     test("ping", &["PING"]),
     test("set", SET),
     test("get", &["GET", "bench:string"]),
@@ -66,6 +66,8 @@ const TESTS: [Test; 19] = [
     test("zscore", &["ZSCORE", "bench:zset", "element:500"]),
     test("pfadd", &["PFADD", "bench:hyperloglog", "element"]),
     test("set_random", &["SET", "key:__rand_int__", "value:__rand_int__"]),
+    test("mset_random", MSET_10_RANDOM),
+    test("incr_random", &["INCR", "counter:__rand_int__"]),
     test("sadd_random", &["SADD", "bench:members", "element:__rand_int__"]),
     test("hset_random", &["HSET", "bench:fields", "element:__rand_int__", "value"]),
     test("zadd_random", &["ZADD", "bench:scores", "__rand_int__", "element:__rand_int__"]),
@@ -78,6 +80,12 @@ const MSET_10: &[&str] = &[
     "MSET", "bench:0", "value", "bench:1", "value", "bench:2", "value", "bench:3", "value", "bench:4", "value",
     "bench:5", "value", "bench:6", "value", "bench:7", "value", "bench:8", "value", "bench:9", "value",
 ];
+#[rustfmt::skip]
+const MSET_10_RANDOM: &[&str] = &[
+    "MSET", RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value",
+    RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value", RANDOM_KEY, "value",
+];
+const RANDOM_KEY: &str = "one-of-ten:__rand_int__";
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);

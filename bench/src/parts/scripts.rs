@@ -36,7 +36,7 @@ const DATA: &str = "redis.call('SET', 'string', 'value')
     for n = 1, 10 do redis.call('HSET', 'hash', 'field' .. n, n) redis.call('ZADD', 'zset', n, 'member' .. n) end";
 const VALUES: &str = "local value = {a = {1, 2, 3, {b = 'text'}}, c = {d = 1.5}}
     local json, packed = cjson.encode(value), cmsgpack.pack(value)";
-const OPERATIONS: [&str; 8] = [
+const OPERATIONS: [&str; 10] = [
     "redis.call('GET', 'string')",
     "redis.call('HSET', 'other', 'field', n)",
     "redis.call('HGETALL', 'hash')",
@@ -45,6 +45,8 @@ const OPERATIONS: [&str; 8] = [
     "cjson.encode(value)",
     "cmsgpack.unpack(packed)",
     "cmsgpack.pack(value)",
+    "value.c.d = (value.c.d * 31 + n) % 1000",
+    "value.a = {n, 'item:' .. n}",
 ];
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {

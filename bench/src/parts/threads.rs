@@ -11,10 +11,10 @@ use crate::{Failure, process};
 const THREADS: [&str; 2] = ["2", "8"];
 const SET: &[&str] = &["SET", "key:__rand_few____rand_few__", "value:00000000000000000000000000"];
 const GET: &[&str] = &["GET", "key:__rand_few____rand_few__"];
-/// Both heavy requests take a few hundred microseconds.
-const SCRIPT: &str = "for n = 1, 200 do redis.call('HINCRBY', KEYS[1], n % 10, 1) end";
+/// Both heavy requests take about 100 µs.
+const SCRIPT: &str = "for n = 1, 50 do redis.call('HINCRBY', KEYS[1], n % 10, 1) end";
 /// Of one ZADD, to one of a hundred sets of up to 10,000.
-const MEMBERS: usize = 150;
+const MEMBERS: usize = 50;
 /// Enough for a few seconds, and to fill the sorted sets.
 const HEAVY_REQUESTS: u64 = 20_000;
 const IDLE_TIME: Duration = Duration::from_secs(3);
@@ -36,8 +36,8 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         [&["ZADD", "set:__rand_few__"], &["__rand_int__", "__rand_few____rand_few__"].repeat(MEMBERS)[..]]
             .concat();
     let heavy = [
-        ("script with 200 writes", &["EVAL", SCRIPT, "1", "hash:__rand_few____rand_few__"][..]),
-        ("zadd of 150 members", &zadd),
+        ("script with 50 writes", &["EVAL", SCRIPT, "1", "hash:__rand_few____rand_few__"][..]),
+        ("zadd of 50 members", &zadd),
     ];
     let mut cases = Vec::from(heavy.map(|test| (test, 4, HEAVY_REQUESTS)));
     for &pipeline in &options.pipelines {
