@@ -192,7 +192,6 @@ impl<T: Clone> Table<T> {
 
     /// Does one slice of a pass that removes rows. It visits the pages before `end`, last first, until it has
     /// looked at about `budget` bytes. `keeps` returns whether a row stays, and the size that the row had.
-    /// `touch` first reads from the allocations of all rows of a page, so that their cache misses overlap.
     ///
     /// Returns the `end` for the next slice. A pass begins with `usize::MAX` and is over at zero. It may miss
     /// rows if pages are added between its slices.
@@ -200,7 +199,6 @@ impl<T: Clone> Table<T> {
         &mut self,
         end: usize,
         budget: usize,
-        touch: impl Fn(&T) -> u64,
         mut keeps: impl FnMut(&mut T) -> (bool, usize),
     ) -> usize {
         let mut end = end.min(self.pages.len());
@@ -208,7 +206,6 @@ impl<T: Clone> Table<T> {
         while end > 0 && looked_at < budget {
             end -= 1;
             let page = Arc::make_mut(&mut self.pages[end]);
-            black_box(page.rows.iter().fold(0, |seen, row| seen ^ touch(row)));
             let before = page.rows.len();
             page.retain(|row| {
                 let (is_kept, bytes) = keeps(row);
@@ -228,7 +225,7 @@ impl<T: Clone> Table<T> {
     }
 
     pub fn retain(&mut self, mut keeps: impl FnMut(&mut T) -> bool) {
-        self.retain_some(usize::MAX, usize::MAX, |_| 0, |row| (keeps(row), 0));
+        self.retain_some(usize::MAX, usize::MAX, |row| (keeps(row), 0));
     }
 
     pub fn pages_len(&self) -> usize {

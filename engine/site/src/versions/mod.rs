@@ -679,12 +679,7 @@ impl Versions {
         if pages > *pages_after_step {
             *until_at_start = Horizon::default();
         }
-        // When many keys expire together, most rows have this form, and have long left the processor's cache.
-        let touch = |row: &Row| match &row.form {
-            Form::Expired(expired) => expired.period() ^ Arc::strong_count(&expired.value) as u64,
-            _ => 0,
-        };
-        *end = self.keys.retain_some(*end, SWEPT_BYTES, touch, |row| {
+        *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
             self.edit_bytes -= row.form.edit_bytes();
             let before = row.memory_bytes();
             let is_left = row.form.drop_until(*until, &mut self.discarded);
