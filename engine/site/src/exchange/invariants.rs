@@ -121,8 +121,9 @@ impl Observed {
 /// their batches then leave the log whatever its size.
 fn kept_bytes(Exchange { memory, peers, .. }: &Exchange, State { ledger, .. }: &State) -> u64 {
     let is_forcing = |peer: &Peer| peer.status.as_ref().is_some_and(|it| it.stable != it.agreed);
-    // A version is forced stable if it is stable without all sites having agreed. That can begin here once the
-    // versions alone fill half of the memory, may have begun already, or is taken over from another site.
+    // A version is forced stable if it is stable without all sites having agreed. That begins when the
+    // versions take three quarters of the limit, so half of it leaves a margin. It may also have begun already,
+    // or be taken over from another site.
     // Without this exception, the check of the log would report those batches as dropped too early.
     if memory.is_half_full(0) || ledger.stable != ledger.agreed || peers.values().any(is_forcing) {
         return 0;
