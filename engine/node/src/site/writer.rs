@@ -110,6 +110,13 @@ impl RangeWriter {
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);
         begun.inform(engine);
+        // Backpressure has to hold from the first moment, and not only from the first tick:
+        // 1. fra's versions are above the limit, so the writes of many clients wait.
+        // 2. fra takes a full sync, which brings even more versions, and begins a new writer.
+        // 3. All those writes would run at once, and take the memory far beyond the limit.
+        let version_bytes = range(engine, slots).map(|range| range.version_bytes(begun.bytes_max));
+        begun.exchange.set_memory(begun.bytes_max, version_bytes);
+        begun.apply_backpressure(engine);
         begun
     }
 
@@ -151,6 +158,14 @@ impl RangeWriter {
         };
         if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
             range.refusal = refusal;
+        }
+    }
+
+    /// Tells commands whether writes to this range have to wait.
+    fn apply_backpressure(&self, engine: &mut Engine) {
+        let holds_writes = self.exchange.holds_writes(ledger(engine, self.slots));
+        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
+            range.holds_writes = holds_writes;
         }
     }
 
@@ -343,10 +358,7 @@ impl RangeWriter {
         if engine.config.site_refuse_writes {
             self.inform(engine);
         }
-        let holds_writes = self.exchange.holds_writes(ledger(engine, self.slots));
-        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            range.holds_writes = holds_writes;
-        }
+        self.apply_backpressure(engine);
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));
         self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
         if self.untold_bytes > UNTOLD_BYTES_MAX {

@@ -232,7 +232,7 @@ impl Exchange {
     /// whatever is lost by it.
     pub fn new(options: Options, writer: Writer, joins: Option<String>) -> Exchange {
         let peers = options.peers.iter().map(|name| (name.clone(), Peer::default())).collect();
-        Exchange { options, writer, peers, joins, memory: Memory::unlimited(), ..Exchange::default() }
+        Exchange { options, writer, peers, joins, memory: Memory::of_new_writer(), ..Exchange::default() }
     }
 
     pub fn writer(&self) -> Writer {

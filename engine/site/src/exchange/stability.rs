@@ -77,8 +77,9 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub fn unlimited() -> Memory {
-        Memory { bytes_max: u64::MAX, log_bytes_max: u64::MAX, ..Memory::default() }
+    /// The state of a new writer, which has heard from no site and has not been told its limit yet.
+    pub fn of_new_writer() -> Memory {
+        Memory { bytes_max: u64::MAX, log_bytes_max: u64::MAX, awaits_sites: true, ..Memory::default() }
     }
 
     pub fn is_half_full(&self, log_bytes: u64) -> bool {
