@@ -21,7 +21,7 @@
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
 //!
-//! `unsafe` code is in `entry/block.rs` and `defrag.rs`, in `hnsw/products.rs` for wide instructions, and one line
+//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs` for wide instructions, and one line
 //! of it in `listpack/slice.rs`.
 #![deny(unsafe_code)]
 #![allow(clippy::len_without_is_empty, reason = "hidden modules are public for the tests alone")]
@@ -32,6 +32,7 @@ pub mod array;
 mod collection;
 #[doc(hidden)]
 pub mod cow_map;
+pub mod cpu_cache;
 #[doc(hidden)]
 pub mod db;
 mod defrag;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use squall_store::Defrag;
 use squall_store::allocation::{Buffer, allocation_bytes, arc_bytes};
-use squall_store::hnsw::prefetch;
+use squall_store::cpu_cache::prefetch;
 
 use crate::postings::Postings;
 use crate::shared::{CowHashMap, CowOrderedMap, CowVec, vacate};

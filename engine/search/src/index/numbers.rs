@@ -120,7 +120,7 @@ impl Numbers {
         let number = self.block_of((key, document)).min(self.blocks.len() - 1);
         self.len += 1;
         let rest = self.change(number, |block| {
-            squall_store::hnsw::prefetch(&block.keys[..]);
+            squall_store::cpu_cache::prefetch(&block.keys[..]);
             let at = block.place_of(key, document);
             block.fit(block.keys.len() + 1);
             block.keys.insert(at, key);

@@ -9,7 +9,7 @@ mod cursor;
 
 use squall_store::Defrag;
 use squall_store::allocation::{Buffer, allocation_bytes};
-use squall_store::hnsw::prefetch;
+use squall_store::cpu_cache::prefetch;
 
 pub use block::BLOCK;
 use block::{Block, Entries};

@@ -6,9 +6,9 @@ use rand_core::Rng;
 
 use super::Db;
 use crate::Partitioning;
+use crate::cpu_cache::prefetch;
 use crate::dict::{Dict, SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::Entry;
-use crate::hnsw::prefetch;
 use crate::sampling::below;
 
 const BATCH_LEN_MAX: usize = 8;

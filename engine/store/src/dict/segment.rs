@@ -14,9 +14,9 @@ use squall_clock::UnixMs;
 
 use super::captured::Captured;
 use crate::allocation::Buffer;
+use crate::cpu_cache::{CACHE_LINE_BYTES, prefetch};
 use crate::defrag::Defrag;
 use crate::entry::Entry;
-use crate::hnsw::prefetch;
 use crate::short_bytes::bytes_equal;
 
 /// A segment with this many entries is split before the next one is added.
@@ -27,8 +27,6 @@ const CAPACITIES: [usize; 13] = [4, 8, 12, 16, 20, 24, 28, 32, 40, 48, 56, 64, S
 
 /// The expiry time of entries that never expire.
 pub(crate) const NEVER: UnixMs = UnixMs(u64::MAX);
-
-const CACHE_LINE_BYTES: usize = 64;
 
 /// How many tags are compared at once.
 const LANES: usize = 16;

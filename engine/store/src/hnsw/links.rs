@@ -60,7 +60,7 @@ impl Links {
     #[inline]
     pub fn prefetch(&self, node: u32) {
         let Chunk { width, cells } = &*self.chunks[node as usize / CHUNK_ROWS];
-        super::prefetch(&cells[node as usize % CHUNK_ROWS * width..][..*width]);
+        crate::cpu_cache::prefetch(&cells[node as usize % CHUNK_ROWS * width..][..*width]);
     }
 
     /// Adds a node without links.

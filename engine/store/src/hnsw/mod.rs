@@ -18,7 +18,7 @@ use crate::allocation::allocation_bytes;
 use crate::cow_map::CowMap;
 pub use chunked::Chunked;
 use links::Links;
-pub use products::{differing_bits, float_product, integer_product, prefetch, squared_distance};
+pub use products::{differing_bits, float_product, integer_product, squared_distance};
 pub use search::{Candidate, Query};
 
 /// No graph needs more levels.

@@ -4,14 +4,13 @@
 //! order, without fused operations. So wider instructions only make them faster.
 //!
 //! The `unsafe` code calls functions that need instructions which not every processor has, after asking the
-//! processor, and prefetches, which reads no memory.
+//! processor.
 #![allow(unsafe_code)]
 
 /// How many floating-point sums are added up side by side.
 const LANES: usize = 16;
 /// The products of this many pairs of bytes have a sum of at most 32 bits.
 const INTEGER_BLOCK: usize = 1 << 16;
-const CACHE_LINE_BYTES: usize = 64;
 
 /// Defines a function that runs `$body`, compiled for wide instructions if the processor has them.
 macro_rules! for_each_processor {
@@ -53,25 +52,6 @@ for_each_processor! {
 for_each_processor! {
     /// In how many bits two vectors differ. Their length is a multiple of eight bytes.
     differing_bits = count_differing_bits -> u32
-}
-
-/// Begins to load a value into the processor's cache.
-#[inline]
-pub fn prefetch<T: ?Sized>(value: &T) {
-    let (start, len) = (std::ptr::from_ref(value).cast::<i8>(), size_of_val(value));
-    #[cfg(target_arch = "x86_64")]
-    {
-        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        let (mut line, end) =
-            (start.map_addr(|address| address & !(CACHE_LINE_BYTES - 1)), start.wrapping_add(len));
-        while line < end {
-            // SAFETY: a prefetch is a hint, and valid for any address.
-            unsafe { _mm_prefetch::<_MM_HINT_T0>(line) };
-            line = line.wrapping_add(CACHE_LINE_BYTES);
-        }
-    }
-    #[cfg(not(target_arch = "x86_64"))]
-    let _ = (start, len, CACHE_LINE_BYTES);
 }
 
 /// Multiplies 32 pairs in a round. The compiler by itself takes eight.

@@ -6,8 +6,8 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
-use super::products::prefetch;
 use super::{Graph, Vectors};
+use crate::cpu_cache::prefetch;
 
 /// If there are fewer nodes for each one that a search keeps, comparing with all of them is faster than following
 /// links.

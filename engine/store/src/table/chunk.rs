@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
+use crate::cpu_cache::CACHE_LINE_BYTES;
 use crate::defrag::Defrag;
 
 /// Longer records have their own allocation, so that a chunk stays small and cheap to copy.
@@ -18,8 +19,6 @@ const OFFSET_BITS: u32 = 24;
 const OFFSET_MAX: usize = (1 << OFFSET_BITS) - 1;
 const LONG: u8 = 0xff;
 const LARGE: u8 = 0xfe;
-/// Size of a cache line.
-const CACHE_LINE_BYTES: usize = 64;
 const LARGE_RECORD_BYTES: usize = 5;
 
 /// A key with its value.

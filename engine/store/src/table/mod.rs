@@ -257,7 +257,7 @@ impl Table {
     }
 
     #[inline]
-    fn chunk(&self, number: usize) -> &Chunk {
+    fn chunk(&self, number: usize) -> &Arc<Chunk> {
         &self.pages[number / PAGE_CHUNKS].chunks[number % PAGE_CHUNKS]
     }
 

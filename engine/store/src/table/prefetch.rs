@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
+use super::Table;
 use super::chunk::Chunk;
-use super::{PAGE_CHUNKS, Table};
-use crate::hnsw::prefetch;
+use crate::cpu_cache::prefetch;
 
 /// A smaller table stays in the cache without prefetching.
 const TABLE_RECORDS_MIN: usize = 10_000;
@@ -26,8 +26,7 @@ impl Table {
             return None;
         }
         let hash = self.hasher.hash(key);
-        let number = self.number(hash);
-        let chunk = &self.pages[number / PAGE_CHUNKS].chunks[number % PAGE_CHUNKS];
+        let chunk = self.chunk(self.number(hash));
         prefetch(chunk);
         Some(RecordPrefetch { chunk, hash })
     }

@@ -8,8 +8,8 @@
 use std::cmp::Ordering;
 
 use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
+use crate::cpu_cache::prefetch;
 use crate::defrag::Defrag;
-use crate::hnsw::prefetch;
 
 /// A leaf with more members or more text is split.
 pub const LEAF_MEMBERS_MAX: usize = 64;
