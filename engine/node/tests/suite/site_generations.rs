@@ -156,6 +156,27 @@ fn a_rebase_finds_a_stable_namesake_behind_a_later_change_of_it() {
 }
 
 #[test]
+fn a_late_write_stays_away_from_a_namesake_whose_beginning_is_not_stable() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "RPUSH list old; EXPIRE list 20");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    assert_eq!(say(mesh, B, "RPUSH list late"), "2");
+    assert_eq!(say(mesh, A, "RPUSH list late"), "2");
+    mesh.run(seconds(4));
+    // This forces `A`'s write stable while the list still lives.
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    assert_eq!(say(mesh, A, "EXISTS list"), "1");
+    mesh.run(seconds(20));
+    for at in [A, B] {
+        say(mesh, at, "RPUSH list new; EXPIRE list 900");
+    }
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    assert_eq!(say(mesh, B, "LLEN list"), "2");
+}
+
+#[test]
 fn a_late_write_stays_away_from_a_namesake_that_another_site_has_told_apart() {
     // `C` comes together with `B` by merging, by rebasing, or by comparing keys.
     in_parallel(vec![Path::Links, Path::FullOfEdits(B), Path::BothLogsFull], |path| {

@@ -281,6 +281,27 @@ impl Rebaser {
         }
     }
 
+    /// Whether the other sites may have expired the key that the author knew, so that the stored one is a namesake.
+    ///
+    /// An expiry that is not stable yet counts as well:
+    ///
+    /// 1. During a partition, fra and nyc both add to a list that they share. fra forces its write stable.
+    /// 2. The list expires at both sites, and fra begins a new one with a longer time. None of that is stable.
+    /// 3. If nyc's rebase took the new list for the old one, prolonged, it would keep nyc's element and leave out nyc's
+    ///    expiry. The expired element would be back.
+    fn may_be_namesake<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
+        if self.may_have_expired(key, out) {
+            return true;
+        }
+        let versions = &out.state.versions;
+        if !versions.hides_a_value(key) {
+            return false;
+        }
+        // An author who has seen the stored key begin has written into that one, and not into the expired one.
+        let origins = versions.origins(key, out.present.now_ms, &self.onto);
+        origins.iter().all(|(writer, number)| out.knew.of(writer) < number)
+    }
+
     /// Whether a write went into a key that both sides had, and that has expired at both, while the others have begun it anew.
     /// The write would come back with their key. They may also have prolonged the old one, which the few rows that stand for all
     /// expired keys cannot rule out, so the key is counted.
@@ -288,7 +309,7 @@ impl Rebaser {
         let is_stored_alive =
             out.store.head(key).is_some_and(|(_, time)| time.is_none_or(|at| at > out.present.now_ms));
         if !is_stored_alive
-            || !self.may_have_expired(key, out)
+            || !self.may_be_namesake(key, out)
             || !self.own_expiries.has_passed(key, None, out.version, out.present)
             || self.begun.contains(&(key.db, key.name.to_vec()))
         {
@@ -325,7 +346,7 @@ impl Rebaser {
         if is_set && self.newest_unseen_change(key, out).is_none() {
             return false;
         }
-        if !is_set && is_outlived && !self.may_have_expired(key, out) {
+        if !is_set && is_outlived && !self.may_be_namesake(key, out) {
             return false;
         }
         if is_set || is_outlived {
