@@ -91,9 +91,6 @@ fn version_number() -> u32 {
     REDIS_VERSION.split('.').fold(0, |number, part| number << 8 | part.parse::<u32>().unwrap_or(0))
 }
 
-/// A copy of a request up to this size is too small to matter for the budget.
-const SHORT_REQUEST_BYTES: usize = 16 << 10;
-
 /// `redis.call` and `redis.pcall`. The second returns an error instead of raising it.
 fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::Result<usize> {
     if channel.call.borrow().steps > SLICE_STEPS {
@@ -101,11 +98,12 @@ fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::R
         channel.pause()?;
     }
     let mut call = channel.call.borrow_mut();
-    // Nearly all requests are short. They are read in one pass, without measuring their arguments first.
-    let mut read = read_request(stack, &mut call.request, SHORT_REQUEST_BYTES);
+    let bytes_max =
+        if stack.top() <= FEW_ARGUMENTS { usize::MAX } else { channel.budget.borrow().bytes_left() };
+    let read = read_request(stack, &mut call.request, bytes_max);
     if read.is_err() {
+        // If the budget was the cause, that error takes precedence.
         check_arguments(stack, channel)?;
-        read = read_request(stack, &mut call.request, usize::MAX);
     }
     call.protocol = channel.protocol.get();
     call.recorded = channel.recorded.get();
@@ -131,11 +129,13 @@ fn call(stack: &mut Stack<'_>, channel: &ScriptChannel, raises: bool) -> mlua::R
     pushed.map(|()| 1)
 }
 
-/// Fails if copies of all arguments would exceed the budget. A few cannot be much more than the VM holds.
+/// Copies of this many arguments cannot be much more than the VM holds, so they are not checked against the budget.
+const FEW_ARGUMENTS: usize = 3;
+
+/// Fails if copies of all arguments would exceed the budget.
 #[inline]
 fn check_arguments(stack: &Stack<'_>, channel: &ScriptChannel) -> mlua::Result<()> {
-    const FEW: usize = 3;
-    if stack.top() <= FEW {
+    if stack.top() <= FEW_ARGUMENTS {
         return Ok(());
     }
     let len = |place| if let Item::String(text) = stack.get(place) { text.len() } else { 0 };
