@@ -10,6 +10,8 @@ use crate::{ClientId, Engine, Session};
 
 const STEPS_PER_COMMAND: u64 = 10;
 const STEPS_PER_ARGUMENT: u64 = 10;
+/// An argument of a command that places members in a sorted set, or removes them.
+const STEPS_PER_SORTED_ARGUMENT: u64 = 30;
 /// Writing an element into a reply.
 const STEPS_PER_ELEMENT: u64 = 3;
 const VALUE_BYTES_PER_STEP: u64 = 8;
@@ -97,6 +99,7 @@ fn steps_of_command(engine: &Engine, db: usize, row: &'static Row, args: Args<'_
     let of_value = |key| engine.data.key_bytes(db, key) as u64 / VALUE_BYTES_PER_STEP;
     let steps = match lending.workload {
         Workload::Arguments => args.len() as u64 * STEPS_PER_ARGUMENT,
+        Workload::SortedMembers => args.len() as u64 * STEPS_PER_SORTED_ARGUMENT,
         Workload::Keys => 0,
         Workload::Text => args.span_bytes() as u64 / TEXT_BYTES_PER_STEP,
         Workload::Values if lending.has_one_key => of_value(args.at(1)),

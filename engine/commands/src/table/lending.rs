@@ -11,6 +11,8 @@ use super::CommandSpec;
 pub enum Workload {
     /// The number of its arguments.
     Arguments,
+    /// The number of its arguments, for which it searches and changes the order of a sorted set.
+    SortedMembers,
     /// The number of its keys. Lending a key takes longer than the work on it.
     Keys,
     /// The length of its arguments, which it parses.
@@ -33,7 +35,7 @@ pub struct Lending {
     pub has_one_key: bool,
 }
 
-const BY_WORKLOAD: [(Workload, &str); 6] = [
+const BY_WORKLOAD: [(Workload, &str); 7] = [
     (
         Workload::Arguments,
         "time type ttl pttl expiretime pexpiretime expire pexpire expireat pexpireat persist \
@@ -43,11 +45,12 @@ const BY_WORKLOAD: [(Workload, &str); 6] = [
          hexpire hpexpire hexpireat hpexpireat hpersist httl hpttl hgetex hgetdel hsetex \
          lpush rpush lpushx rpushx lpop rpop llen lindex lset linsert lrem ltrim lpos lmove rpoplpush \
          sadd srem scard sismember smismember smove sscan \
-         zadd zincrby zrem zcard zscore zmscore zrank zrevrank zcount zlexcount zpopmin zpopmax zscan \
+         zincrby zcard zscore zmscore zrank zrevrank zcount zlexcount zpopmin zpopmax zscan \
          zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zremrangebyscore zremrangebyrank zremrangebylex \
-         geoadd geopos geodist geohash geosearch pfadd xadd xlen xrange xrevrange xtrim xdel \
+         geopos geodist geohash geosearch pfadd xadd xlen xrange xrevrange xtrim xdel \
          json.get json.del json.type json.numincrby json.arrlen json.objlen",
     ),
+    (Workload::SortedMembers, "zadd zrem geoadd"),
     (Workload::Keys, "del unlink exists touch mget mset msetnx"),
     (Workload::Text, "json.set json.merge json.arrappend"),
     (Workload::Values, "hgetall hkeys hvals smembers sunion sunionstore zunion zunionstore pfmerge"),
