@@ -119,6 +119,11 @@ pub trait Host: Clone + 'static {
     /// Lets another thread have the core, if one is waiting for it. In a simulated world nothing happens.
     fn yield_core(&self) {}
 
+    /// The CPU time that the calling thread has used, if the host knows it. A simulated machine does not.
+    fn thread_cpu_time(&self) -> Option<Nanos> {
+        None
+    }
+
     /// Renamed to `configure_tls`.
     #[deprecated(note = "renamed to `configure_tls`")]
     fn secure(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {

@@ -41,6 +41,8 @@ macro_rules! later_parameters {
 later_parameters! {
     /// Estimated microseconds from which a request may run side by side with others, if `threads` is above 1; 0 takes every request that can. Squall only.
     heavy_request_us_min: u32 = 10, "heavy-request-min-us", COUNT;
+    /// Percent of a core that one worker thread may use before clients are spread over more workers; 0 always spreads them over all. Squall only.
+    worker_busy_percent: u32 = 30, "worker-busy-percent", Integer::within(0, 100);
 }
 
 /// The value that was set, if any. A program can put any text into the public map, and an invalid one counts as not set.

@@ -220,6 +220,11 @@ impl Host for RealHost {
         std::thread::yield_now();
     }
 
+    fn thread_cpu_time(&self) -> Option<Nanos> {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+        Some(Nanos::from_secs(time.tv_sec as u64) + Nanos(time.tv_nsec as u64))
+    }
+
     fn entropy(&self, buffer: &mut [u8]) {
         getrandom::fill(buffer).expect("the operating system gives random bytes");
     }

@@ -9,9 +9,10 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 48] = [
+const OWN: [(&str, &str); 49] = [
     ("threads", "1"),
     ("heavy-request-min-us", "10"),
+    ("worker-busy-percent", "30"),
     ("shards", "1"),
     ("shards-port", "0"),
     ("proxy-max-links", "100000"),

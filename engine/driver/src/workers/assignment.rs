@@ -1,5 +1,7 @@
-//! Which worker serves which client: new clients go to the worker that has the fewest, and a busy worker's clients move
-//! to the idlest.
+//! Which worker serves which client.
+//!
+//! Only as many workers are *active* as the load needs. A new client goes to the active worker that has the fewest, and
+//! the clients of the busiest one move to the idlest.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -8,6 +10,7 @@ use squall_node::ClientId;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::batch::{Batch, Entry, ToCommands, ToWorker};
+use super::utilization::{Sample, Utilization};
 use crate::notify::Notify;
 
 /// What an entry costs a worker, in bytes that it could read or write instead.
@@ -21,8 +24,11 @@ const UNBALANCED_RATIO: u64 = 2;
 #[derive(Default)]
 pub(crate) struct Workers {
     links: RefCell<Vec<WorkerLink>>,
-    /// Only the first workers get clients. Those after them are there until their clients have left.
+    /// How many workers `threads` asks for. Those after them are there until their clients have left.
     used: Cell<usize>,
+    /// How many of the used workers get clients. The others only help in rounds.
+    active: Cell<usize>,
+    utilization: RefCell<Utilization>,
     clients: RefCell<BTreeMap<ClientId, Assignment>>,
     /// Where workers send their messages. Created with the first worker.
     commands: RefCell<Option<UnboundedSender<ToCommands>>>,
@@ -49,6 +55,8 @@ struct Assignment {
     /// The client is among its worker's `woken`, or will be when it has moved.
     is_woken: bool,
     recalled: Option<Destination>,
+    /// The worker to which the client moves after its next input or output.
+    planned: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -88,10 +96,11 @@ impl Workers {
         self.links.borrow_mut().push(link);
     }
 
-    /// From now on only the first `count` workers are used. The clients of the others move.
-    pub fn use_first(&self, count: usize) {
+    /// From now on only the first `count` workers are used. The clients of the others move. Unless the number of
+    /// active workers `follows_load`, all of them are active.
+    pub fn use_first(&self, count: usize, follows_load: bool) {
         self.used.set(count.min(self.count()));
-        self.relief.set(None);
+        self.activate(if follows_load { self.active.get().max(1) } else { count });
         let is_unused = |assignment: &Assignment| assignment.worker >= self.used.get();
         let clients = self.clients.borrow();
         let leaving: Vec<ClientId> = clients
@@ -107,10 +116,44 @@ impl Workers {
         self.end_unused();
     }
 
+    /// Takes a worker's sample of its CPU time, and adapts the number of active workers.
+    pub fn follow_load(&self, sample: Sample, busy_percent: u32) {
+        let needed = self.utilization.borrow_mut().workers_needed(sample, self.active.get(), busy_percent);
+        self.activate(needed);
+    }
+
+    /// Makes the first `count` workers the active ones, and plans to deal the clients out among them. No client moves
+    /// yet, since moving thousands of idle connections would delay the requests of the others.
+    fn activate(&self, count: usize) {
+        let count = count.min(self.used.get());
+        if self.active.replace(count) == count {
+            return;
+        }
+        self.relief.set(None);
+        for (position, assignment) in self.clients.borrow_mut().values_mut().enumerate() {
+            assignment.planned = position.checked_rem(count);
+        }
+    }
+
+    /// Moves a client that has just had input or output, if another worker is planned for it.
+    pub fn move_as_planned(&self, client: ClientId) {
+        let mut clients = self.clients.borrow_mut();
+        // A client that is on its way already may be a replica, which has to reach the command thread.
+        if let Some(assignment) = clients.get_mut(&client)
+            && assignment.recalled.is_none()
+            && let Some(worker) = assignment.planned.take()
+            && worker != assignment.worker
+        {
+            drop(clients);
+            self.recall_to(client, Destination::Worker(worker));
+        }
+    }
+
     /// Ends all workers when they have sent what they have.
     pub fn end(&self) {
         self.links.borrow_mut().clear();
         self.used.set(0);
+        self.active.set(0);
     }
 
     pub fn send(&self, worker: usize, message: ToWorker) {
@@ -130,7 +173,8 @@ impl Workers {
     /// Assigns a new client. Returns its worker.
     pub fn assign(&self, client: ClientId) -> usize {
         let worker = self.least_occupied().expect("there are workers in use");
-        self.clients.borrow_mut().insert(client, Assignment { worker, is_woken: false, recalled: None });
+        let assignment = Assignment { worker, is_woken: false, recalled: None, planned: None };
+        self.clients.borrow_mut().insert(client, assignment);
         self.links.borrow_mut()[worker].clients += 1;
         worker
     }
@@ -170,7 +214,7 @@ impl Workers {
         let assignment = clients.get_mut(&client)?;
         let worker = match assignment.recalled.take() {
             Some(Destination::CommandThread) => return Some(None),
-            Some(Destination::Worker(worker)) if worker < self.used.get() => worker,
+            Some(Destination::Worker(worker)) if worker < self.active.get() => worker,
             _ => match self.least_occupied() {
                 Some(worker) => worker,
                 None => return Some(None),
@@ -236,6 +280,9 @@ impl Workers {
         if self.used.get() < 2 {
             return;
         }
+        for entry in &batch.entries {
+            self.move_as_planned(entry.client);
+        }
         if let Some((busiest, idlest)) = self.relief.get()
             && busiest == worker
             // A client that is alone needs no other worker.
@@ -251,9 +298,9 @@ impl Workers {
         self.load.set(self.load.get() + load);
         if self.load.get() >= LOAD_BETWEEN_COMPARISONS {
             self.load.set(0);
-            let loads = || links[..self.used.get()].iter().map(|link| link.load).zip(0..);
-            let (most, busiest) = loads().max().expect("there are two workers");
-            let (least, idlest) = loads().min().expect("there are two workers");
+            let loads = || links[..self.active.get()].iter().map(|link| link.load).zip(0..);
+            let (most, busiest) = loads().max().expect("a worker is active");
+            let (least, idlest) = loads().min().expect("a worker is active");
             self.relief.set((most > UNBALANCED_RATIO * least).then_some((busiest, idlest)));
             links.iter_mut().for_each(|link| link.load = 0);
         }
@@ -261,7 +308,7 @@ impl Workers {
 
     fn least_occupied(&self) -> Option<usize> {
         let links = self.links.borrow();
-        (0..self.used.get()).min_by_key(|&worker| links[worker].clients)
+        (0..self.active.get()).min_by_key(|&worker| links[worker].clients)
     }
 
     /// Ends workers that are not used any more and have no clients.

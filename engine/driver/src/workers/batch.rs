@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use squall_net::{CertifiedNames, DetachedStream};
-use squall_node::{ClientId, Exchange, OutputBatch, OutputPosition};
+use squall_node::{ClientId, Exchange, Lingering, OutputBatch, OutputPosition};
 
 use super::rounds::SharedLoans;
+use super::utilization::Sample;
 
 /// Input of several clients, and room for their output. Both threads use the same memory: the thread that has filled a
 /// batch gets it back, and fills it again.
@@ -78,6 +79,8 @@ pub(crate) enum ToCommands {
         refusal: Option<String>,
     },
     Released(Box<Transfer>),
+    /// The CPU time that a worker has used lately.
+    Sampled(Sample),
 }
 
 /// A client's connection on its way to another thread.
@@ -87,6 +90,8 @@ pub(crate) struct Transfer {
     /// Input that the node has not taken yet.
     pub input: BytesMut,
     pub is_certificate_known: bool,
+    /// Whether the client is still owed replies if it closes its side of the connection.
+    pub lingering: Lingering,
 }
 
 impl Entry {

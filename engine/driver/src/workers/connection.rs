@@ -56,7 +56,13 @@ pub(super) enum End {
 }
 
 impl<S: Stream> Connection<S> {
-    pub fn new(client: ClientId, stream: S, input: BytesMut, is_certificate_known: bool) -> Connection<S> {
+    pub fn new(
+        client: ClientId,
+        stream: S,
+        input: BytesMut,
+        is_certificate_known: bool,
+        lingering: Lingering,
+    ) -> Connection<S> {
         Connection {
             client,
             stream,
@@ -67,7 +73,7 @@ impl<S: Stream> Connection<S> {
             input,
             accepts_input: true,
             reads_ahead: false,
-            lingering: Lingering::No,
+            lingering,
             output: Output::new(),
             reported_unsent: 0,
             is_flushed: true,
@@ -100,8 +106,8 @@ impl<S: Stream> Connection<S> {
     /// What another thread needs to go on.
     pub fn into_transfer(self) -> io::Result<Transfer> {
         let stream: DetachedStream = self.stream.detach()?;
-        let Connection { client, input, is_certificate_known, .. } = self;
-        Ok(Transfer { client, stream, input, is_certificate_known })
+        let Connection { client, input, is_certificate_known, lingering, .. } = self;
+        Ok(Transfer { client, stream, input, is_certificate_known, lingering })
     }
 
     /// The entry that this connection has submitted comes back.

@@ -10,13 +10,14 @@
 //! ```
 //!
 //! [`batch`] is what travels, [`worker`] and [`connection`] are the other threads' side. This file is the command
-//! thread's side; [`assignment`] knows which worker has which client. Replicas, and with them the replication stream,
-//! are served by the command thread.
+//! thread's side; [`assignment`] knows which worker has which client, and [`utilization`] how many workers get any.
+//! Replicas, and with them the replication stream, are served by the command thread.
 
 mod assignment;
 mod batch;
 mod connection;
 mod rounds;
+mod utilization;
 mod worker;
 
 use std::future::poll_fn;
@@ -26,7 +27,7 @@ use std::task::Poll;
 use bytes::BytesMut;
 use squall_clock::Now;
 use squall_net::{Host, Stream};
-use squall_node::{ClientId, Node, OutputBatch};
+use squall_node::{ClientId, Lingering, Node, OutputBatch};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 pub(crate) use assignment::Workers;
@@ -72,7 +73,8 @@ pub(crate) fn resize<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node, threads: 
             }
         }
     }
-    workers.use_first(threads - 1);
+    let follows_load = node.config().worker_busy_percent() > 0 && driver.host.thread_cpu_time().is_some();
+    workers.use_first(threads - 1, follows_load);
 }
 
 /// Slow reads get threads apart from the workers, whose clients would have to wait for them.
@@ -98,7 +100,13 @@ pub(crate) fn open_client<H: Host>(driver: &Rc<Driver<H>>, stream: H::Stream) {
     });
     match stream.detach() {
         Ok(stream) => {
-            let transfer = Transfer { client, stream, input: BytesMut::new(), is_certificate_known: false };
+            let transfer = Transfer {
+                client,
+                stream,
+                input: BytesMut::new(),
+                is_certificate_known: false,
+                lingering: Lingering::No,
+            };
             driver.workers.send_to_client(client, ToWorker::Serve(Box::new(transfer)));
         }
         Err(_) => client_ended(driver, client, None),
@@ -126,6 +134,10 @@ async fn serve<H: Host>(driver: Rc<Driver<H>>, mut inbox: UnboundedReceiver<ToCo
                 ToCommands::OutputHandled { worker, batch } => driver.workers.give_back(worker, batch),
                 ToCommands::Ended { client, refusal } => client_ended(&driver, client, refusal),
                 ToCommands::Released(transfer) => place(&driver, *transfer),
+                ToCommands::Sampled(sample) => {
+                    let busy_percent = driver.inspect(|node| node.config().worker_busy_percent());
+                    driver.workers.follow_load(sample, busy_percent);
+                }
             }
         }
         // A pipeline of heavy requests needs a round for each of them.
@@ -249,7 +261,7 @@ fn send_output<H: Host>(driver: &Rc<Driver<H>>) {
     for worker in 0..driver.workers.count() {
         let Some((woken, mut batch)) = driver.workers.take_woken(worker) else { continue };
         let (mut node, now) = driver.begin_turn();
-        for client in woken {
+        for &client in &woken {
             let mut entry = Entry::new(client, Input::Own(BytesMut::new()), None);
             exchange(&driver.workers, &mut node, &mut entry, &[], &mut batch.output, now);
             if !entry.output.is_empty() || entry.exchange.wants_input || entry.exchange.closes {
@@ -261,6 +273,10 @@ fn send_output<H: Host>(driver: &Rc<Driver<H>>) {
         match batch.entries.is_empty() {
             true => driver.workers.give_back(worker, batch),
             false => driver.workers.send(worker, ToWorker::Output(batch)),
+        }
+        // This comes after the output, which a worker could not deliver once it has released the connection.
+        for client in woken {
+            driver.workers.move_as_planned(client);
         }
     }
 }

@@ -16,6 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
 use super::batch::{Batch, ToCommands, ToWorker, Transfer};
 use super::connection::{Connection, End};
+use super::utilization::Meter;
 use crate::notify::Notify;
 
 /// Clients in one batch.
@@ -88,6 +89,7 @@ pub(super) async fn run<H: Host>(
 
 async fn handle_messages<H: Host>(worker: &Rc<Worker<H>>, mut inbox: UnboundedReceiver<ToWorker>) {
     let mut messages = Vec::new();
+    let mut meter = Meter::start(&worker.host);
     loop {
         match inbox.recv_many(&mut messages, MESSAGES_PER_TURN).await {
             0 => return,
@@ -95,6 +97,9 @@ async fn handle_messages<H: Host>(worker: &Rc<Worker<H>>, mut inbox: UnboundedRe
             _ => {}
         }
         messages.drain(..).for_each(|message| worker.handle(message));
+        if let Some(sample) = meter.as_mut().and_then(|meter| meter.take_sample(&worker.host)) {
+            worker.tell(ToCommands::Sampled(sample));
+        }
     }
 }
 
@@ -171,11 +176,11 @@ impl<H: Host> Worker<H> {
     }
 
     fn adopt(self: &Rc<Self>, transfer: Transfer) {
-        let Transfer { client, stream, input, is_certificate_known } = transfer;
+        let Transfer { client, stream, input, is_certificate_known, lingering } = transfer;
         let Ok(stream) = self.host.adopt(stream) else {
             return self.tell(ToCommands::Ended { client, refusal: None });
         };
-        let connection = Connection::new(client, stream, input, is_certificate_known);
+        let connection = Connection::new(client, stream, input, is_certificate_known, lingering);
         let place = Rc::new(RefCell::new(Some(connection)));
         self.connections.borrow_mut().insert(client, place.clone());
         let worker = self.clone();

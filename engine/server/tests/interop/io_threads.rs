@@ -12,7 +12,8 @@ use squall_resp::{Value, encode_command};
 use crate::client::Client;
 use crate::harness::{Server, eventually, installed, words};
 
-const THREADS: [&str; 2] = ["--io-threads", "3"];
+/// Both workers serve clients, however light the load of a test is.
+const THREADS: [&str; 4] = ["--io-threads", "3", "--worker-busy-percent", "0"];
 
 fn repeated(words: &[&str], times: usize) -> Vec<u8> {
     let mut one = BytesMut::new();
@@ -45,10 +46,36 @@ fn clients_are_spread_over_the_threads() {
     assert!(reads.parse::<u64>().expect("a number") >= 6, "{reads}");
 }
 
+#[test]
+fn clients_spread_while_a_worker_is_busy_and_gather_afterwards() {
+    let server = Server::squall(&["--threads", "4", "--worker-busy-percent", "100"]);
+    let mut listener = server.client();
+    listener.done(&["SUBSCRIBE", "news"]);
+    let mut clients: Vec<Client> = (0..6).map(|_| server.client()).collect();
+    let mut count = 0;
+    // Returns the threads in use after some traffic, of which no move may lose or repeat anything.
+    let mut work_with_limit = |busy_percent: &str| {
+        clients[0].done(&["CONFIG", "SET", "worker-busy-percent", busy_percent]);
+        for _ in 0..10 {
+            for client in &mut clients {
+                count += 1;
+                assert_eq!(client.integer(&["INCR", "count"]), count);
+                client.done(&["PUBLISH", "news", &count.to_string()]);
+                let Value::Array(message) = listener.read() else { panic!("a message") };
+                assert_eq!(message[2], Value::Bulk(count.to_string().into()));
+            }
+        }
+        threads_in_use(&mut clients[0])
+    };
+    assert_eq!(work_with_limit("100"), set_of(&["1"]));
+    eventually("all workers have clients", || work_with_limit("1") == set_of(&["1", "2", "3"]));
+    eventually("one worker has all clients", || work_with_limit("100") == set_of(&["1"]));
+}
+
 /// Clients work, wait and listen while their connections move between the threads.
 #[test]
 fn the_number_of_threads_changes_under_load() {
-    let server = Server::squall(&[]);
+    let server = Server::squall(&["--worker-busy-percent", "0"]);
     let (mut admin, mut waiter, mut listener) = (server.client(), server.client(), server.client());
     waiter.send(&repeated(&["BLPOP", "queue", "0"], 1));
     listener.done(&["SUBSCRIBE", "news"]);
@@ -118,7 +145,14 @@ fn a_client_that_does_not_read_costs_the_others_nothing() {
 
 #[test]
 fn a_subscriber_that_does_not_read_is_closed_at_its_limit() {
-    let server = Server::squall(&["--io-threads", "3", "--client-output-buffer-limit", "pubsub 4mb 0 0"]);
+    let server = Server::squall(&[
+        "--io-threads",
+        "3",
+        "--worker-busy-percent",
+        "0",
+        "--client-output-buffer-limit",
+        "pubsub 4mb 0 0",
+    ]);
     let (mut deaf, mut other) = (server.client(), server.client());
     deaf.done(&["SUBSCRIBE", "news"]);
     let message = "m".repeat(50_000);
@@ -169,7 +203,7 @@ fn redis_benchmark_runs_with_io_threads() {
     if !installed("redis-benchmark") {
         return;
     }
-    let server = Server::squall(&["--io-threads", "4", "--appendonly", "yes"]);
+    let server = Server::squall(&["--io-threads", "4", "--worker-busy-percent", "0", "--appendonly", "yes"]);
     let port = server.port().to_string();
     let arguments = ["-p", &port, "-t", "set,get,lpush,lpop", "-n", "20000", "-c", "60", "-P", "4", "-q"];
     let report = words("redis-benchmark", &arguments, b"");
@@ -227,7 +261,7 @@ fn the_three_names_set_one_number_of_threads() {
 fn pipelines_of_heavy_scripts_run_side_by_side_and_reach_a_replica() {
     const SCRIPT: &str =
         "for n = 1, 299 do redis.call('INCR', KEYS[1]) end return redis.call('INCR', KEYS[1])";
-    let primary = Server::squall(&["--threads", "3", "--appendonly", "yes"]);
+    let primary = Server::squall(&["--threads", "3", "--worker-busy-percent", "0", "--appendonly", "yes"]);
     let replica = Server::squall(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
     let mut clients = Vec::from_iter((0..8).map(|_| primary.client()));
     let mut runs = 0;
