@@ -100,7 +100,7 @@ pub enum Part {
     SeriesAndFilters,
     /// CPU time and memory at memcached-port, beside `memcached`, which has to be installed
     Memcached,
-    /// Real programs in the simulator. It needs `squall` beside this program, redis-py and ioredis
+    /// The simulator's speed, with and without real programs. It needs `squall` beside this program, redis-py and ioredis
     Programs,
 }
 
@@ -145,9 +145,13 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups | Part::Sites | Part::Merges | Part::Programs | Part::Soak | Part::Memcached => {
-                &comparison.servers[..1]
-            }
+            Part::Groups
+            | Part::Sites
+            | Part::Merges
+            | Part::SiteExpiry
+            | Part::Programs
+            | Part::Soak
+            | Part::Memcached => &comparison.servers[..1],
             _ => &comparison.servers,
         }
     }

@@ -1,5 +1,5 @@
-//! What it costs to run a real program in the simulator: a minute with a Sentinel failover, with the programs of the
-//! testbed's own tests.
+//! The speed of the simulator: for built-in scenarios, and for a minute with a Sentinel failover in which a real program
+//! of the testbed's own tests runs.
 
 use std::process::Command;
 
@@ -16,54 +16,84 @@ const PROGRAMS: [(&str, &str); 3] = [
     ("Python, asyncio", "python3 counter.py asyncio"),
     ("Node.js", "node counter.js"),
 ];
+const SCENARIOS: [&str; 5] =
+    ["primary-partition", "cluster-drawn-faults", "swarm", "group-swarm", "site-swarm"];
+const SEEDS: usize = 5;
 const CPU_SECONDS_MAX: f64 = 2.0;
 const TICKS_PER_SECOND: f64 = 100.0;
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
-    let (core, rounds) = (comparison.options.server_core, comparison.options.rounds);
+    let core = comparison.options.server_core;
+    let rounds = comparison.options.rounds;
+    let measure_pinned = || {
+        // The thread's children inherit its core.
+        let mut only = CpuSet::new();
+        only.set(core);
+        sched_setaffinity(None, &only)?;
+        Ok(vec![speed_of_scenarios(rounds, core)?, cost_of_programs(rounds, core)?])
+    };
+    std::thread::scope(|scope| scope.spawn(measure_pinned).join().expect("it does not panic"))
+}
+
+fn speed_of_scenarios(rounds: usize, core: usize) -> Result<Table, Failure> {
+    let mut rows = Vec::new();
+    for scenario in SCENARIOS {
+        let mut speeds = Vec::new();
+        for _ in 0..rounds {
+            let mut simulated_seconds = 0.0;
+            let before = busy_seconds(core)?;
+            for seed in 1..=SEEDS {
+                let report: serde_json::Value =
+                    serde_json::from_slice(&simulate(&[scenario, "--json"], seed)?)?;
+                simulated_seconds +=
+                    report["simulated_seconds"].as_f64().ok_or("the report has no duration")?;
+            }
+            speeds.push(simulated_seconds / (busy_seconds(core)? - before));
+        }
+        rows.push(Row::new(&[scenario], &[speeds]));
+        eprintln!("{scenario}: done");
+    }
+    let title = format!("Simulated seconds in one CPU second, over the first {SEEDS} seeds");
+    Ok(Table { title, labels: vec!["scenario"], rows })
+}
+
+fn cost_of_programs(rounds: usize, core: usize) -> Result<Table, Failure> {
     let mut rows = Vec::new();
     for (name, command) in PROGRAMS {
-        let all = || (1..=rounds).map(|seed| cpu_seconds_of(command, seed, core)).collect();
-        // The thread's children inherit its core.
-        let seconds: Result<Vec<f64>, Failure> =
-            std::thread::scope(|scope| scope.spawn(all).join().expect("it does not panic"));
-        rows.push(Row::new(&[name], &[seconds?]).with_goal(Some(Goal::AtMost(CPU_SECONDS_MAX))));
+        let mut seconds = Vec::new();
+        for seed in 1..=rounds {
+            let before = busy_seconds(core)?;
+            simulate(&["failover.toml", "--exec", command], seed)?;
+            seconds.push(busy_seconds(core)? - before);
+        }
+        rows.push(Row::new(&[name], &[seconds]).with_goal(Some(Goal::AtMost(CPU_SECONDS_MAX))));
         eprintln!("{name}: done");
     }
     let title = "CPU seconds of 60 simulated seconds with a failover, servers included".to_owned();
-    Ok(vec![Table { title, labels: vec!["program"], rows }])
+    Ok(Table { title, labels: vec!["program"], rows })
 }
 
-/// No parent is charged with the CPU time of a guest, so this is the busy time of the core. It has to be idle otherwise.
-fn cpu_seconds_of(command: &str, seed: usize, core: usize) -> Result<f64, Failure> {
-    let mut only = CpuSet::new();
-    only.set(core);
-    sched_setaffinity(None, &only)?;
-    let mut squall = Command::new(std::env::current_exe()?.with_file_name("squall"));
-    squall.args([
-        "run",
-        "failover.toml",
-        "--no-replay-check",
-        "--exec",
-        command,
-        "--seed",
-        &seed.to_string(),
-    ]);
-    let before = busy_ticks(core)?;
-    let run = squall
+/// Plays one seed with `squall run`, and returns its standard output.
+fn simulate(arguments: &[&str], seed: usize) -> Result<Vec<u8>, Failure> {
+    let run = Command::new(std::env::current_exe()?.with_file_name("squall"))
+        .args(["run", "--no-replay-check", "--seed", &seed.to_string()])
+        .args(arguments)
         .current_dir(FOLDER)
         .output()
         .map_err(|error| format!("squall, beside this program: {error}"))?;
-    match run.status.success() {
-        true => Ok((busy_ticks(core)? - before) as f64 / TICKS_PER_SECOND),
-        false => Err(String::from_utf8_lossy(&[run.stderr, run.stdout].concat()).into()),
+    if !run.status.success() {
+        return Err(String::from_utf8_lossy(&[run.stderr, run.stdout].concat()).into());
     }
+    Ok(run.stdout)
 }
 
-fn busy_ticks(core: usize) -> Result<u64, Failure> {
-    let (table, label) = (std::fs::read_to_string("/proc/stat")?, format!("cpu{core} "));
+/// No parent is charged with the CPU time of a guest, so this is the busy time of the core. It has to be idle otherwise.
+fn busy_seconds(core: usize) -> Result<f64, Failure> {
+    let table = std::fs::read_to_string("/proc/stat")?;
+    let label = format!("cpu{core} ");
     let line = table.lines().find_map(|line| line.strip_prefix(&label)).ok_or("there is no such core")?;
     // user, nice, system, idle, iowait, irq, softirq
     let busy = line.split(' ').take(7).enumerate().filter(|(column, _)| !matches!(column, 3 | 4));
-    Ok(busy.filter_map(|(_, ticks)| ticks.parse::<u64>().ok()).sum())
+    let ticks: u64 = busy.filter_map(|(_, ticks)| ticks.parse::<u64>().ok()).sum();
+    Ok(ticks as f64 / TICKS_PER_SECOND)
 }
