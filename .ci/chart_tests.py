@@ -191,7 +191,7 @@ def shrink(release: Release, nodes: int) -> None:
         release.apply({"nodes": nodes})
         check_ended_in_order(pods[nodes:])
         release.settle()
-    assert len(clients) == 2, f"{len(clients)} connections"
+    assert len(clients) == 2, f"connections to {[client.host for client in clients]}"
     check_untouched(release, pods[:nodes])
 
 
@@ -233,7 +233,8 @@ def cluster_of_groups(release: Release) -> None:
 
 def shrinking(release: Release) -> None:
     """Each pod that leaves has the only copy of its keys."""
-    release.install("plain-values.yaml", {"replicas": 0, "nodes": 4})
+    # This is the chart's default pause. A busy control plane can need more than that of the other tests.
+    release.install("plain-values.yaml", {"replicas": 0, "nodes": 4, "stopPauseSeconds": 10})
     shrink(release, 2)
     grow(release, 4)
 

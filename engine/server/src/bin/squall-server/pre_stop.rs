@@ -41,7 +41,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 pub fn run(arguments: &[String], pause: Duration) -> Result<bool, String> {
     let hook = async |host: RealHost| {
         let paused = tokio::time::sleep(pause);
-        let outcome = leave_cluster(&host, arguments).await;
+        let outcome = leave_cluster(&host, arguments, pause).await;
         paused.await;
         outcome
     };
@@ -50,7 +50,7 @@ pub fn run(arguments: &[String], pause: Duration) -> Result<bool, String> {
 }
 
 /// Drains the node if its pod will not return.
-async fn leave_cluster(host: &RealHost, arguments: &[String]) -> Outcome<()> {
+async fn leave_cluster(host: &RealHost, arguments: &[String], pause: Duration) -> Outcome<()> {
     let config = command_line::configuration_of_running_server(arguments)?;
     if !config.cluster_enabled {
         return Ok(());
@@ -67,6 +67,13 @@ async fn leave_cluster(host: &RealHost, arguments: &[String]) -> Outcome<()> {
         let reason = match ending.next_step(answer, start.elapsed()) {
             Step::End => return Ok(()),
             Step::Wait(reason) => reason,
+            // The drain waits for the pause, as far as its own deadline allows:
+            // 1. A node with few keys drains within a second, and closes the connections of its clients.
+            // 2. The Service still leads to this pod, or to another one that is leaving.
+            // 3. The clients would reconnect to that pod, which cannot serve them.
+            Step::Drain if start.elapsed() < pause.min(ending.drain_timeout / 2) => {
+                "the drain waits until the Services have taken the pod out".to_owned()
+            }
             Step::Drain => match drain(host, &config).await {
                 Ok(()) => return Ok(()),
                 Err(error) => error.to_string(),
