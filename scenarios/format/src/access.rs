@@ -108,6 +108,8 @@ impl Scenario {
 
     /// Tells whether others know the node by its `tls-port`.
     pub fn prefers_tls(&self, node: &str) -> bool {
+        // A node with both ports is known by the plain one, unless its peers connect with TLS and would fail
+        // there.
         let has_peers = self.nodes.len() + self.sentinels.len() > 1;
         self.tls_port(node).is_some()
             && (self.plain_port(node) == 0
@@ -124,6 +126,8 @@ impl Scenario {
 
     /// Returns the ACL user of the testbed's clients, if they need one.
     pub fn login(&self) -> Option<&'static str> {
+        // The testbed can use the default user only if that needs no password, and may use every key and
+        // needed command. A removed category (`-@...`) may contain such a command.
         let restricts_default = |line: &String| {
             let words: Vec<&str> = line.split_whitespace().collect();
             let rights: [&[&str]; 4] = [&["on"], &["nopass"], &["+@all", "allcommands"], &["~*", "allkeys"]];
@@ -163,6 +167,8 @@ impl Scenario {
     pub(crate) fn access_config(&self, node: &NodeSpec) -> String {
         let mut text = String::new();
         if self.login().is_some() {
+            // A server takes its users from either redis.conf or an ACL file, so the login goes where they
+            // are.
             text = self.acl_file(node).map_or_else(login_line, |_| format!("aclfile {ACL_FILE}\n"));
             // A file that gives it to only some nodes has a mistake which a failover should show.
             if !self.sets_anywhere(&["masterauth", "primaryauth"]) {
@@ -189,11 +195,13 @@ impl Scenario {
         let primary = self.watched_primary(group);
         if self.login().is_some() {
             text = login_line();
+            // The file's own credentials stay in effect, so that a mistake in them shows in the run.
             if !group.config.contains_key("auth-pass") {
                 let _ =
                     write!(text, "sentinel auth-user {name} {LOGIN}\nsentinel auth-pass {name} {LOGIN}\n");
             }
         }
+        // Sentinels reach such a primary at its `tls-port`, where plain text would fail.
         if let Some(node) =
             self.judged_nodes().find(|node| node.name == primary && self.prefers_tls(&primary))
         {
@@ -220,6 +228,7 @@ impl Scenario {
 
     fn lockout_of(&self, spec: &NodeSpec) -> Option<&'static str> {
         let node = spec.name.as_str();
+        // Simulated machines have addresses in 10.0.0.0/8. A leading `-` only marks an address as optional.
         let is_public = |bind: &str| {
             bind.split(' ').any(|host| {
                 ["*", "0.0.0.0", "::", "::*", node].contains(&host.trim_start_matches('-'))

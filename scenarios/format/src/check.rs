@@ -45,6 +45,7 @@ impl Scenario {
         Checker { file, text, scenario: &scenario, measures }.check_programs()?;
         scenario.expand_names(&intervals);
         scenario.place_programs();
+        // A cluster has a group for each shard instead of one of all nodes.
         if scenario.group && scenario.cluster.is_none() {
             scenario.form_group();
         }
@@ -169,6 +170,7 @@ impl Checker<'_> {
             self.check_name(self.find_text(alias), machine, &known, "machine")?;
             let is_name =
                 alias.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+            // An alias must not give a second meaning to a name that already has an address.
             if !is_name || alias.is_empty() || alias == "localhost" || known.contains(alias) {
                 return Err(self.error_at(
                     self.find_text("hosts"),
@@ -253,6 +255,7 @@ impl Checker<'_> {
             spec.and_then(|spec| spec.get_ref().replica_of.clone())
         };
         let mut above = node.get_ref().replica_of.clone();
+        // A chain with more links than there are nodes has a cycle.
         for _ in 0..self.scenario.nodes.len() {
             let Some(name) = above else { return Ok(()) };
             above = primary_of(&name);
@@ -275,6 +278,7 @@ impl Checker<'_> {
                 self.check_name(zone.span(), member, &machines, "machine")?;
                 let homes =
                     self.scenario.zones.iter().filter(|zone| zone.get_ref().machines.contains(member));
+                // Routes are given between zones, so the links of a machine in two zones would be ambiguous.
                 if homes.count() > 1 {
                     let message = format!("`{member}` is in two zones");
                     return Err(self.error_at(self.locate_word(zone.span(), member), message, None));
@@ -297,6 +301,7 @@ impl Checker<'_> {
         let Err(error) = config else { return Ok(()) };
         let directive = error.line.split(' ').next().unwrap_or_default();
         let named = self.locate_key(0..self.text.len(), directive);
+        // If the directive is not found in the file, the error points at the table of the node or order.
         let place = if named.start == 0 { place } else { named };
         let message =
             format!("the configuration of `{}` is invalid: `{}`: {}", spec.name, error.line, error.message);
@@ -353,6 +358,7 @@ impl Checker<'_> {
             for name in &random.nodes {
                 self.check_name(place.clone(), name, &machines, "machine")?;
             }
+            // A partition needs a machine on each side.
             if random.nodes.len() < 2 {
                 let message = "random faults need at least two machines".to_owned();
                 return Err(self.error_at(place, message, None));
@@ -403,6 +409,7 @@ impl Checker<'_> {
             }
             if let Order::Restart { node, config } = &step.get_ref().order {
                 let mut specs = self.scenario.nodes.iter().map(Spanned::get_ref);
+                // The holder of a role is not known before the run, so the first node stands in for it.
                 let spec = specs
                     .find(|spec| spec.name == *node || is_role(node))
                     .expect("its name has been checked");
@@ -423,6 +430,7 @@ impl Checker<'_> {
             let is_of_cluster = matches!(job, BackupJob::BackUpCluster { .. });
             let message = if scenario.has_shards() || !scenario.real_servers().is_empty() {
                 "[[backup]] needs simulated nodes without `shards`".to_owned()
+            // Jobs without a node concern only the object store, and suit every set-up.
             } else if job.node().is_some() && is_of_cluster != scenario.cluster.is_some() {
                 "a [cluster] is backed up with `back-up-cluster`, and nothing else is".to_owned()
             } else if at.0 > scenario.fault_phase.duration.0 {
@@ -528,6 +536,7 @@ impl Checker<'_> {
     }
 
     fn error_at(&self, place: Range<usize>, message: String, suggestion: Option<String>) -> ScenarioError {
+        // The range `0..0` marks what is not in the file, such as a generated node. Line 1 would mislead.
         let line = if place.end == 0 { 0 } else { line_number(self.text, place.start) };
         ScenarioError { file: self.file.to_owned(), line, message, suggestion }
     }
@@ -544,9 +553,12 @@ impl Checker<'_> {
         let mut begin = table.start;
         for (number, line) in text.split_inclusive('\n').enumerate() {
             let is_header = line.starts_with('[') && (line.starts_with("[[") || !line.contains('.'));
+            // The next table may have a field of the same name, so the search ends there, unless the range
+            // reaches the end of the file. The first line is this table's own header.
             if number > 0 && is_header && table.end < self.text.len() {
                 break;
             }
+            // The field `at` must match neither the end of `killed_at` nor a word in a value.
             let is_set = |(at, _): &(usize, &str)| {
                 let before = line[..*at].chars().next_back();
                 let is_word =

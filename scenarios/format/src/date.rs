@@ -37,6 +37,7 @@ impl Scenario {
     pub fn date_for_certificates(&self) -> Option<String> {
         static OF_PROJECT: LazyLock<Option<i64>> =
             LazyLock::new(|| newest_below(Path::new("."), FOLDER_DEPTH_MAX));
+        // A date that the user has chosen stays.
         if self.date.is_some() || self.programs.is_empty() {
             return None;
         }
@@ -51,6 +52,7 @@ impl Scenario {
             .flatten()
             .map(|path| newest_in(Path::new(&path)))
             .chain(words.map(|word| newest_below(Path::new(word), 0)));
+        // Older certificates have already become valid at the default date.
         let newest = named.chain([*OF_PROJECT]).max()?.filter(|seconds| *seconds > DEFAULT_SECONDS)?;
         Some(Timestamp::from_second(newest + MARGIN_SECONDS).ok()?.to_string())
     }
@@ -65,6 +67,7 @@ fn newest_below(path: &Path, depth: u32) -> Option<i64> {
     }
     let depth = depth.checked_sub(1)?;
     let entries = std::fs::read_dir(path).ok()?.flatten();
+    // These folders are large, and certificates in them are not the project's own.
     let own = entries.filter(|entry| {
         ![".git", "node_modules", "target", "vendor"].iter().any(|name| entry.file_name() == *name)
     });
@@ -74,6 +77,7 @@ fn newest_below(path: &Path, depth: u32) -> Option<i64> {
 /// Tells when the last of a file's certificates became valid. One that is not valid yet in reality is meant to be
 /// refused.
 fn newest_in(path: &Path) -> Option<i64> {
+    // Paths are guessed from names. Reading a pipe could block, and a large file would delay the run.
     path.metadata().ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?;
     let text = std::fs::read(path).ok()?;
     let starts = Pem::iter_from_buffer(&text)

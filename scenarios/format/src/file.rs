@@ -440,11 +440,13 @@ impl Scenario {
     /// Adds the nodes of `[cluster]`, and makes its clients cluster clients.
     pub fn add_cluster_nodes(&mut self) {
         let Some(spec) = self.cluster else { return };
+        // An earlier call may have added the nodes already.
         self.nodes.retain(|node| !node.get_ref().is_generated);
         let members = spec.member_names();
         let spares = (1..=spec.spares).map(|number| format!("x{number}"));
         for (number, name) in members.iter().cloned().chain(spares).enumerate() {
             let mut config = BTreeMap::new();
+            // A cluster that forms by itself chooses its own groups, and spares belong to no shard.
             if spec.groups && spec.formed != ClusterFormation::ByItself && number < members.len() {
                 let of_shard = members.iter().skip(number % usize::from(spec.primaries));
                 let of_shard =
@@ -469,6 +471,7 @@ impl Scenario {
 
     /// Lets the time of faults end after the last fault and order, if the file does not say when.
     pub(crate) fn set_duration(&mut self) {
+        // An open end marks a file without a duration. A given duration stays.
         if !is_open_end(&self.fault_phase.duration) {
             return;
         }
@@ -551,6 +554,7 @@ impl Bound {
     /// Returns the bound as a number of this unit: a count, nanoseconds or bytes. Zero needs no unit.
     pub fn number_in(&self, unit: Unit) -> Result<u64, String> {
         match (self, unit) {
+            // Zero is the same in every unit, so it needs none.
             (Bound::Count(0), _) => Ok(0),
             (Bound::Count(count), Unit::Count | Unit::Bytes) => Ok(*count),
             (Bound::Count(count), Unit::Time) => Err(format!("{count} has no unit")),

@@ -100,6 +100,7 @@ pub fn about(word: &str) -> Option<String> {
         |part: &&&str| part.lines().next().is_some_and(|title| title.contains(&format!("`{word}`")));
     let mentions =
         |part: &&&str| part.contains(&format!("| `{word}` |")) || part.contains(&format!("[{word}]"));
+    // A section about the word answers better than all those that only mention it.
     let found: Vec<&str> = if parts.iter().any(|part| is_titled(&part)) {
         parts.iter().filter(is_titled).copied().collect()
     } else {
@@ -110,6 +111,7 @@ pub fn about(word: &str) -> Option<String> {
 
 /// Tells where a field that stands in a wrong place belongs.
 pub(crate) fn home_of(field: &str, here: &[&str]) -> Option<String> {
+    // A field within one edit of a valid one is more likely misspelt than misplaced.
     if here.iter().any(|known| strsim::damerau_levenshtein(field, known) < 2) {
         return None;
     }
@@ -141,6 +143,7 @@ impl Reference {
             return self.resolve(&self.schema["$defs"][name]);
         }
         match (schema["anyOf"].as_array(), schema.get("items")) {
+            // The schema of an `Option` is a choice between its content and null.
             (Some(choices), _) if choices.iter().any(|choice| choice["type"] == "null") => {
                 self.resolve(&choices[0])
             }
@@ -164,6 +167,8 @@ impl Reference {
         }
         for choice in definition["oneOf"].as_array().into_iter().flatten() {
             let own: Vec<(&String, &Value)> = self.fields(choice);
+            // Only the variants of a tagged enum, such as faults, have a constant field to name a section
+            // after.
             let Some((tag, name)) =
                 own.iter().find_map(|(tag, field)| Some((*tag, field["const"].as_str()?)))
             else {

@@ -12,6 +12,14 @@
 //!   **expectation** sets bounds for a measure.
 //! - A **short form** stands for several machines, as the pattern `a*` does.
 //! - A **variant** is a set of changes within the file, which makes a scenario of its own.
+//! - The **testbed** plays a scenario. It **judges** nodes by checking that they agree after the faults,
+//!   except for those in `recovery.without`. A **lockout** is a setting that keeps it or peers from a node.
+//! - A **group** of nodes elects its primary. A group of clients or sentinels is one table with a `count`.
+//! - A **replica set** is a primary with its replicas. A **site** takes writes while other sites do.
+//! - A **real server** is a binary that runs in place of a simulated one. Real servers and programs are the
+//!   **guests** of the simulator.
+//! - A **service** is a program that runs until the end, and a **load** is one that sends HTTP requests.
+//! - Functions such as `site_fault` return a mistake in the file, not a fault of the run.
 //!
 //! # The normal course
 //!

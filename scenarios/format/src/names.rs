@@ -39,6 +39,8 @@ impl Scenario {
             let groups = self.clients.iter().map(|group| &group.get_ref().name);
             let groups = groups.chain(self.sentinels.iter().map(|group| &group.get_ref().name));
             let count = self.clients[unnamed].get_ref().count;
+            // The clients of `c` are called `c1`, `c2` and so on, and so are the second replicas of a
+            // cluster. Two machines with one name would be refused.
             let is_free = |name: &String| {
                 let mut numbers =
                     nodes.clone().filter_map(|node| node.strip_prefix(name)?.parse::<u32>().ok());
@@ -62,6 +64,7 @@ impl Scenario {
         self.nodes.iter_mut().for_each(|node| node.get_mut().replica_of = None);
         let sentinels = std::mem::take(&mut self.sentinels);
         let gone: Vec<String> = sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect();
+        // A zone or fault that still named a removed sentinel would be refused for an unknown machine.
         let is_gone = |name: &str| gone.iter().any(|other| other == name);
         let zones = self.zones.iter_mut().map(|zone| &mut zone.get_mut().machines);
         for list in zones.chain(self.random_faults.iter_mut().map(|random| &mut random.nodes)) {
@@ -165,6 +168,8 @@ impl Names {
         for name in std::mem::take(list) {
             match self.matches(&name, with_clients) {
                 // A machine may match two patterns of one list.
+                // It is listed once all the same, or it would count as two machines, for example where random
+                // faults draw from the list.
                 Some(found) => found.into_iter().for_each(|name| {
                     if !expanded.contains(&name) {
                         expanded.push(name);
@@ -178,9 +183,12 @@ impl Names {
 
     /// Returns the machines that a short form stands for; `None` if the name is none, or matches nothing.
     fn matches(&self, name: &str, with_clients: bool) -> Option<Vec<String>> {
+        // A lone `*` stays, because a fault reads it as everyone whom its other side does not name. A node's
+        // name stays too, so that a group of the same name does not take its place.
         if name == "*" || self.nodes.iter().any(|node| node == name) {
             return None;
         }
+        // Only the shard can be written out here. Which node has a role is decided during the run.
         if is_role(name) {
             let role = name.strip_suffix(" of shard *")?;
             return Some((1..=self.shards).map(|shard| format!("{role} of shard {shard}")).collect());
@@ -188,6 +196,7 @@ impl Names {
         if let Some(site) = self.sites.iter().find(|site| site.name == name) {
             return Some(site.nodes.clone());
         }
+        // Lists such as `write_to` accept only nodes, so `c*` must not match clients there.
         let groups = self.groups.iter().filter(|_| with_clients);
         if let Some((_, machines)) = groups.clone().find(|(group, _)| group == name) {
             return Some(machines.clone());
@@ -201,6 +210,7 @@ impl Names {
     /// Returns the machines of a short form where one machine stands. Nodes come first, so `*` is every node if there
     /// is any.
     fn in_place_of_one(&self, name: &str) -> Option<Vec<String>> {
+        // `matches` leaves a lone `*` alone, while `**` is an ordinary pattern for every name.
         let pattern = if name == "*" { "**" } else { name };
         self.matches(pattern, false).or_else(|| self.matches(pattern, true))
     }

@@ -209,5 +209,6 @@ fn quoted(text: &str) -> String {
 /// Returns the text in quotes, if a shell would need them.
 pub fn shell_word(text: &str) -> String {
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+:".contains(letter));
+    // A shell would drop an empty word, and take a leading `#` for a comment.
     if is_plain && !text.is_empty() && !text.starts_with('#') { text.to_owned() } else { quoted(text) }
 }

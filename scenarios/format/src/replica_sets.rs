@@ -28,11 +28,13 @@ impl Scenario {
 
     /// Tells whether the nodes that must agree belong to several replica sets.
     pub fn has_independent_primaries(&self) -> bool {
+        // The primaries of a cluster or of sites serve one data set together.
         if self.cluster.is_some() || !self.sites.is_empty() {
             return false;
         }
         let nodes = || self.nodes.iter().map(Spanned::get_ref);
         let mut directives = self.server.keys().chain(nodes().flat_map(|spec| spec.config.keys()));
+        // These directives connect nodes without `replica_of`, so each node would wrongly look independent.
         if directives.any(|name| ["group-members", "replicaof", "slaveof"].contains(&name.as_str())) {
             return false;
         }

@@ -24,6 +24,7 @@ pub enum RoleKind {
 impl Role {
     pub fn parse(name: &str) -> Option<Role> {
         let (role, shard) = match name.split_once(" of shard ") {
+            // `shard 0` must not pass for the group, which has that number internally.
             Some((role, shard)) => (role, shard.parse().ok().filter(|shard| *shard != GROUP)?),
             None => (name.strip_suffix(" of the group")?, GROUP),
         };

@@ -61,6 +61,7 @@ impl ScenarioError {
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         let (wrong, known) = quoted.split_first().map_or(("", &[][..]), |(wrong, known)| (*wrong, known));
         let known: Vec<&str> = known.iter().copied().filter(|word| !OLD_WORDS.contains(word)).collect();
+        // Only messages about an unknown field or variant quote the wrong word and then the valid ones.
         let is_unknown = message.starts_with("unknown");
         let mut suggestion = closest_name(wrong, known.iter().copied()).filter(|_| is_unknown);
         let is_field = message.starts_with("unknown field");
@@ -130,6 +131,7 @@ impl std::error::Error for ScenarioError {}
 pub fn closest_name<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
     let distances = known.map(|name| (strsim::damerau_levenshtein(wrong, name), name));
     let (distance, name) = distances.min()?;
+    // A distant name would be a misleading suggestion. Longer words may have more typos.
     (distance <= 1 + wrong.len() / 3).then(|| name.to_owned())
 }
 

@@ -74,6 +74,7 @@ impl SentinelGroup {
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
         let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
         for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {
+            // `requirepass` protects the sentinel itself, so its line names no monitored primary.
             let directive = if name == "requirepass" { name } else { format!("sentinel {name} {group}") };
             for line in setting.config_lines(&directive) {
                 let _ = writeln!(text, "{line}");

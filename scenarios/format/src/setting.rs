@@ -16,6 +16,7 @@ pub enum Setting {
 impl Setting {
     /// Returns the lines of redis.conf for this value.
     pub fn config_lines(&self, name: &str) -> Vec<String> {
+        // Without quotes, an empty value would be read as a missing argument.
         let line = |value: &str| format!("{name} {}", if value.is_empty() { "\"\"" } else { value });
         match self {
             Setting::Flag(flag) => vec![line(if *flag { "yes" } else { "no" })],

@@ -43,11 +43,14 @@ impl Scenario {
                         .entry((*directive).to_owned())
                         .or_insert_with(|| Setting::Text(value.clone()));
                 }
+                // Only a plain site follows its first node. Groups and clusters assign their roles in their
+                // own ways.
                 if !site.group && site.shards.is_none() && *name != site.nodes[0] {
                     node.replica_of.get_or_insert_with(|| site.nodes[0].clone());
                 }
             }
         }
+        // Clients have to follow a cluster's redirections, unless the file says otherwise.
         if self.has_cluster_sites() {
             self.clients.iter_mut().for_each(|group| _ = group.get_mut().work.cluster.get_or_insert(true));
         }
@@ -72,6 +75,8 @@ impl Scenario {
             );
         }
         let names = self.machine_names().into_iter().chain(self.sites.iter().map(|site| site.name.clone()));
+        // A site's name stands for its nodes, so it has to be unique. The list has it once for the site
+        // itself.
         let is_wrong = |site: &&SiteSpec| {
             site.nodes.is_empty() || names.clone().filter(|name| *name == site.name).count() > 1
         };

@@ -90,6 +90,7 @@ impl Answers {
         let [subject, _, measure] = self.work.parts();
         let primary = &self.nodes()[0];
         let (event, fault) = match self.trouble {
+            // With one data centre the file has no zones, so the partition has to name machines.
             Trouble::Partition if self.places > 1 => {
                 ("'s data centre is cut off", "\"partition\"\nleft = [\"east\"]\nright = [\"*\"]".to_owned())
             }
@@ -185,6 +186,7 @@ impl Answers {
     }
 
     fn orders(self) -> String {
+        // The other set-ups fail over without an operator.
         if self.setup != Setup::Replicas {
             return String::new();
         }
@@ -199,6 +201,7 @@ impl Answers {
     }
 
     fn variants(self) -> String {
+        // The variants are remedies for asynchronous replication, which a group does not use.
         if self.setup == Setup::Group {
             return String::new();
         }
@@ -215,8 +218,11 @@ impl Answers {
              [variant.sooner]\n{sooner}\n[variant.min-replicas]\n{MIN_REPLICAS}\n[variant.wait]\n{WAIT}\n\
              [variant.{other}-{setup}]\ncompatible = \"{other}\"\n"
         );
+        // The variant makes a group of the primary and its replicas. It is offered only for an odd number of
+        // members, since an even number can split into halves of which neither has a majority.
         if self.replicas.is_multiple_of(2) {
             text.push_str("\n[variant.squall-group]\ncompatible = \"squall\"\ngroup = true\n");
+            // A group elects its primary, so the orders for a manual failover have to go.
             text.extend((self.setup == Setup::Replicas).then_some("operator = []\n"));
         }
         text

@@ -8,6 +8,7 @@ impl Scenario {
     /// them.
     pub fn to_toml(&self, measures: &dyn MeasureTable) -> String {
         let mut written = self.clone();
+        // Reading the file generates these nodes again from `[cluster]`, and they would exist twice.
         written.nodes.retain(|node| !node.get_ref().is_generated);
         written.expectations.retain(|expected| {
             measures.find(&expected.get_ref().measure).is_none_or(|measure| measure.is_in(self))
@@ -23,6 +24,7 @@ impl Scenario {
             Scenario::read("", &lines.join("\n"), measures).ok().map(|read| read.to_toml(measures))
         };
         let mut lines: Vec<&str> = whole.lines().collect();
+        // If the text cannot be read back, there is no way to tell which lines matter.
         let Some(wanted) = meaning(&lines) else { return whole };
         // From the end, so that a table is empty when its heading is tried.
         for number in (0..lines.len()).rev() {

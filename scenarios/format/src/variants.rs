@@ -18,6 +18,7 @@ impl Scenario {
     pub fn variant_names(&self) -> Vec<&str> {
         let mut names: Vec<_> = self.variants.keys().collect();
         names.sort_by_key(|name| name.span().start);
+        // A file that lists the unchanged scenario itself must not get it a second time.
         let has_base =
             self.variants.iter().any(|(name, changes)| name.get_ref() == BASE || changes.is_empty());
         let base = (!names.is_empty() && !has_base).then_some(BASE);
@@ -44,6 +45,7 @@ impl Scenario {
             message: format!("variant `{name}`: {message}"),
             suggestion,
         };
+        // The unchanged scenario needs no table in the file.
         if found.is_none() && name != BASE {
             let known = self.variant_names().into_iter();
             return Err(refuse("the file has no such variant".to_owned(), closest_name(name, known)));
@@ -80,6 +82,7 @@ fn merge(table: &mut Table, changes: &Table) -> Result<(), String> {
 
 fn merge_field(table: &mut Table, field: &str, change: &Value) -> Result<(), String> {
     match (table.get_mut(field), change) {
+        // A change that names only existing fields keeps the value's form, so it can always be merged.
         (Some(Value::Table(inner)), Value::Table(changes))
             if !REPLACED_WHOLE.contains(&field) || changes.keys().all(|key| inner.contains_key(key)) =>
         {

@@ -24,6 +24,7 @@ impl Scenario {
             let line = line_number(text, step.span().start);
             let mut warn = |text: String| found.push(Warning { line, text });
             let step = step.get_ref();
+            // For a zone of one machine, `isolate` and `partition` do the same.
             if let Fault::Isolate { nodes } = &step.fault
                 && let Some(zone) =
                     nodes.iter().find(|name| self.zone(name).is_some_and(|zone| zone.len() > 1))
@@ -40,6 +41,7 @@ impl Scenario {
                 ));
             }
         }
+        // A short form becomes several faults with one line, which would repeat the warning.
         found.dedup();
         found
     }

@@ -39,6 +39,7 @@ impl Scenario {
     pub fn impossible_upgrade(&self) -> Option<String> {
         let is_real = |name: &str| self.real_servers().iter().any(|(machine, _)| machine == name);
         let are_all_real = || self.nodes.iter().all(|node| is_real(&node.get_ref().name));
+        // A role may fall to any node, so all nodes have to be real for it.
         let (node, _) = self.upgrades().find(|(node, binary)| {
             *binary == OWN_SERVER || !(is_real(node) || is_role(node) && are_all_real())
         })?;
@@ -58,6 +59,7 @@ impl Scenario {
             else {
                 continue;
             };
+            // The zone may list some of these machines already.
             let missing: Vec<String> = spec.machine_names().filter(|name| !machines.contains(name)).collect();
             machines.extend(missing);
         }
@@ -65,6 +67,7 @@ impl Scenario {
 
     /// Tells why a `[[program]]` is invalid. The message begins with the field.
     pub fn program_fault(&self, spec: &ProgramSpec) -> Option<String> {
+        // The environment consists of C strings of the form `NAME=value`.
         let is_variable = |name: &String| !name.is_empty() && !name.contains(['=', '\0']);
         Some(match spec {
             _ if spec.load.is_some() && !spec.run.is_empty() => {
@@ -108,6 +111,7 @@ impl Scenario {
             let receiver = self.receiver_of(load).map(|receiver| receiver.name.clone());
             let spec = self.programs[number].get_mut();
             spec.background = true;
+            // A start order that the file gives takes precedence.
             if spec.after.is_empty() {
                 spec.after.extend(receiver);
             }
@@ -145,11 +149,13 @@ impl Scenario {
             let Some(other) = self.programs.iter().map(Spanned::get_ref).find(|other| other.name == *name)
             else {
                 // Nodes are ready before any program starts.
+                // An unknown name further up the chain is reported for the program that has it.
                 if spec.after.contains(name) && !self.nodes.iter().any(|node| node.get_ref().name == *name) {
                     return Some(format!("after names `{name}`, which is no [[program]]"));
                 }
                 continue;
             };
+            // Each name is visited once, or a cycle among other programs would keep this loop going.
             let unseen: Vec<&String> = other.after.iter().filter(|name| !earlier.contains(name)).collect();
             earlier.extend(unseen);
         }
@@ -211,6 +217,7 @@ impl Scenario {
         }
         if !additions.binaries.is_empty() {
             self.binaries.clone_from(&additions.binaries);
+            // A machine's own `binary` would take precedence over those of the command line.
             self.nodes.iter_mut().for_each(|node| node.get_mut().binary = None);
             self.sentinels.iter_mut().for_each(|group| group.get_mut().binary = None);
         }
