@@ -202,8 +202,11 @@ impl Scenario {
             }
         }
         // Sentinels reach such a primary at its `tls-port`, where plain text would fail.
-        if let Some(node) =
-            self.judged_nodes().find(|node| node.name == primary && self.prefers_tls(&primary))
+        if let Some(node) = self
+            .nodes
+            .iter()
+            .map(Spanned::get_ref)
+            .find(|node| node.name == primary && self.prefers_tls(&primary))
         {
             text.extend(self.config_text(node).split_inclusive('\n').filter(|line| line.starts_with("tls-")));
             let _ = write!(

@@ -204,3 +204,11 @@ fn inspect_shows_data_and_files_at_a_moment_and_changes_nothing() {
         assert_eq!(run.status.code(), Some(7));
     }
 }
+
+#[test]
+fn sentinels_use_tls_for_a_primary_that_need_not_recover() {
+    let file = format!("{FAILOVER}\n[recovery]\nwithout = ['a']\n[server]\n{TLS}");
+    let scenario = Scenario::read("s.toml", &file, &AllMeasures).expect("a valid scenario");
+    let config = scenario.sentinel_access_config(scenario.sentinels[0].get_ref());
+    assert!(config.contains("tls-port 26379\ntls-replication yes\n"), "{config}");
+}
