@@ -46,7 +46,8 @@ const TYPES: &[(&str, &str)] = &[
     ("a boolean", "true or false"),
     ("boolean", ""),
     ("integer", ""),
-    ("floating point", ""),
+    // This is the first word of "floating point".
+    ("floating", ""),
     ("f64", "a number"),
     ("u16", "a whole number, zero or more"),
     ("u32", "a whole number, zero or more"),
