@@ -60,6 +60,8 @@ pub async fn start_shards<H: Host>(
     }
     let new = Layout::of(&config);
     let old = layout::checked(disk, &config, &new).await?;
+    // A shard routes keys by their slots, and has a folder of its own. A single node with that configuration would
+    // refuse commands across slots, and would not find its files.
     let first_config = if new.count == 1 { config.clone() } else { config.for_shard(0, new.count) };
     let mut first = Launcher::default();
     let mut held = Held::<H>::new();

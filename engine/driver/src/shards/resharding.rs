@@ -142,6 +142,7 @@ impl<'a, H: Host> Resharder<'a, H> {
         let (mut change, had_data) = self.old_files(old, new).await?;
         let mut small_files = Vec::<(String, Bytes)>::new();
         let mut snapshot = None;
+        // The missing layout file is what marks the directory of a single node, which Redis can open as well.
         if new.count > 1 {
             small_files.push((Layout::FILE.to_owned(), new.to_string().into()));
         }
