@@ -1,4 +1,4 @@
-# Makes the files of a release when a tag such as v0.2.0 arrives, and attaches them to it.
+# Makes the files of a release when a tag of the form vVERSION arrives, and attaches them to it.
 name: release
 
 on:
