@@ -58,6 +58,8 @@ impl SharedWriter {
     }
 
     fn write_message(&self, message: &[u8]) {
+        // A heartbeat in the middle of one of the node's messages would corrupt both. The lock is held while
+        // the node writes.
         if let Ok(guard) = self.0.try_lock()
             && !guard.is_mid_message
         {
@@ -116,6 +118,8 @@ fn watch_thread(shared: Weak<Shared>) -> impl FnMut() -> Option<Nanos> + Send + 
         silent_checks = if turns == last_turns { silent_checks + 1 } else { 0 };
         last_turns = turns;
         let heartbeat = lock(&shared.heartbeat);
+        // At zero the node is running and answers for itself. Beyond the limit it may hang for good, and
+        // further heartbeats would prevent its failover.
         if (1..=heartbeat.checks_max).contains(&silent_checks) && !heartbeat.message.is_empty() {
             let links = heartbeat.links.iter().filter_map(Weak::upgrade);
             links.for_each(|link| link.write_message(&heartbeat.message));

@@ -143,6 +143,8 @@ impl<H: Host, S: Stream> Connection<H, S> {
 
     /// Reads once and handles the input. Returns whether the read was as large as allowed.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Interrupt> {
+        // Not reading makes TCP slow down a client that has to wait. A blocked client is read nevertheless,
+        // since it may wait for ever and its disconnect would go unnoticed.
         if self.has_input_backlog() && !self.kind.reads_ahead(&self.driver.node()) {
             return Err(Interrupt::Idle);
         }
@@ -150,6 +152,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         let mut scratch = driver.read_buffer.borrow_mut();
         scratch.reserve(READ_BYTES_MAX);
         let count = match socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX) {
+            // A lingering client has closed only its sending side, and is still owed replies.
             Err(error) if socket::is_end_of_input(&error) && self.kind.lingers(&driver.node()) => None,
             received => received?,
         };
@@ -159,6 +162,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         }
         // A connection that uses its whole turn writes now. It is not polled again before its next turn.
         let sending = if count == READ_BYTES_MAX { SendWhen::Now } else { SendWhen::AfterOthers };
+        // If no earlier input has to come first, the node reads the shared buffer, which saves a copy.
         if self.accepts_input && self.buffered_input.is_empty() {
             let outcome = self.exchange(cx, &mut scratch, sending);
             if !scratch.is_empty() {
@@ -169,6 +173,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         } else {
             self.buffered_input.extend_from_slice(&scratch);
             scratch.clear();
+            // The node sees the backlog of a blocked client too, so that it can apply its query buffer limit.
             if self.accepts_input || self.has_input_backlog() && self.kind.reads_ahead(&driver.node()) {
                 self.exchange_buffered(cx, sending)?;
             }
@@ -213,6 +218,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         sending: SendWhen,
     ) -> Result<(), Interrupt> {
         let driver = self.driver.clone();
+        // Without input no command runs, so the cost of reading the clock is saved.
         let (mut node, now) = if input.is_empty() { driver.continue_turn() } else { driver.begin_turn() };
         loop {
             if !input.is_empty() {
@@ -223,6 +229,8 @@ impl<H: Host, S: Stream> Connection<H, S> {
             // Who publishes to thousands does not wait until all of them have the message.
             let sending = if woken > AUDIENCE_MAX { SendWhen::Now } else { sending };
             self.check_open()?;
+            // A request has begun a pause, in which no reply may leave. The poll after the pause sends the
+            // output and offers the remaining input.
             if driver.is_paused() {
                 self.has_output = true;
                 self.accepts_input = false;
@@ -238,9 +246,12 @@ impl<H: Host, S: Stream> Connection<H, S> {
             self.has_output = sent?;
             self.check_open()?;
             self.accepts_input = self.kind.wants_input(&node);
+            // Input that had to wait is offered again once the node accepts it. It has already left the
+            // socket, so no read would bring the task back to it.
             if !(waited && self.accepts_input) {
                 return Ok(());
             }
+            // The other connections come first. `has_output` makes the next poll resume this exchange.
             if sending == SendWhen::AfterOthers {
                 self.has_output = true;
                 cx.waker().wake_by_ref();
@@ -276,6 +287,8 @@ impl<H: Host, S: Stream> Connection<H, S> {
     fn send(&mut self, cx: &mut Context<'_>, node: &mut Node, now: Now) -> Result<bool, Interrupt> {
         let mut output = NodeOutput { kind: self.kind, node, now, is_drained: false };
         let sent = socket::send(&mut self.stream, cx, &mut output);
+        // Output for another server can move the node's deadline, whereas the last reply to an ordinary
+        // client cannot.
         if !output.is_drained {
             self.driver.timer.invalidate();
         }

@@ -79,6 +79,8 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
             queue.notify.notified().await;
             continue;
         };
+        // While the files of former shards are still on the disk, the rename that ends a save also has to
+        // remove them.
         let done = if let DiskOp::Rename { from, to } = &request.op
             && let Some(result) = late_merge::commit_with(&driver, from, to).await
         {
@@ -101,7 +103,7 @@ async fn perform<H: Host>(
     let (disk, folder) = (host.disk(), &disk_queues.folder);
     let place = |path: String| match &path[..] {
         _ if folder.is_empty() || path.starts_with('/') => path,
-        // The server has these once.
+        // All shards share the server's ACL file and configuration file, so these lie in no shard's folder.
         _ if matches!(owner, DiskOwner::AclFile | DiskOwner::ConfigFile) => path,
         "." => folder.clone(),
         _ => format!("{folder}/{path}"),

@@ -153,6 +153,7 @@ impl<H: Host> Driver<H> {
         if let Some(observer) = self.observer.get() {
             observer(node, now);
         }
+        // Computing the deadline takes time, so it is skipped if nothing can have moved it.
         if !self.timer.is_current()
             && let Some(deadline) = node.poll_timeout()
         {
@@ -173,6 +174,8 @@ impl<H: Host> Driver<H> {
         while let Some(effect) = node.poll_effect() {
             performed += 1;
             match effect {
+                // A worker does not report the end of a connection that it was told to close, so the node is
+                // told here.
                 Effect::CloseClient(id) if self.workers.close(id) => node.client_closed(id, now),
                 Effect::UseThreads(threads) => workers::resize(self, node, threads, now),
                 Effect::RunSlowReads => workers::run_slow_reads(self, node),

@@ -53,6 +53,8 @@ pub(crate) async fn hold<H: Host>(host: &H, config: &Config) -> Result<Held<H>, 
         }
         match host.listen(&endpoint, request.backlog).await {
             Ok(listener) => _ = held.insert(endpoint, listener),
+            // An optional address may not exist on this machine. But one that is in use may mean that the
+            // server is still running, and its files must then be left alone.
             Err(error) if request.optional && error.kind() != std::io::ErrorKind::AddrInUse => {}
             Err(error) => return Err(format!("Could not listen on {}: {error}", request.address)),
         }
@@ -87,6 +89,7 @@ async fn apply<H: Host>(driver: &Rc<Driver<H>>, wish: Vec<ListenRequest>) {
         }
     }
     driver.held_listeners.take();
+    // If a new address has failed, closing the old ones could leave the server unreachable.
     if has_all {
         close(driver, |open| !is_wished(open)).await;
     }

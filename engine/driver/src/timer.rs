@@ -69,6 +69,7 @@ pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
         timer.invalidate();
         driver
             .turn_after_pause(|node, now| {
+                // The deadline may have moved into the future during the sleep: see `Timer::armed`.
                 if node.poll_timeout().is_some_and(|deadline| deadline <= now.mono) {
                     node.timeout(now);
                 }

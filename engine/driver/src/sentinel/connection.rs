@@ -56,6 +56,7 @@ pub(super) async fn serve<H: Host>(
             if flush(&mut stream, &outgoing, cx).is_err() {
                 return Poll::Ready(());
             }
+            // The last reply before a close, such as an error, still has to reach the peer.
             if outgoing.notify.is_closed() {
                 let is_sent = outgoing.waiting.borrow().is_empty();
                 return if is_sent { Poll::Ready(()) } else { Poll::Pending };

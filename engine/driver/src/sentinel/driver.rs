@@ -181,11 +181,13 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
         driver.host.spawn(reload_certificates(driver.clone()));
     }
     for (port, uses_tls) in [(driver.config.port, false), (driver.config.tls_port, true)] {
+        // Port 0 turns that kind of listener off.
         for bind in driver.config.bind.iter().filter(|_| port != 0) {
             let address = Address { host: bind.trim_start_matches('-').to_owned(), port };
             let endpoint = if uses_tls { Endpoint::Tls(address) } else { Endpoint::Tcp(address) };
             match driver.host.listen(&endpoint, driver.config.tcp_backlog).await {
                 Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener)),
+                // A leading `-` in `bind` marks an address as optional, since the machine may not have it.
                 Err(_) if bind.starts_with('-') => {}
                 Err(error) => return driver.fail(&format!("Could not listen on {endpoint}: {error}")),
             }
@@ -211,6 +213,7 @@ async fn reload_certificates<H: Host>(driver: Rc<Driver<H>>) {
         driver.host.sleep_until(next).await;
         let outcome = driver.host.configure_tls(tls::tls_settings(&driver.config)).await;
         let error = outcome.err().map(|error| error.to_string());
+        // A lasting error is logged once, and not at each attempt.
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
             let message = format!("The certificates cannot be loaded again, and the old ones stay: {error}");
             driver.say(driver.host.now(), LogLevel::Warning, &message);

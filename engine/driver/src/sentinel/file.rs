@@ -57,6 +57,7 @@ pub fn check_sentinel_file(
     };
     let (mut config, general_errors) = CONFIG_READER.check_command_line(&words, &mut read);
     errors.extend(general_errors.iter().map(ToString::to_string));
+    // The shared reader has filled in a server's default port, which is not that of a sentinel.
     if !names_port {
         config.port = SENTINEL_PORT;
     }

@@ -52,6 +52,7 @@ pub fn start_sentinel<H: Host>(host: H, options: SentinelOptions) -> Result<Runn
     let SentinelOptions { config, sentinel, file, process_id, run_script, log } = options;
     let mut seed = [0; 32];
     host.entropy(&mut seed);
+    // With `port 0`, others can reach this sentinel only at its TLS port.
     let port = if config.port == 0 { config.tls_port } else { config.port };
     let options = Options {
         port,

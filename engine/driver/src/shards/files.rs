@@ -64,6 +64,8 @@ pub(super) struct DataFiles {
     pub log: Vec<String>,
     /// Such a single file beside a manifest. No server reads it.
     pub unused: Vec<String>,
+    /// Files with a fixed text instead of data. Release 0.2.0 put them in `dir` under the usual names, so
+    /// that a program that knows no shards would fail to load them instead of starting empty.
     pub placeholders: Vec<String>,
 }
 
@@ -79,6 +81,7 @@ impl DataFiles {
                 None => {}
             }
         }
+        // Without a manifest, the single file in the format of Redis 6 is the one that a server loads.
         let Some(path) = files.log.first().cloned() else {
             files.log = std::mem::take(&mut files.unused);
             return Ok(files);
@@ -101,12 +104,14 @@ impl DataFiles {
 pub(super) async fn any_data_in(disk: &impl Disk, folder: &str) -> Option<String> {
     for name in disk.list(folder).await.ok()? {
         let path = join(folder, &name);
+        // What cannot be listed is taken for a file. Every snapshot begins with `REDIS`.
         let is_data = match disk.list(&path).await {
             Ok(names) => names.iter().any(|name| name.ends_with(".manifest")),
             Err(_) => {
                 read_front(disk, &path, 5).await.is_ok_and(|front| front.is_some_and(|it| it == "REDIS"))
             }
         };
+        // A `temp-` file is left over from an unfinished save, and no server would load it.
         if is_data && !name.starts_with("temp-") {
             return Some(path);
         }

@@ -30,7 +30,10 @@ pub(super) fn temporary(path: &str) -> String {
 }
 
 impl Change {
+    /// Publishes the journal that removes the temporary files after a crash, and creates the folders.
     pub async fn begin(&self, disk: &impl Disk) -> Result<(), String> {
+        // Tabs and line breaks separate the journal's fields and steps, so such a name would be read back
+        // wrongly.
         if let Some(path) =
             self.written.iter().chain(&self.removed).chain(&self.kept).find(|it| it.contains(['\t', '\n']))
         {
@@ -52,6 +55,8 @@ impl Change {
         sync(disk, self.written.iter().map(|path| parent(path))).await?;
         let kept = self.kept.iter().zip(&targets).map(|(from, to)| format!("keep\t{from}\t{to}\n"));
         let written = self.written.iter().map(|path| format!("rename\t{}\t{path}\n", temporary(path)));
+        // Removals come last. If a new file takes the name of an old one, removing that name would delete the
+        // new file.
         let removed = self.removed.iter().chain(&self.kept).filter(|path| !self.written.contains(path));
         publish(disk, kept.chain(written).chain(removed.map(|path| format!("remove\t{path}\n")))).await
     }
@@ -83,6 +88,7 @@ pub(super) async fn complete(disk: &impl Disk) -> Result<bool, String> {
     let unknown = || format!("{}: it is damaged, or a newer release has written it", Layout::JOURNAL);
     let steps = str::from_utf8(&text).ok().and_then(|text| text.strip_prefix(HEADER)).ok_or_else(unknown)?;
     sync(disk, ["."]).await?;
+    // A step may find its file missing, because an earlier attempt took that step before it crashed.
     let mut changed = Vec::new();
     for step in steps.lines() {
         let words: Vec<&str> = step.split('\t').collect();
@@ -90,7 +96,8 @@ pub(super) async fn complete(disk: &impl Disk) -> Result<bool, String> {
             ["remove", path] => _ = found(path, disk.remove(path).await)?,
             ["rename", from, to] => _ = found(from, disk.rename(from, to).await)?,
             ["keep", from, to] => {
-                // Otherwise `from` may be a new file by now.
+                // If `to` exists, an earlier attempt has set the old file aside. `from` may be a new file by
+                // now, which would overwrite the old one and be missing from its own place.
                 if !files::exists(disk, to).await? {
                     found(from, disk.rename(from, to).await)?;
                 }
@@ -110,6 +117,8 @@ pub(super) async fn complete(disk: &impl Disk) -> Result<bool, String> {
 async fn create_folders(disk: &impl Disk, folders: impl Iterator<Item = &str>) -> Result<(), String> {
     let mut all = BTreeSet::new();
     for mut folder in folders {
+        // Ancestors are needed too, up to `dir` or to one that is already listed. The set sorts each folder
+        // before those within it.
         while !["", "."].contains(&folder) && all.insert(folder) {
             folder = parent(folder);
         }

@@ -9,6 +9,8 @@ use super::files::{self, DataFiles, join};
 
 /// Why a server with this configuration would refuse its `dir`, as far as that is known without loading the data.
 pub async fn check_layout(disk: &impl Disk, config: &Config, _cores: usize) -> Result<(), String> {
+    // An interrupted change leaves a mix of old and new files, which the checks could wrongly refuse. A start
+    // completes the change first, but this function must not write.
     if files::exists(disk, Layout::JOURNAL).await? {
         return Ok(());
     }
@@ -24,6 +26,8 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
         None => {
             // The node reports a file that cannot be read.
             let in_dir = DataFiles::find(disk, config, "").await.unwrap_or_default();
+            // A placeholder proves that there were shards, so the layout file has been lost. A single node
+            // would not look into their folders.
             if let Some(path) = in_dir.placeholders.first() {
                 return Err(format!(
                     "{} is missing, but {path} says that the data is in shards",
@@ -34,6 +38,8 @@ pub(super) async fn checked(disk: &impl Disk, config: &Config, new: &Layout) -> 
         }
     };
     let count = old.count;
+    // The members may be replicas, or hold only some of the cluster's slots, so merging them would not give a
+    // whole dataset.
     if old.is_in_cluster && !config.has_cluster_bus() {
         return Err(format!(
             "The directory holds {count} members of a cluster. Start it with 'cluster-enabled yes', or choose another \
@@ -69,11 +75,13 @@ async fn check_merge(disk: &impl Disk, config: &Config, old: &Layout) -> Result<
     for folder in old.folders() {
         disk.list(&folder).await.map_err(|error| format!("Can't use the folder {folder}: {error}"))?;
         let found = DataFiles::find(disk, config, &folder).await?;
+        // The merge moves this file away, so the next start with the same configuration would not find it.
         if let Some(path) = found.all().find(|path| preloaded == Some(&join(&config.dir, path))) {
             return Err(format!("'preload-file' names {path}, which resharding replaces. Name a copy"));
         }
-        // A server that still has `shards` may have run beside these logs for long, and has to start as
-        // before. Its logs are set aside.
+        // With `appendonly no`, the merge loads only snapshots, and would leave out any newer writes in the
+        // append-only files. But a configuration that still has `shards` may have ignored these files for
+        // long under release 0.2.0, and has to start as before. The files are then set aside, not removed.
         if let Some(path) =
             found.log.first().filter(|_| !config.appendonly && !config.has_shards_as_threads())
         {
@@ -82,6 +90,8 @@ async fn check_merge(disk: &impl Disk, config: &Config, old: &Layout) -> Result<
                  move the append-only files away"
             ));
         }
+        // The folder has data only under another name, as after a change of `dbfilename`. The merge would
+        // take the shard for empty.
         if found.all().next().is_none()
             && let Some(path) = files::any_data_in(disk, &folder).await
         {
@@ -91,6 +101,7 @@ async fn check_merge(disk: &impl Disk, config: &Config, old: &Layout) -> Result<
         }
         shards.push((folder, found));
     }
+    // The preloaded file replaces the data of all shards, so it does not matter whether that is complete.
     if preloaded.is_some() {
         return Ok(());
     }
@@ -108,6 +119,7 @@ async fn check_completeness(
     let name = if loads_logs { files::manifest_of(config) } else { config.dbfilename.clone() };
     let lacks_file =
         |found: &DataFiles| if loads_logs { found.log.is_empty() } else { found.snapshot.is_empty() };
+    // If no shard has the file, the server has never saved, and rightly starts empty.
     if shards.iter().all(|(_, found)| lacks_file(found)) {
         return Ok(());
     }
@@ -123,8 +135,11 @@ async fn check_completeness(
     Ok(())
 }
 
+/// Checks that each shard in a cluster can have its own files, and that a lower `shards` drops no node that
+/// is still a member.
 async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &Layout) -> Result<(), String> {
     for name in [&config.cluster_config_file, &config.shared_settings_file] {
+        // A path can lead out of the shards' folders, to one file that all of them would overwrite.
         if new.count > 1 && name.contains('/') {
             return Err(format!("Each shard needs its own {name}: configure a name without a path"));
         }
@@ -137,6 +152,8 @@ async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &La
     let mut commands = Vec::new();
     for index in new.count..old.count {
         let nodes_conf = files::read(disk, &join(&old.folder(index), &config.cluster_config_file)).await?;
+        // A shard may go if it has no slots and knows no other node. Without its nodes.conf that cannot be
+        // told, so it may go only if it has no data to lose.
         let is_free = match nodes_conf {
             Some(text) => is_in_no_cluster(&String::from_utf8_lossy(&text)),
             None => files::any_data_in(disk, &old.folder(index)).await.is_none(),

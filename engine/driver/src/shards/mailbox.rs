@@ -91,6 +91,7 @@ impl Drop for Mailboxes {
 /// Opens a link to another shard, and serves it until either side closes it.
 pub(crate) async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: Rc<Notify>, to: u16) {
     driver.pause_over().await;
+    // The node may have closed the link before this task ran, and must not then hear that it has opened.
     if notify.is_closed() {
         return;
     }
@@ -106,13 +107,15 @@ pub(crate) async fn receive<H: Host>(
     mut inbox: UnboundedReceiver<Mail>,
     shares_core: bool,
 ) {
-    // Until then the node may not know its users.
+    // Until the node listens, it may not have loaded its users, and would check clients against the wrong
+    // ones.
     while !driver.inspect(Node::is_listening) {
         driver.listeners.applied_for_shards.notified().await;
     }
     while let (was_idle, Some(mail)) = (inbox.is_empty(), inbox.recv().await) {
         if was_idle && shares_core {
-            // This thread may have preempted the sender, which has more for it.
+            // Waking this thread may have preempted the sender, which has more mail for it. Letting the
+            // sender finish saves a thread switch for each message.
             driver.host.yield_core();
         }
         driver.pause_over().await;
@@ -131,6 +134,8 @@ pub(crate) async fn receive<H: Host>(
 async fn serve_client<H: Host>(driver: Rc<Driver<H>>, stream: DetachedStream, hops: usize) {
     let (all, own) = (&driver.mailboxes.all, usize::from(driver.mailboxes.own));
     let is_drained = driver.inspect(|node| node.cluster().is_some_and(|it| it.membership().is_drained()));
+    // A drained shard has left the cluster and cannot serve keys, so it passes the client on. If all shards
+    // are drained, the limit on hops keeps the client from circling for ever.
     if is_drained && hops < all.len() {
         all[(own + 1) % all.len()].add_client(stream, hops + 1);
     } else {

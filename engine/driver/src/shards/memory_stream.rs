@@ -68,6 +68,7 @@ impl AsyncRead for MemoryStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let MemoryStream { pipe, mailbox, wakers } = &mut *self;
+        // The relay is reused to save an allocation for each read, unless it would wake the wrong task.
         wakers.take_if(|(task, _)| !task.will_wake(cx.waker()));
         let (_, relay) = wakers.get_or_insert_with(|| {
             let relay = Relay { task: cx.waker().clone(), mailbox: mailbox.clone() };

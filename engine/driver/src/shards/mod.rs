@@ -65,8 +65,11 @@ pub async fn start_shards<H: Host>(
     let first_config = if new.count == 1 { config.clone() } else { config.for_shard(0, new.count) };
     let mut first = Launcher::default();
     let mut held = Held::<H>::new();
+    // The ports are opened before any file changes, so that clients wait during a long merge instead of being
+    // refused.
     if old != new {
-        // This also fails if the server is still running, in whichever release.
+        // Opening them fails if a server of any release still runs with this configuration. Its files must
+        // not be replaced under it.
         held = listeners::hold(&host, &first_config).await?;
         first = change_layout(&resharder, &config, old, &new).await?;
     } else if new.count > 1 {
@@ -79,6 +82,7 @@ pub async fn start_shards<H: Host>(
     }
 
     let shares_core = usize::from(new.count) > cores;
+    // A single node has nobody to exchange mail with, so it gets no mailbox.
     let mut mail = Mailboxes::for_each_of(if new.count > 1 { new.count } else { 0 });
     let first = Launcher { mail: mail.next(), shares_core, ..first };
     for index in 1..new.count {
@@ -112,6 +116,8 @@ async fn change_layout<H: Host>(
         Ok(()) => {}
         Err(Failure::Incomplete(reason)) => return Err(format!("Can't complete the resharding: {reason}")),
         Err(Failure::Uncommitted(reason)) => {
+            // Merged data can be served from memory until `late_merge` stores it. A cluster has no such data,
+            // and its new members must not run while the layout on the disk does not list them.
             let Some(part) = &mut first.part else { return Err(refusal(reason)) };
             let line = format!("The files of the shards stay until the next save succeeds: {reason}");
             resharder.say(LogLevel::Warning, &line);
@@ -128,6 +134,7 @@ impl Launcher {
         let mut seed = [0; 32];
         host.entropy(&mut seed);
         let ServerOptions { config, environment, mut log } = options;
+        // All shards write to one log, so each line has to say whose it is.
         if let Some(shard) = config.shard {
             log = Box::new(move |line| {
                 log(LogLine { message: &format!("[shard {}] {}", shard.index, line.message), ..line })

@@ -25,9 +25,9 @@ pub(super) struct Resharder<'a, H> {
 
 /// Why the files were not replaced.
 pub(super) enum Failure {
-    /// The old ones hold.
+    /// The change was not committed, so the old files are still the valid ones.
     Uncommitted(String),
-    /// The new ones hold, and the next start puts them in place.
+    /// The change was committed, so the new files are the valid ones. The next start puts them in place.
     Incomplete(String),
 }
 
@@ -61,6 +61,9 @@ impl<'a, H: Host> Resharder<'a, H> {
         let is_preload = !self.config.preload_file.is_empty();
         for index in 0..if is_preload { 1 } else { old.count } {
             let mut part = self.load(old, index).await?;
+            // A file that was copied from another shard's folder stands in the place of this shard's own,
+            // whose keys would silently be missing. A preloaded file is the whole dataset, and may have keys
+            // of any slot.
             if !is_preload && !part.belongs_to_shard(index, old.count) {
                 return Err(format!(
                     "{} has the keys of another shard. Put the right files back",
@@ -75,16 +78,23 @@ impl<'a, H: Host> Resharder<'a, H> {
         Ok(merger.finish())
     }
 
+    /// Loads the files of one shard with a temporary node that serves nobody, and takes that node's data.
     async fn load(&self, old: &Layout, index: u16) -> Result<Part, String> {
         let (disk, folder, is_preload) =
             (self.host.disk(), old.folder(index), !self.config.preload_file.is_empty());
         let mut config = if is_preload { self.config.clone() } else { old.config_of(self.config, index) };
+        // A shard without an append-only file is loaded from its snapshot, even with `appendonly yes`. A
+        // preloaded file takes the place of both.
         config.appendonly &= !is_preload && !DataFiles::find(disk, &config, &folder).await?.log.is_empty();
         let what = if folder.is_empty() || is_preload { "the dataset" } else { &folder };
         let (mut node, queues) =
             (Node::reader(config, self.seed(), self.host.now()), DiskQueues::new(folder.clone()));
         loop {
             match node.poll_effect() {
+                // After loading, the node goes on as if it were to serve from this folder: it resumes its
+                // append-only file, and may ask to write there. The last arm drops such requests. Only the
+                // data is wanted, and the shard's files must stay as they were loaded in case the merge
+                // fails.
                 Some(Effect::Disk(request)) if node.is_loading() => {
                     let done = queues.execute(self.host, request).await;
                     node.disk_done(done, self.host.now());
@@ -92,6 +102,8 @@ impl<'a, H: Host> Resharder<'a, H> {
                 }
                 Some(Effect::Log { level, message, .. }) => self.say(level, &message),
                 None if !node.is_loading() => break,
+                // Disk results are this node's only input. If it is still loading and asks for nothing, it
+                // will never finish.
                 Some(Effect::Exit { .. }) | None => return Err(format!("{what} cannot be loaded")),
                 Some(_) => {}
             }
@@ -146,6 +158,9 @@ impl<'a, H: Host> Resharder<'a, H> {
         if new.count > 1 {
             small_files.push((Layout::FILE.to_owned(), new.to_string().into()));
         }
+        // The merged data goes where the next start will look for it: into the base of a new append-only
+        // file, or else into a snapshot. The snapshot is needed even with `save ""` if the shards had files,
+        // because those are about to go. Only a server with neither files nor save points gets none.
         if merged.is_some() && config.appendonly {
             let (base, others) = first_log(config, self.host.now());
             snapshot = Some(base);
@@ -178,9 +193,13 @@ impl<'a, H: Host> Resharder<'a, H> {
         let (disk, config, mut had_data) = (self.host.disk(), self.config, false);
         let aside = format!("before-resharding-{}", self.host.now().unix_ms().0);
         let mut change = Change { aside, folders: new.folders(), ..Change::default() };
+        // The remaining members of a cluster keep their files, so only the folders beyond the new count are
+        // cleared. A merge clears all folders.
         for index in if config.has_cluster_bus() { new.count } else { 0 }..old.count {
             let folder = old.folder(index);
             let found = DataFiles::find(disk, config, &folder).await?;
+            // Only files whose data is in the merged dataset may be removed, and all others are set aside. In
+            // a cluster, or with `preload-file`, none of a shard's files was loaded.
             let loaded = match config.appendonly && !found.log.is_empty() {
                 _ if config.has_cluster_bus() || !config.preload_file.is_empty() => &[][..],
                 true => &found.log,
@@ -190,6 +209,8 @@ impl<'a, H: Host> Resharder<'a, H> {
             change.removed.extend_from_slice(loaded);
             change.removed.push(join(&folder, files::INCOMPLETE));
             change.kept.extend(found.all().filter(|path| !loaded.contains(path)).cloned());
+            // A shard that is later added in this folder must not inherit the former member's identity and
+            // settings. A name with a path is not a shard's own file: see `layout::check_members`.
             if old.is_in_cluster {
                 let names = [&config.cluster_config_file, &config.shared_settings_file];
                 change.kept.extend(names.iter().filter(|it| !it.contains('/')).map(|it| join(&folder, it)));

@@ -23,6 +23,10 @@ const UNBALANCED_RATIO: u64 = 2;
 /// The workers, as the command thread sees them.
 #[derive(Default)]
 pub(crate) struct Workers {
+    /// The link to each worker, by the worker's number. Dropping a link ends its worker. A lookup can find
+    /// the link missing in two cases, and then has nothing left to update. At the server's exit, `end` drops
+    /// all links while clients are still assigned. And after `threads` was lowered, `end_unused` drops the
+    /// link of a worker without clients, whose last batches may still be on their way.
     links: RefCell<Vec<WorkerLink>>,
     /// How many workers `threads` asks for. Those after them are there until their clients have left.
     used: Cell<usize>,
@@ -54,6 +58,7 @@ struct Assignment {
     worker: usize,
     /// The client is among its worker's `woken`, or will be when it has moved.
     is_woken: bool,
+    /// Where the client goes, from when its worker is asked to release the connection until it has done so.
     recalled: Option<Destination>,
     /// The worker to which the client moves after its next input or output.
     planned: Option<usize>,
@@ -126,6 +131,8 @@ impl Workers {
     /// yet, since moving thousands of idle connections would delay the requests of the others.
     fn activate(&self, count: usize) {
         let count = count.min(self.used.get());
+        // Most samples leave the count as it is. Dealing the clients out again would undo the work of
+        // `balance`.
         if self.active.replace(count) == count {
             return;
         }
@@ -203,6 +210,7 @@ impl Workers {
     fn recall_to(&self, client: ClientId, destination: Destination) {
         let mut clients = self.clients.borrow_mut();
         let Some(assignment) = clients.get_mut(&client) else { return };
+        // The worker is asked only once. A further recall merely changes the destination.
         if assignment.recalled.replace(destination).is_none() {
             self.send(assignment.worker, ToWorker::Release(client));
         }
@@ -214,6 +222,8 @@ impl Workers {
         let assignment = clients.get_mut(&client)?;
         let worker = match assignment.recalled.take() {
             Some(Destination::CommandThread) => return Some(None),
+            // The destination may have become inactive while the client was on its way. Another worker then
+            // takes the client, or the command thread if none is left.
             Some(Destination::Worker(worker)) if worker < self.active.get() => worker,
             _ => match self.least_occupied() {
                 Some(worker) => worker,
@@ -226,6 +236,8 @@ impl Workers {
         }
         assignment.worker = worker;
         links[worker].clients += 1;
+        // `take_woken` skips a client that is moving. Its output would be stuck unless the new worker
+        // inherited the wake-up.
         if assignment.is_woken {
             links[worker].woken.push(client);
             self.woken.notify();
@@ -269,6 +281,8 @@ impl Workers {
     pub fn give_back(&self, worker: usize, batch: Box<Batch>) {
         if let Some(link) = self.links.borrow_mut().get_mut(worker) {
             link.output_batch = Some(batch);
+            // Clients that were woken while the batch was away could not be served, and their notification is
+            // used up.
             if !link.woken.is_empty() {
                 self.woken.notify();
             }
@@ -277,6 +291,7 @@ impl Workers {
 
     /// Notes the load of a worker. From time to time the busiest worker hands one of its clients to the idlest.
     pub fn balance(&self, worker: usize, batch: &Batch) {
+        // There is no second worker that could take a client.
         if self.used.get() < 2 {
             return;
         }
@@ -314,6 +329,7 @@ impl Workers {
     /// Ends workers that are not used any more and have no clients.
     fn end_unused(&self) {
         let mut links = self.links.borrow_mut();
+        // Only the last link can go, because a worker's number is its position in the list.
         while links.len() > self.used.get() && links.last().is_some_and(|link| link.clients == 0) {
             links.pop();
         }

@@ -119,6 +119,8 @@ impl<S: Stream> Connection<S> {
     ) -> Result<(), End> {
         self.is_submitted = false;
         let exchange = entry.exchange;
+        // An entry without input has only reported unsent output, and says nothing about the input that waits
+        // here.
         if !entry.input.bytes(shared).is_empty() {
             self.is_input_due = exchange.has_to_wait;
         }
@@ -158,6 +160,7 @@ impl<S: Stream> Connection<S> {
             return Ok(());
         }
         self.is_flushed = false;
+        // New output may go straight to the socket only if no earlier output waits, which it would overtake.
         match output.slice(&entry.output).filter(|_| self.output.is_empty()) {
             None => output.move_to(&entry.output, &mut self.output),
             // The usual case: a short output that leaves without another copy.
@@ -176,6 +179,8 @@ impl<S: Stream> Connection<S> {
         if !self.is_flushed {
             self.send()?;
         }
+        // Until the entry is back, closing or moving the connection would lose its replies, and new input
+        // could overtake the part that the node leaves over.
         if self.is_submitted {
             return Ok(());
         }
@@ -191,8 +196,12 @@ impl<S: Stream> Connection<S> {
         } else {
             self.read_own(batch)?;
         }
+        // A blocked client's input is offered whenever it grows beyond the usual buffer, although the node
+        // executes none of it. Otherwise the node could not apply its query buffer limit.
         let offers_input = self.accepts_input
             || self.reads_ahead && self.input.len() > buffered.max(BUFFERED_INPUT_BYTES_MAX);
+        // A change in the unsent output is reported even without input, because the node counts it against
+        // the client's limits, and may be holding requests back until it shrinks.
         let is_due = self.is_input_due && offers_input || self.output.len() != self.reported_unsent;
         if is_due && !self.is_submitted {
             let mut input = match offers_input {
@@ -277,6 +286,9 @@ impl<S: Stream> Connection<S> {
     /// Appends what has arrived to `buffer`. `None`: nothing has.
     fn read(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, End> {
         let context = &mut Context::from_waker(&self.waker);
+        // A client of the proxy or of Memcached's protocol may close its side right after its requests, and
+        // is still owed the replies. With `ForWorkers` the node is done, so only what this worker holds keeps
+        // the connection open.
         let lingers = match self.lingering {
             Lingering::No => false,
             Lingering::ForWorkers => self.is_input_due || !self.is_flushed,

@@ -73,6 +73,8 @@ pub(crate) fn resize<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node, threads: 
             }
         }
     }
+    // With `worker-busy-percent 0`, or on a host that cannot measure CPU time, all workers get clients at
+    // once.
     let follows_load = node.config().worker_busy_percent() > 0 && driver.host.thread_cpu_time().is_some();
     workers.use_first(threads - 1, follows_load);
 }
@@ -208,6 +210,8 @@ async fn serve_batch<H: Host>(
 fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, offer: Offer) -> usize {
     let (mut node, now) = driver.begin_turn();
     let Batch { entries, input, output } = batch;
+    // Prefetching lets the cache misses of several clients overlap, so a single client gains nothing. After a
+    // round, the batch has been prefetched already.
     if entries.len() - first > 1 && !offer.follows_round {
         node.look_ahead(entries[first..].iter().map(|entry| (entry.client, entry.input.bytes(input))));
     }
@@ -215,6 +219,8 @@ fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, off
     let mut served = first;
     for entry in &mut entries[first..] {
         served += 1;
+        // This entry was finished before the round. Another exchange would overwrite the position of its
+        // replies.
         if offer.follows_round && !entry.exchange.awaits_round {
             continue;
         }
@@ -251,6 +257,7 @@ fn exchange(
     };
     entry.exchange.consumed += taken;
     entry.output = start..output.end();
+    // The replication stream does not travel in batches, so only the command thread can send it.
     if entry.exchange.is_replica {
         workers.recall(entry.client);
     }
@@ -264,6 +271,8 @@ fn send_output<H: Host>(driver: &Rc<Driver<H>>) {
         for &client in &woken {
             let mut entry = Entry::new(client, Input::Own(BytesMut::new()), None);
             exchange(&driver.workers, &mut node, &mut entry, &[], &mut batch.output, now);
+            // Even without output, the worker has to learn that it may submit input again, or has to close
+            // the connection.
             if !entry.output.is_empty() || entry.exchange.wants_input || entry.exchange.closes {
                 batch.entries.push(entry);
             }

@@ -93,6 +93,7 @@ async fn handle_messages<H: Host>(worker: &Rc<Worker<H>>, mut inbox: UnboundedRe
     loop {
         match inbox.recv_many(&mut messages, MESSAGES_PER_TURN).await {
             0 => return,
+            // More messages may be waiting, and a steady flow of them must not starve the connections.
             MESSAGES_PER_TURN => worker.host.yield_now().await,
             _ => {}
         }
