@@ -145,7 +145,7 @@ impl Workers {
     /// Moves a client that has just had input or output, if another worker is planned for it.
     pub fn move_as_planned(&self, client: ClientId) {
         let mut clients = self.clients.borrow_mut();
-        // A client that is on its way already may be a replica, which has to reach the command thread.
+        // A client that is on its way already keeps its plan until it has arrived.
         if let Some(assignment) = clients.get_mut(&client)
             && assignment.recalled.is_none()
             && let Some(worker) = assignment.planned.take()
@@ -210,6 +210,10 @@ impl Workers {
     fn recall_to(&self, client: ClientId, destination: Destination) {
         let mut clients = self.clients.borrow_mut();
         let Some(assignment) = clients.get_mut(&client) else { return };
+        // This may be a replica, which only the command thread can serve.
+        if matches!(assignment.recalled, Some(Destination::CommandThread)) {
+            return;
+        }
         // The worker is asked only once. A further recall merely changes the destination.
         if assignment.recalled.replace(destination).is_none() {
             self.send(assignment.worker, ToWorker::Release(client));
