@@ -157,10 +157,12 @@ impl<H: Host, S: Stream> Connection<H, S> {
             received => received?,
         };
         let count = count.ok_or(Interrupt::Idle)?;
+        // The certificate can log the client in. Reporting it a second time would undo a later AUTH.
         if !self.is_certificate_known {
             self.report_certificate();
         }
-        // A connection that uses its whole turn writes now. It is not polled again before its next turn.
+        // After a full read, the connection yields until the other sockets have been looked at. `AfterOthers` would wake
+        // it sooner, and one client with a long pipeline could then starve the others. So it sends its replies now.
         let sending = if count == READ_BYTES_MAX { SendWhen::Now } else { SendWhen::AfterOthers };
         // If no earlier input has to come first, the node reads the shared buffer, which saves a copy.
         if self.accepts_input && self.buffered_input.is_empty() {

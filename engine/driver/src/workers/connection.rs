@@ -217,6 +217,7 @@ impl<S: Stream> Connection<S> {
         self.is_submitted = true;
         self.reported_unsent = self.output.len();
         let mut entry = Entry::new(self.client, input, Some(self.reported_unsent));
+        // The certificate can log the client in. Reporting it a second time would undo a later AUTH.
         if !self.is_certificate_known {
             self.is_certificate_known = true;
             entry.certificate = self.stream.certified_names().map(Box::new);
