@@ -48,6 +48,8 @@ pub(crate) async fn hold<H: Host>(host: &H, config: &Config) -> Result<Held<H>, 
     let mut held = BTreeMap::new();
     for request in listen_requests(config) {
         let endpoint = endpoint(&request);
+        // Listening at a Unix socket replaces its file, which may be that of a server that still runs. And an address
+        // that `bind` names twice would seem to be in use by such a server.
         if port_of(&endpoint).is_none() || held.contains_key(&endpoint) {
             continue;
         }

@@ -33,6 +33,8 @@ pub(crate) struct Workers {
     /// How many of the used workers get clients. The others only help in rounds.
     active: Cell<usize>,
     utilization: RefCell<Utilization>,
+    /// The clients that workers serve. One that has closed is missing, and so is one that the command thread serves.
+    /// Effects and messages that were queued earlier can still name such a client, and are then ignored here.
     clients: RefCell<BTreeMap<ClientId, Assignment>>,
     /// Where workers send their messages. Created with the first worker.
     commands: RefCell<Option<UnboundedSender<ToCommands>>>,
