@@ -187,7 +187,11 @@ impl<S: Stream> Connection<S> {
         if self.is_flushed && self.closes {
             return Err(End::Closed);
         }
-        if self.is_flushed && self.is_released {
+        // The connection leaves only after the node has heard that nothing is unsent:
+        // 1. A subscriber reads slowly. The node hears of unsent output, and holds further messages back.
+        // 2. The worker sends the rest, and releases the connection.
+        // 3. The next worker has nothing to report, so the node would hold those messages back for ever.
+        if self.is_flushed && self.is_released && self.reported_unsent == 0 {
             return Err(End::Released);
         }
         let buffered = self.input.len();

@@ -144,6 +144,29 @@ fn a_client_that_does_not_read_costs_the_others_nothing() {
 }
 
 #[test]
+fn a_slow_subscriber_gets_all_messages_although_its_connection_moves() {
+    const MESSAGES: usize = 300;
+    let server = Server::squall(&THREADS);
+    let mut publisher = server.client();
+    let mut subscribers = [server.client(), server.client()];
+    for subscriber in &mut subscribers {
+        subscriber.done(&["SUBSCRIBE", "news"]);
+    }
+    let text = "m".repeat(50_000);
+    for _ in 0..MESSAGES {
+        assert_eq!(publisher.integer(&["PUBLISH", "news", &text]), 2);
+    }
+    publisher.done(&["CONFIG", "SET", "threads", "2"]);
+    for subscriber in &mut subscribers {
+        for _ in 0..MESSAGES {
+            let Value::Array(message) = subscriber.read() else { panic!("a message") };
+            assert!(message[2] == Value::Bulk(text.clone().into()), "a message is damaged");
+        }
+    }
+    eventually("one worker has all clients", || threads_in_use(&mut publisher) == set_of(&["1"]));
+}
+
+#[test]
 fn a_subscriber_that_does_not_read_is_closed_at_its_limit() {
     let server = Server::squall(&[
         "--io-threads",
