@@ -5,11 +5,11 @@ use std::fs;
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::thread::{CpuSet, sched_setaffinity};
 
 use crate::interrupt::Interrupt;
 use crate::launch::ServerProgram;
 use crate::parts::Comparison;
+use crate::process::pin_thread;
 use crate::{CompareOptions, Failure, report};
 
 pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
@@ -24,7 +24,8 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     if options.vectors < options.rounds {
         return Err("--vectors must be at least --rounds, since each round adds some".into());
     }
-    pin_to_core(options.load_core)?;
+    // The load must not share a core with a server, since waiting for the core would count as latency.
+    pin_thread(options.load_core, "--load-core")?;
     // Some parts have thousands of connections.
     let files_max = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: files_max, maximum: files_max })?;
@@ -52,17 +53,6 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
         println!("{}", serde_json::to_string_pretty(&measured)?);
     }
     Ok(())
-}
-
-/// Pins this program to one core. The open-loop writer must not share a core with a server: waiting for the core
-/// would count as latency.
-fn pin_to_core(core: usize) -> Result<(), Failure> {
-    if core >= CpuSet::MAX_CPU {
-        return Err(format!("--load-core {core}: there is no such core").into());
-    }
-    let mut cores = CpuSet::new();
-    cores.set(core);
-    sched_setaffinity(None, &cores).map_err(|error| format!("--load-core {core}: {error}").into())
 }
 
 fn header<'a>(servers: impl Iterator<Item = &'a ServerProgram>, rounds: usize, clients: u32) -> String {

@@ -3,6 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
+use rustix::thread::{CpuSet, sched_setaffinity};
+
 use crate::Failure;
 
 /// Unit of `/proc/PID/stat`: the kernel's USER_HZ, which is 100 on all supported platforms.
@@ -90,4 +92,14 @@ fn kibibytes(path: &str, field: &str) -> Result<u64, Failure> {
         .and_then(|rest| rest.trim().strip_suffix("kB"))
         .and_then(|number| number.trim().parse::<u64>().ok());
     kib.map(|kib| kib * 1024).ok_or_else(|| format!("no {field} in {path}").into())
+}
+
+/// Pins the calling thread to `core`. An error names the `option` with which the user chose that core.
+pub fn pin_thread(core: usize, option: &str) -> Result<(), Failure> {
+    if core >= CpuSet::MAX_CPU {
+        return Err(format!("{option} {core}: there is no such core").into());
+    }
+    let mut cores = CpuSet::new();
+    cores.set(core);
+    sched_setaffinity(None, &cores).map_err(|error| format!("{option} {core}: {error}").into())
 }

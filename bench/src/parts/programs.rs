@@ -3,11 +3,10 @@
 
 use std::process::Command;
 
-use rustix::thread::{CpuSet, sched_setaffinity};
-
 use super::Comparison;
 use crate::Failure;
 use crate::figures::{Goal, Row, Table};
+use crate::process::pin_thread;
 
 pub const COLUMNS: [&str; 1] = ["simulated"];
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/tests/guests");
@@ -27,9 +26,7 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     let rounds = comparison.options.rounds;
     let measure_pinned = || {
         // The thread's children inherit its core.
-        let mut only = CpuSet::new();
-        only.set(core);
-        sched_setaffinity(None, &only)?;
+        pin_thread(core, "--server-core")?;
         Ok(vec![speed_of_scenarios(rounds, core)?, cost_of_programs(rounds, core)?])
     };
     std::thread::scope(|scope| scope.spawn(measure_pinned).join().expect("it does not panic"))
