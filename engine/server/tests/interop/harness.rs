@@ -134,6 +134,9 @@ impl Server {
         let log = directory.path().join(format!("{port}.log"));
         let output = fs::File::create(&log).expect("a log file");
         let io_threads = std::env::var("SQUALL_IO_THREADS").unwrap_or_else(|_| "1".to_owned());
+        // The load of a test is light, and would otherwise stay on one worker. Only Squall has this parameter.
+        let is_own_server = program.path() == Path::new(env!("CARGO_BIN_EXE_squall-server"));
+        let on_all_workers: &[&str] = if is_own_server { &["--worker-busy-percent", "0"] } else { &[] };
         // A configuration file has to be the first argument.
         let has_file = options.first().is_some_and(|first| !first.starts_with("--"));
         let (file, options) = options.split_at(usize::from(has_file));
@@ -143,6 +146,7 @@ impl Server {
             .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""])
             .args(["--enable-debug-command", "yes", "--repl-diskless-sync-delay", "0"])
             .args(["--io-threads", &io_threads])
+            .args(on_all_workers)
             .arg("--dir")
             .arg(directory.path())
             .args(options)

@@ -12,8 +12,7 @@ use squall_resp::{Value, encode_command};
 use crate::client::Client;
 use crate::harness::{Server, eventually, installed, words};
 
-/// Both workers serve clients, however light the load of a test is.
-const THREADS: [&str; 4] = ["--io-threads", "3", "--worker-busy-percent", "0"];
+const THREADS: [&str; 2] = ["--io-threads", "3"];
 
 fn repeated(words: &[&str], times: usize) -> Vec<u8> {
     let mut one = BytesMut::new();
@@ -75,7 +74,7 @@ fn clients_spread_while_a_worker_is_busy_and_gather_afterwards() {
 /// Clients work, wait and listen while their connections move between the threads.
 #[test]
 fn the_number_of_threads_changes_under_load() {
-    let server = Server::squall(&["--worker-busy-percent", "0"]);
+    let server = Server::squall(&[]);
     let (mut admin, mut waiter, mut listener) = (server.client(), server.client(), server.client());
     waiter.send(&repeated(&["BLPOP", "queue", "0"], 1));
     listener.done(&["SUBSCRIBE", "news"]);
@@ -168,14 +167,7 @@ fn a_slow_subscriber_gets_all_messages_although_its_connection_moves() {
 
 #[test]
 fn a_subscriber_that_does_not_read_is_closed_at_its_limit() {
-    let server = Server::squall(&[
-        "--io-threads",
-        "3",
-        "--worker-busy-percent",
-        "0",
-        "--client-output-buffer-limit",
-        "pubsub 4mb 0 0",
-    ]);
+    let server = Server::squall(&["--io-threads", "3", "--client-output-buffer-limit", "pubsub 4mb 0 0"]);
     let (mut deaf, mut other) = (server.client(), server.client());
     deaf.done(&["SUBSCRIBE", "news"]);
     let message = "m".repeat(50_000);
@@ -226,7 +218,7 @@ fn redis_benchmark_runs_with_io_threads() {
     if !installed("redis-benchmark") {
         return;
     }
-    let server = Server::squall(&["--io-threads", "4", "--worker-busy-percent", "0", "--appendonly", "yes"]);
+    let server = Server::squall(&["--io-threads", "4", "--appendonly", "yes"]);
     let port = server.port().to_string();
     let arguments = ["-p", &port, "-t", "set,get,lpush,lpop", "-n", "20000", "-c", "60", "-P", "4", "-q"];
     let report = words("redis-benchmark", &arguments, b"");
@@ -284,7 +276,7 @@ fn the_three_names_set_one_number_of_threads() {
 fn pipelines_of_heavy_scripts_run_side_by_side_and_reach_a_replica() {
     const SCRIPT: &str =
         "for n = 1, 299 do redis.call('INCR', KEYS[1]) end return redis.call('INCR', KEYS[1])";
-    let primary = Server::squall(&["--threads", "3", "--worker-busy-percent", "0", "--appendonly", "yes"]);
+    let primary = Server::squall(&["--threads", "3", "--appendonly", "yes"]);
     let replica = Server::squall(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
     let mut clients = Vec::from_iter((0..8).map(|_| primary.client()));
     let mut runs = 0;
