@@ -41,6 +41,8 @@ pub struct Launcher {
     unmerged: Option<Box<Unmerged>>,
     /// The server has more shards than cores.
     shares_core: bool,
+    /// The cores that the process may use, if they are known.
+    cores: Option<usize>,
 }
 
 /// Starts a server with the nodes and threads that `config` asks for on a machine with these `cores`, and returns its
@@ -77,17 +79,24 @@ pub async fn start_shards<H: Host>(
         for folder in new.folders().iter().skip(1) {
             let _ = disk.create_dir(folder).await;
         }
-        // A loss of power must not bring back a journal that a killed process has removed.
+        // A loss of power must not bring back a journal that a killed process has removed, since its steps
+        // would delete files that the shards write from now on. They sync only their own folders. A single node
+        // needs no such help: it syncs this directory itself when it saves, or begins an append-only file.
         let _ = disk.sync_dir(".").await;
     }
 
     let shares_core = usize::from(new.count) > cores;
     // A single node has nobody to exchange mail with, so it gets no mailbox.
     let mut mail = Mailboxes::for_each_of(if new.count > 1 { new.count } else { 0 });
-    let first = Launcher { mail: mail.next(), shares_core, ..first };
+    let first = Launcher { mail: mail.next(), shares_core, cores: Some(cores), ..first };
     for index in 1..new.count {
-        let launcher =
-            Launcher { folder: new.folder(index), mail: mail.next(), shares_core, ..Launcher::default() };
+        let launcher = Launcher {
+            folder: new.folder(index),
+            mail: mail.next(),
+            shares_core,
+            cores: Some(cores),
+            ..Launcher::default()
+        };
         let launch = launch.clone();
         let config = config.for_shard(index, new.count);
         let run = move |host| async move { _ = launch(host, config, launcher).exited().await };
@@ -144,6 +153,9 @@ impl Launcher {
         let (mailboxes, inbox) = self.mail.unzip();
         let mut driver = Driver::new(host, node, log, self.folder, mailboxes.unwrap_or_default());
         *driver.late_merge.get_mut() = self.unmerged;
+        if let Some(cores) = self.cores {
+            driver.workers.set_cores(cores);
+        }
         let driver = Rc::new(driver);
         driver.start();
         if let Some(inbox) = inbox {

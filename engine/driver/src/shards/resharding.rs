@@ -217,7 +217,8 @@ impl<'a, H: Host> Resharder<'a, H> {
             }
         }
         change.removed.extend(DataFiles::find(disk, config, "").await?.placeholders);
-        // With the layout beside them, a server can be started on the files that are set aside.
+        // With the layout beside them, a server can be started on the files that are set aside. In a cluster
+        // these are only the files of the members that have left, which the old layout does not describe.
         let is_layout_kept = !config.has_cluster_bus() && !change.kept.is_empty();
         let list = if is_layout_kept { &mut change.kept } else { &mut change.removed };
         list.push(Layout::FILE.to_owned());

@@ -10,7 +10,7 @@ use squall_node::ClientId;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::batch::{Batch, Entry, ToCommands, ToWorker};
-use super::utilization::{Sample, Utilization};
+use super::utilization::{CoreLimit, Sample, Utilization};
 use crate::notify::Notify;
 
 /// What an entry costs a worker, in bytes that it could read or write instead.
@@ -33,6 +33,8 @@ pub(crate) struct Workers {
     /// How many of the used workers get clients. The others only help in rounds.
     active: Cell<usize>,
     utilization: RefCell<Utilization>,
+    /// Missing if the program that started the node has not said how many cores it has.
+    core_limit: RefCell<Option<CoreLimit>>,
     /// The clients that workers serve. One that has closed is missing, and so is one that the command thread serves.
     /// Effects and messages that were queued earlier can still name such a client, and are then ignored here.
     clients: RefCell<BTreeMap<ClientId, Assignment>>,
@@ -73,6 +75,11 @@ enum Destination {
 }
 
 impl Workers {
+    /// Notes how many cores the process may use.
+    pub fn set_cores(&self, cores: usize) {
+        self.core_limit.replace(Some(CoreLimit::new(cores)));
+    }
+
     pub fn are_in_use(&self) -> bool {
         self.used.get() > 0
     }
@@ -126,7 +133,11 @@ impl Workers {
     /// Takes a worker's sample of its CPU time, and adapts the number of active workers.
     pub fn follow_load(&self, sample: Sample, busy_percent: u32) {
         let needed = self.utilization.borrow_mut().workers_needed(sample, self.active.get(), busy_percent);
-        self.activate(needed);
+        let allowed = match self.core_limit.borrow_mut().as_mut() {
+            Some(limit) => limit.workers_allowed(sample, busy_percent),
+            None => usize::MAX,
+        };
+        self.activate(needed.min(allowed));
     }
 
     /// Makes the first `count` workers the active ones, and plans to deal the clients out among them. No client moves
@@ -297,7 +308,8 @@ impl Workers {
 
     /// Notes the load of a worker. From time to time the busiest worker hands one of its clients to the idlest.
     pub fn balance(&self, worker: usize, batch: &Batch) {
-        // There is no second worker that could take a client.
+        // There is no second worker that could take a client. A single *active* worker is no reason to
+        // return, because the clients of workers that have just become inactive still have to move to it.
         if self.used.get() < 2 {
             return;
         }

@@ -207,6 +207,7 @@ impl<S: Stream> Connection<S> {
         // A change in the unsent output is reported even without input, because the node counts it against
         // the client's limits, and may be holding requests back until it shrinks.
         let is_due = self.is_input_due && offers_input || self.output.len() != self.reported_unsent;
+        // The read above may have submitted an entry already, and only one may be on its way.
         if is_due && !self.is_submitted {
             let mut input = match offers_input {
                 true => std::mem::take(&mut self.input),
@@ -239,7 +240,7 @@ impl<S: Stream> Connection<S> {
         Ok(())
     }
 
-    /// Reads once, to the end of the batch's input.
+    /// Reads once, to the end of the batch's input, and submits what it has read.
     fn read_shared(&mut self, batch: &mut Batch) -> Result<(), End> {
         let start = batch.input.len();
         batch.input.reserve(SHARED_READ_BYTES_MAX);

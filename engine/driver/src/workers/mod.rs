@@ -2,6 +2,10 @@
 //! thread, on which everything else runs, executes the requests, so that each command stays atomic and the node knows
 //! of no thread. Only heavy requests are shared with the workers, in [`rounds`].
 //!
+//! A request is *heavy* if the node expects it to take long, as a script does. The node does not execute it at once,
+//! but *gathers* it with those of other clients. In a *round*, it then takes their keys out of the keyspace and
+//! packs each request with its keys as a *loan*, which any thread can run. A *repayment* brings back keys and reply.
+//!
 //! ```text
 //! clients        worker                            command thread
 //! -------->  reads into a batch  ==Requests==>  executes each entry, writes the
@@ -163,6 +167,8 @@ async fn serve<H: Host>(driver: Rc<Driver<H>>, mut inbox: UnboundedReceiver<ToCo
 /// Runs the requests that the node has gathered.
 async fn run_rounds<H: Host>(driver: &Rc<Driver<H>>) {
     let mut run_loans = |loans| driver.lender.run(&driver.host, &driver.workers, loans);
+    // A round takes only a bounded amount of work, so requests can be left over. They have no reply yet, and the
+    // caller would offer their batches to the node in vain.
     while driver.inspect(Node::has_gathered_requests) {
         driver.turn_after_pause(|node, now| node.run_round(&mut run_loans, now)).await;
     }
@@ -215,6 +221,7 @@ fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, off
     if entries.len() - first > 1 && !offer.follows_round {
         node.look_ahead(entries[first..].iter().map(|entry| (entry.client, entry.input.bytes(input))));
     }
+    // The node gathers heavy requests only if enough clients are at hand to make a round worthwhile.
     node.expect_clients(offer.clients);
     let mut served = first;
     for entry in &mut entries[first..] {
@@ -233,6 +240,7 @@ fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, off
             break;
         }
     }
+    // No round follows the requests that reach the node in other ways, so these must not be gathered.
     node.expect_clients(0);
     driver.end_turn(&mut node, now);
     served

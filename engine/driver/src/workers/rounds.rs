@@ -56,6 +56,7 @@ impl Lender {
         }
         let count = loans.len();
         let total_us: u64 = loans.iter().map(Loan::expected_us).sum();
+        // The node has found the round worth a second thread, and begins none without a loan.
         let threads = ((total_us / MICROSECONDS_PER_THREAD_MIN) as usize).max(2).min(count);
         let (repaid, from_workers) = mpsc::channel();
         let shared = Arc::new(SharedLoans { untaken: Mutex::new(loans.into_iter()), repaid });

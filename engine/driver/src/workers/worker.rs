@@ -1,6 +1,6 @@
 //! A worker: reads from and writes to the connections of some clients, on a thread of its own.
 //!
-//! A worker gathers before it hands over: while its sockets give input, it goes on reading. The command thread then
+//! A worker fills a batch before it hands it over: while its sockets give input, it goes on reading. The command thread then
 //! gets many requests with one wake-up, which is what makes them cheap there.
 
 use std::cell::{Cell, RefCell};
