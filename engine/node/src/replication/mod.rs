@@ -558,17 +558,20 @@ impl Replication {
     fn drop_dataset(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         persistence.abort_saving(engine, effects);
         self.end_history(engine, effects);
+        self.dataset_id = None;
         engine.drop_dataset();
     }
 
     /// Gives up this server's position, because the dataset no longer matches it. A later partial sync from
     /// that position would leave two servers with different data at the same offset.
+    ///
+    /// The dataset id stays as long as the keys do. Without it, a replica would accept the full sync of a
+    /// primary that has restarted empty and taken a few writes, and so delete the last copy of the data.
     fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let own = self.generation().new_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
         self.abort_full_sync(engine, effects);
         self.serve(engine, effects);
-        self.dataset_id = None;
         self.has_streamed = false;
         engine.data.observer.journal.forget_history();
     }

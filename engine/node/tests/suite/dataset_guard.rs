@@ -239,3 +239,20 @@ fn a_replica_gives_sentinels_a_minute_to_replace_a_primary_that_returns_with_an_
         assert!(mesh.has_logged(B, "gives up the writes that it has got since"));
     }
 }
+
+#[test]
+fn a_broken_stream_does_not_end_the_guard() {
+    let mut mesh = pair(&[]);
+    let number = mesh.wires_of(A)[0];
+    mesh.send_raw(A, b"SET k 1\r\n");
+    mesh.deliver_down_changed(number, usize::MAX, |bytes| {
+        let at = bytes.windows(3).position(|window| window == b"SET").expect("the command");
+        bytes[at] = b'Z';
+    });
+    assert!(mesh.has_logged(B, "does not exist here"));
+    mesh.restart(A, &[]);
+    mesh.call(A, &["SET", "few", "writes"]);
+    mesh.run(seconds(30));
+    assert_eq!(mesh.call(B, &["GET", "first"]), Value::Bulk("1".into()));
+    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
+}
