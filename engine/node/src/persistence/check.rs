@@ -107,6 +107,9 @@ impl FileCheck {
                 Content::Ended if !self.input.is_empty() => {
                     Some(format!("more follows the end at byte {}", self.whole_bytes))
                 }
+                Content::Commands(scanner) if scanner.group_start().is_some() => {
+                    Some(format!("it ends within the group of commands at byte {}", self.whole_bytes))
+                }
                 _ if self.whole_bytes < size_bytes => {
                     let what = if self.unit.is_some() { "transaction" } else { "command" };
                     Some(format!("it ends within the {what} at byte {}", self.whole_bytes))
@@ -170,7 +173,8 @@ impl FileCheck {
                     }
                     scanner.pass(item, &rest[..len]);
                     passed += len;
-                    if self.unit.is_none() {
+                    // The loader refuses a file that ends within a transaction or before a group's checksum.
+                    if self.unit.is_none() && scanner.group_start().is_none() {
                         self.whole_bytes = scanner.offset();
                     }
                 }

@@ -1,6 +1,7 @@
 //! An append-only file that was truncated or changed anywhere. The server loads all of it, or the beginning before a
 //! torn end, or it refuses to start, names the file and the byte, and changes nothing.
 
+use squall_node::check::{FileCheck, FileKind};
 use squall_resp::Value;
 
 use crate::common::{MemoryDisk, START, World, ok};
@@ -208,4 +209,17 @@ fn a_single_file_of_old_becomes_the_base() {
     let mut again = World::on(ON, world.disk, START);
     let client = again.connect();
     assert_eq!(again.call(client, &["GET", "one"]), crate::common::bulk("6"));
+}
+
+#[test]
+fn a_strict_server_loads_what_the_check_keeps() {
+    let disk = logged(ON);
+    let whole = &disk.files[INCREMENT];
+    for len in 0..=whole.len() {
+        let mut check = FileCheck::begin(FileKind::Log);
+        check.take(FileKind::Log, &whole[..len]);
+        let kept = check.finish(len as u64).whole_bytes as usize;
+        let (count, _) = found(STRICT, with(&disk, INCREMENT, whole[..kept].to_vec()));
+        assert!(count.is_ok(), "cut at {len}: {count:?}");
+    }
 }
