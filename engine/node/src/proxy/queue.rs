@@ -58,6 +58,10 @@ pub(super) struct ProxyClient {
     pub is_subscription_prepared: bool,
     /// The servers that have been sent writes, with the version of the routes at the first one.
     pub written: Vec<(ServerId, u64)>,
+    /// WAIT has reported a lost primary since the last write. A client that repeats its WAIT must get the same
+    /// reply, or it would take the lost write for replicated. The next write ends that, so that a pooled
+    /// connection stays usable.
+    pub has_reported_loss: bool,
     /// Messages that need not wait for the blocking request in the queue.
     pub pushes: Vec<Kind>,
     pub handovers: Handovers,
@@ -254,6 +258,7 @@ impl ProxyClient {
             replays: VecDeque::new(),
             is_subscription_prepared: false,
             written: Vec::new(),
+            has_reported_loss: false,
             pushes: Vec::new(),
             handovers: Handovers::default(),
             must_close: false,

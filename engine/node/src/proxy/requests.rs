@@ -547,12 +547,12 @@ impl<N: Surroundings> Request<'_, N> {
         let has_lost = |(server, version): &mut (ServerId, u64)| {
             primaries.get(server).is_none_or(|primary| primary.since > *version)
         };
-        let mut parts: Vec<_> = self
-            .client
-            .written
-            .extract_if(.., has_lost)
-            .map(|_| Part::answered(Bytes::from_static(none)))
-            .collect();
+        let lost_primaries = self.client.written.extract_if(.., has_lost).count();
+        self.client.has_reported_loss |= lost_primaries > 0;
+        let mut parts = Vec::new();
+        if self.client.has_reported_loss {
+            parts.push(Part::answered(Bytes::from_static(none)));
+        }
         let mut targets: Vec<_> =
             self.client.written.iter().map(|(server, _)| Target::Server(*server)).collect();
         if parts.is_empty() && targets.is_empty() {

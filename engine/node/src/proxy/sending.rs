@@ -67,6 +67,7 @@ impl ProxyClient {
     /// because a later write must not hide that a failover may have lost that one.
     #[inline]
     pub fn note_write(&mut self, server: ServerId, routes_version: u64) {
+        self.has_reported_loss = false;
         if !self.written.iter().any(|(written, _)| *written == server) {
             self.written.push((server, routes_version));
         }

@@ -227,3 +227,15 @@ fn a_primary_that_shuts_down_leaves_no_write_with_an_unknown_outcome() {
     promote_c(mesh);
     assert_eq!(client.receive(mesh, seconds(1)), "2");
 }
+
+#[test]
+fn a_repeated_wait_does_not_vouch_for_a_lost_primary() {
+    let mesh = &mut replicated(&[]);
+    let client = &mut Plain::at(mesh, B);
+    assert_eq!(client.ask(mesh, "SET k 1"), "OK");
+    mesh.isolate(A);
+    promote_c(mesh);
+    mesh.run(seconds(2));
+    client.send(mesh, "WAIT 1 0; WAIT 1 0; SET k 1; WAIT 1 0");
+    assert_eq!(client.receive(mesh, seconds(2)), "0; 0; OK; 1");
+}
