@@ -8,7 +8,8 @@ use std::rc::Rc;
 
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::{
-    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, FileId, OpenFor,
+    DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, FileId, Node,
+    OpenFor,
 };
 
 use crate::driver::Driver;
@@ -28,6 +29,17 @@ pub(crate) struct DiskQueues<H: Host> {
 struct Queue {
     requests: RefCell<VecDeque<DiskRequest>>,
     notify: Notify,
+}
+
+impl Queue {
+    /// The files of the append-only log whose closing is queued.
+    fn closing_logs(&self) -> Vec<FileId> {
+        let closed_log = |request: &DiskRequest| match request.op {
+            DiskOp::Close { file } if request.ticket.owner == DiskOwner::AppendLog => Some(file),
+            _ => None,
+        };
+        self.requests.borrow().iter().filter_map(closed_log).collect()
+    }
 }
 
 impl<H: Host> DiskQueues<H> {
@@ -73,22 +85,45 @@ pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
 
 async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
     let queue = &driver.disk_queues.queues[&queue];
+    let mut abandoned_logs = Vec::new();
     loop {
         let request = queue.requests.borrow_mut().pop_front();
         let Some(request) = request else {
             queue.notify.notified().await;
             continue;
         };
-        // While the files of former shards are still on the disk, the rename that ends a save also has to
-        // remove them.
-        let done = if let DiskOp::Rename { from, to } = &request.op
+        let appended_file = match request.op {
+            DiskOp::Append { file, .. } => Some(file),
+            _ => None,
+        };
+        let done = if appended_file.is_some_and(|file| abandoned_logs.contains(&file)) {
+            done(request.ticket, Err(io::Error::other("an earlier append has failed")))
+        } else if let DiskOp::Rename { from, to } = &request.op
+            // While the files of former shards are still on the disk, the rename that ends a save also has to
+            // remove them.
             && let Some(result) = late_merge::commit_with(&driver, from, to).await
         {
             done(request.ticket, result.map(|()| DiskResult::Done).map_err(io::Error::other))
         } else {
             driver.disk_queues.execute(&driver.host, request).await
         };
-        driver.turn_after_pause(|node, now| node.disk_done(done, now)).await;
+        let report = |node: &mut Node, now| {
+            // A writer that is still open repeats a failed append. One that is closing must write nothing more:
+            // 1. The node closes the append-only file during an append, and queues its remaining commands.
+            // 2. That append fails, and nobody is left to repeat it.
+            // 3. If the queued appends succeeded, the file would load with a gap in its history.
+            // During a rewrite a writer has two files, so this concerns all that are being closed.
+            if let Some(file) = appended_file
+                && done.result.is_err()
+            {
+                let closing_logs = queue.closing_logs();
+                if closing_logs.contains(&file) {
+                    abandoned_logs = closing_logs;
+                }
+            }
+            node.disk_done(done, now);
+        };
+        driver.turn_after_pause(report).await;
         // If operations finish at once, this task must not run without a break.
         driver.host.yield_now().await;
     }

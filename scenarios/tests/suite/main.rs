@@ -8,6 +8,7 @@ mod artefacts;
 mod backups;
 mod calibration;
 mod catalog;
+mod closing_log;
 mod cluster_stories;
 mod command_line;
 mod crash_points;

@@ -202,6 +202,7 @@ impl Writer {
     /// Writes and syncs the rest, and closes the files. No client waits for it.
     pub fn close(self, effects: &mut Effects) {
         // Later commands must not follow a failed append. The file would load, with a gap in its history.
+        // If an append fails only after this call, the driver skips those that are queued behind it.
         if matches!(self.appending, Appending::Cutting { .. } | Appending::Waiting { .. }) {
             return self.abandon(effects);
         }
