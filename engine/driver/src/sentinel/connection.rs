@@ -31,6 +31,10 @@ pub(super) struct Outgoing {
 
 impl Outgoing {
     pub fn send(&self, data: &Bytes) {
+        // After an overflow, further output would keep the connection open, and reach the peer behind a gap.
+        if self.notify.is_closed() {
+            return;
+        }
         let mut waiting = self.waiting.borrow_mut();
         if waiting.len() > OUTPUT_BYTES_MAX {
             waiting.clear();
@@ -99,5 +103,20 @@ fn flush<S: AsyncWrite + Unpin>(
     match Pin::new(stream).poll_flush(cx) {
         Poll::Ready(outcome) => outcome,
         Poll::Pending => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_is_sent_after_output_was_dropped() {
+        let outgoing = Outgoing::default();
+        outgoing.send(&Bytes::from(vec![0; OUTPUT_BYTES_MAX + 1]));
+        outgoing.send(&Bytes::from_static(b"too much"));
+        outgoing.send(&Bytes::from_static(b"after the gap"));
+        assert!(outgoing.notify.is_closed());
+        assert!(outgoing.waiting.borrow().is_empty());
     }
 }
