@@ -144,6 +144,7 @@ async fn check_members(disk: &impl Disk, config: &Config, old: &Layout, new: &La
             return Err(format!("Each shard needs its own {name}: configure a name without a path"));
         }
     }
+    // All shards have the same configuration, so each would load the whole file.
     if new.count > 1 && !config.preload_file.is_empty() {
         return Err(
             "In a cluster, 'preload-file' needs 'shards 1'. Add the other shards at the next start".into()

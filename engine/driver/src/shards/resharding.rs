@@ -82,6 +82,7 @@ impl<'a, H: Host> Resharder<'a, H> {
     async fn load(&self, old: &Layout, index: u16) -> Result<Part, String> {
         let (disk, folder, is_preload) =
             (self.host.disk(), old.folder(index), !self.config.preload_file.is_empty());
+        // A preloaded file has the keys of all shards, so it is not read with the configuration of one.
         let mut config = if is_preload { self.config.clone() } else { old.config_of(self.config, index) };
         // A shard without an append-only file is loaded from its snapshot, even with `appendonly yes`. A
         // preloaded file takes the place of both.

@@ -264,7 +264,8 @@ impl<S: Stream> Connection<S> {
                 self.input = input;
                 outcome
             } else if self.input.len() >= long_input::LONG_BYTES && self.is_input_due && self.accepts_input {
-                // The node has to see it first: a buffer that grows is copied.
+                // Growing a long buffer step by step would copy it each time. Once the node has seen the input,
+                // it says in `bytes_wanted` how much is still to come.
                 return Ok(());
             } else {
                 // A connection without input needs no buffer of its own.

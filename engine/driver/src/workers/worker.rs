@@ -19,7 +19,8 @@ use super::connection::{Connection, End};
 use super::utilization::Meter;
 use crate::notify::Notify;
 
-/// Clients in one batch.
+/// The most clients in one batch. Without a limit, the command thread would be idle while a worker reads thousands of
+/// sockets, and the first of those clients would wait for the last.
 const BATCH_ENTRIES_MAX: usize = 64;
 /// Messages that are handled before the connections have their turn.
 const MESSAGES_PER_TURN: usize = 16;
@@ -46,8 +47,8 @@ struct Worker<H: Host> {
 /// Shared by the connection's task and the worker's. Empty when the connection has left.
 type Place<H> = RefCell<Option<Connection<<H as Host>::Stream>>>;
 
-/// Decides when a worker gives up its core to let clients send more. That has to pay off: after each time without new
-/// input, it is left out more often.
+/// Decides when a worker gives up its core so that clients on the same core can send more. A yield that brings
+/// no input only delays the batch, so after each such yield more of them are left out.
 #[derive(Default)]
 struct CoreYields {
     /// How often it is left out after the last time.
