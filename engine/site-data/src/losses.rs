@@ -19,6 +19,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub const LOST_VALUES_BYTES_MAX: usize = 32 << 20;
 /// The part of the file that values leave free, so that further keys can at least be named.
 pub const LOST_NAMES_BYTES: usize = 4 << 20;
+/// A reconciliation collects this many bytes of commands for each update of the file. An update rewrites the
+/// whole file, so one for every slice would take far longer than the reconciliation itself.
+const BYTES_PER_UPDATE: usize = 4 << 20;
 /// The bytes that a command takes besides its name and its value.
 const COMMAND_BYTES: usize = 80;
 
@@ -65,7 +68,13 @@ pub struct Losses {
 pub(crate) struct Reconciled {
     /// A hash of each key, and whether the loser is this site.
     noted: BTreeSet<(u64, bool)>,
-    pub losses: Losses,
+    /// The losses of the current slice. They stay apart, so that a large value has all the room of the file.
+    losses: Losses,
+    /// The losses of earlier slices that have not been handed over. If the reconciliation is given up, they
+    /// are dropped with it, since no value is lost before its result is installed.
+    collected: Losses,
+    /// The reconciliation could end, if its losing values were on the disk.
+    awaits_file: bool,
 }
 
 impl Losses {
@@ -105,8 +114,8 @@ impl Losses {
         room.map(|room| room.saturating_sub(LOST_NAMES_BYTES))
     }
 
-    /// Takes over what a slice of a reconciliation has noted.
-    pub(crate) fn absorb(&mut self, other: &mut Losses) {
+    /// Takes over what a reconciliation has noted.
+    fn absorb(&mut self, other: &mut Losses) {
         self.keys += std::mem::take(&mut other.keys);
         self.unnamed += std::mem::take(&mut other.unnamed);
         self.commands.unsplit(std::mem::take(&mut other.commands));
@@ -114,6 +123,22 @@ impl Losses {
 }
 
 impl Reconciled {
+    /// Asks to end the reconciliation. If losing values have to reach the disk first, this returns false, and
+    /// they are handed over after the current slice.
+    pub fn request_end(&mut self) -> bool {
+        self.awaits_file = !self.losses.commands.is_empty() || !self.collected.commands.is_empty();
+        !self.awaits_file
+    }
+
+    /// Ends a slice, and hands the collected losses over to `of_site` if an update of the file is due.
+    pub fn end_slice(&mut self, is_last: bool, of_site: &mut Losses) {
+        self.collected.absorb(&mut self.losses);
+        let awaits_file = std::mem::take(&mut self.awaits_file);
+        if is_last || awaits_file || self.collected.commands.len() >= BYTES_PER_UPDATE {
+            of_site.absorb(&mut self.collected);
+        }
+    }
+
     /// Counts a key, and keeps the value of the `loser`. `both` are this site's dataset and the other one's,
     /// before the loss.
     pub fn note(&mut self, key: Key<'_>, loser: Loser, both: (&Dataset, &Dataset)) {

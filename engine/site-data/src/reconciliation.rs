@@ -106,7 +106,7 @@ impl Reconciler {
                     (keys.into_iter().map(|key| (key, Version::STABLE)).collect(), scanned)
                 }
                 // The losing values have to reach the disk before the fork gives them up.
-                None if self.pending.is_empty() && changes.has_losses() => break,
+                None if self.pending.is_empty() && !changes.request_end() => break,
                 None if self.pending.is_empty() => {
                     return changes.fork(own, self.writer).map(|()| true);
                 }

@@ -75,9 +75,9 @@ impl Stage {
         };
         // The resolver's writer differs from `token`, which may adopt orphans and fork in the same slice.
         let resolver = *self.resolver.get_or_insert(Writer(token.0 ^ 1));
-        // A slice with losses is never the last, because their values have to reach the disk first.
+        // The recovery does not end before its losing values have reached the disk.
         let has_all = catch_up((data, own), rebase, &mut self.rebaser, present, changes)?
-            && !changes.has_losses()
+            && changes.request_end()
             && resolve_contests(resolver, data, own, changes)?;
         if has_all && own.state.ledger.protocol >= Protocol::Third {
             let Received { data: their_keys, shared: theirs, .. } = &mut *changes.received;
@@ -153,10 +153,10 @@ impl<'a> Changes<'a> {
         self.reconciled.note(key, loser, (own, &self.received.data));
     }
 
-    /// Whether the slice has noted losses. It must not be the last one then, because the losing values have
-    /// to reach the disk before the copy replaces them.
-    pub fn has_losses(&self) -> bool {
-        !self.reconciled.losses.commands.is_empty()
+    /// Asks whether this slice may be the last. It may not while losing values have yet to reach the disk,
+    /// because the copy would replace them.
+    pub fn request_end(&mut self) -> bool {
+        self.reconciled.request_end()
     }
 
     /// The ledger of the copy.
@@ -284,7 +284,7 @@ impl SiteData<'_> {
             Some(own) => progress.stage.step(self.data, own, (rebase, recovery.forks(), token), &mut changes),
         };
         progress.run_bytes = run_bytes(changes.received.put_in_order());
-        self.site.losses.absorb(&mut changes.reconciled.losses);
+        changes.reconciled.end_slice(is_complete == Ok(true), &mut self.site.losses);
         if !changes.made.is_empty() {
             changes.received.changes += 1;
             let record = Record::FullSyncChanges(changes.made);

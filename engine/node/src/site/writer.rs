@@ -314,7 +314,7 @@ impl RangeWriter {
     /// Adds a slice of this site's writes to the dataset that a full sync has brought. Returns true once that
     /// dataset replaces this site's.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
-        // Each slice waits until the losing values of the previous one are in their file.
+        // Each slice waits until the losing values that have been handed over are in their file.
         let are_losses_kept = engine.site.as_ref().is_none_or(|site| site.losses.are_kept());
         let Some(recovery) = self.exchange.recovery().filter(|_| are_losses_kept) else { return false };
         let has_evicted = |engine: &Engine| engine.site.as_ref().is_some_and(|site| site.has_evicted());

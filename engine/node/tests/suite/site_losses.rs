@@ -70,6 +70,17 @@ fn the_file_is_bounded_and_keeps_the_newest_values() {
     assert!(file.ends_with(b"REPLACE\r\n"));
 }
 
+#[test]
+fn the_losses_of_many_slices_reach_the_file_in_one_update() {
+    let mesh = &mut limited(2);
+    mesh.isolate(A);
+    repeat(mesh, A, 10_000, "'SET', 'key' .. n, string.rep('a', 100)");
+    repeat(mesh, B, 10_000, "'SET', 'key' .. n, string.rep('b', 100)");
+    reconcile(mesh);
+    assert!(mesh.has_logged(B, "Writes of 10000 more keys may be lost"));
+    assert_eq!(lost_values(mesh, B, |_| "STRLEN @").len(), 10_000);
+}
+
 /// `B` returns to a backup that is older than the backlog.
 fn restore_old_backup(before: &str, since: &str, restored: &str) -> Mesh {
     let mut whole = sites(2);
