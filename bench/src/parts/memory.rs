@@ -67,13 +67,13 @@ fn cases() -> Vec<(String, Fill, Option<Goal>)> {
             less,
             Box::new(move |server, stop| fill_integers(server, entries, stop)),
         );
-        for kind in DataType::COLLECTIONS {
-            let name = kind.name();
-            let what = format!("{} keys, each a {name} of {SMALL_ENTRIES} entries", entries / SMALL_ENTRIES);
-            add(what, less, Box::new(move |server, stop| fill_small(server, kind, entries, stop)));
-            let what = format!("one {name} of {entries} entries");
-            add(what, less, Box::new(move |server, stop| fill_large(server, kind, entries, stop)));
-        }
+    }
+    for kind in DataType::COLLECTIONS {
+        let name = kind.name();
+        let what = format!("{} keys, each a {name} of {SMALL_ENTRIES} entries", ENTRIES / SMALL_ENTRIES);
+        add(what, less, Box::new(move |server, stop| fill_small(server, kind, ENTRIES, stop)));
+        let what = format!("one {name} of {ENTRIES} entries");
+        add(what, less, Box::new(move |server, stop| fill_large(server, kind, ENTRIES, stop)));
     }
     cases
 }

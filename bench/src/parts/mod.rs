@@ -86,6 +86,8 @@ pub enum Part {
     Threads,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
+    /// The longest pause of two sites with five million keys, through a partition, a merge and a reconciliation
+    SitePauses,
     /// Merging concurrent writes of one key after a partition
     Merges,
     /// Keys that expire together at two sites, beside a primary with a replica. --requests is their number
@@ -139,7 +141,7 @@ impl Part {
     }
 
     pub fn rounds(self, options: &CompareOptions) -> usize {
-        if matches!(self, Part::Maxmemory | Part::Soak) { 1 } else { options.rounds }
+        if matches!(self, Part::Maxmemory | Part::Soak | Part::SitePauses) { 1 } else { options.rounds }
     }
 
     /// The programs that take part.
@@ -147,6 +149,7 @@ impl Part {
         match self {
             Part::Groups
             | Part::Sites
+            | Part::SitePauses
             | Part::Merges
             | Part::SiteExpiry
             | Part::Programs
@@ -171,7 +174,7 @@ impl Part {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
-            Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Sites | Part::SitePauses => sites::COLUMNS.map(str::to_owned).to_vec(),
             Part::Threads => threads::columns(comparison),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
@@ -207,6 +210,7 @@ impl Part {
             Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
+            Part::SitePauses => sites::measure_pauses(comparison),
             Part::SiteExpiry => site_expiry::measure(comparison),
             Part::Merges => sites::measure_merges(comparison),
             Part::SeriesAndFilters => series_and_filters::measure(comparison),

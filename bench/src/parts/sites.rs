@@ -96,7 +96,11 @@ impl Sites {
 }
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
-    Ok(vec![costs(comparison)?, pauses(comparison)?])
+    Ok(vec![costs(comparison)?])
+}
+
+pub fn measure_pauses(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
+    Ok(vec![pauses(comparison)?])
 }
 
 fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
