@@ -56,6 +56,16 @@ pub struct Command {
     pub shares_entropy: bool,
 }
 
+/// An environment variable that every program of a machine gets, even if its parent has dropped or replaced it.
+#[derive(Clone, Debug)]
+pub struct Variable {
+    pub name: &'static str,
+    /// For a list, such as PYTHONPATH: what stands between the program's own value and this one. Without it, a program
+    /// that has the variable keeps its value, even an empty one.
+    pub separator: Option<u8>,
+    pub value: String,
+}
+
 /// Where any process of the same user can read the files of a machine, while its world stands still.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MachineFiles {
@@ -91,6 +101,11 @@ pub trait Surroundings {
         reached: SocketAddrV4,
         connection: Option<ConnectionId>,
     ) -> Option<Box<dyn Tap>>;
+
+    /// A program is starting, and gets these variables.
+    fn variables(&self) -> Vec<Variable> {
+        Vec::new()
+    }
 
     /// The guest has accepted a connection.
     fn accepted(&self, _from: SocketAddrV4) -> Option<Box<dyn Tap>> {

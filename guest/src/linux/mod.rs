@@ -5,6 +5,7 @@
 mod calls;
 mod disk;
 mod dns;
+mod environment;
 mod file_table;
 mod filter;
 mod fixed_files;

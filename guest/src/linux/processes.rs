@@ -238,7 +238,7 @@ impl Kernel {
         }
         let mut random = [0; 16];
         self.fill_random(entropy, &mut random);
-        match tracee.prepare_program(random) {
+        match tracee.prepare_program(random, &self.surroundings.variables()) {
             Err(Errno::NOEXEC) => Err(Halt::not_modelled("a 32-bit program")),
             result => result.map_err(|error| forbidden("a replacement of the vDSO", &error.into())),
         }

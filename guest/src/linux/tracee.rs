@@ -11,6 +11,7 @@ use super::Tracing;
 use super::sys::{self, Status, Tid};
 use super::vdso;
 use super::x86_64::{ARCH_SET_CPUID, Registers, SYSCALL_BYTES, SYSCALL_CODE};
+use crate::Variable;
 
 /// The result with which the kernel restarts a call after a signal's handler, if that has `SA_RESTART`.
 pub(super) const RESTART_AFTER_SIGNAL: i64 = -512;
@@ -201,15 +202,16 @@ impl Tracee {
         self.go_on(true, 0);
     }
 
-    /// Gives a program that stands at its first instruction the simulated clock, and `random` in place of the kernel's
-    /// random bytes.
-    pub(super) fn prepare_program(&mut self, random: [u8; 16]) -> Result<(), Errno> {
+    /// Gives a program that stands at its first instruction the simulated clock, `random` in place of the kernel's
+    /// random bytes, and the variables.
+    pub(super) fn prepare_program(&mut self, random: [u8; 16], variables: &[Variable]) -> Result<(), Errno> {
         self.registers = Registers::of(self.tid);
         if !self.registers.is_64_bits() {
             return Err(Errno::NOEXEC);
         }
         // The stack holds the number of arguments, then the arguments, the environment and the auxiliary vector.
-        let mut at = self.registers.stack();
+        let mut at = self.add_variables(self.registers.stack(), variables)?;
+        self.registers = self.registers.with_stack(at);
         at += 8 * (self.read_words::<1>(at)?[0] + 2);
         while self.read_words(at)? != [0] {
             at += 8;

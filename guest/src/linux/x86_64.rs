@@ -55,6 +55,11 @@ impl Registers {
         self.0.rsp
     }
 
+    pub(super) fn with_stack(mut self, address: u64) -> Registers {
+        self.0.rsp = address;
+        self
+    }
+
     pub(super) fn is_64_bits(&self) -> bool {
         self.0.cs == CODE_SEGMENT
     }
