@@ -1,10 +1,12 @@
 //! The worlds in which `squall test` runs a suite: a node, the services of a scenario, and a machine for the tests.
 //! `squall-suite` does the rest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddrV4;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{Either, select};
 use squall_clock::Nanos;
@@ -36,6 +38,11 @@ const SHELL_VARIABLES: [&str; 4] = ["_", "OLDPWD", "SHLVL", "PWD"];
 const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
 /// Collecting a large suite computes for long without a system call.
 const STUCK_AFTER: Span = Span(Nanos::from_secs(30));
+/// 2026-01-01 01:00 UTC, which is an hour after the simulator's clocks begin.
+const FIRST_DATE: Duration = Duration::from_secs(1_767_229_200);
+/// Whole weeks, so that the tests always run on the same weekday.
+const DATE_STEP: Duration = Duration::from_secs(28 * 86_400);
+const FILES_DATED_MAX: usize = 20_000;
 
 /// All that a world for a suite is made from.
 #[derive(Clone)]
@@ -46,6 +53,9 @@ pub struct SuiteWorlds {
     repair: Option<String>,
     /// The user's environment. Unlike other programs, a test command gets all of it.
     variables: BTreeMap<String, String>,
+    ports: Vec<u16>,
+    /// The date at which the command starts, in microseconds since 1970.
+    date_micros: u64,
     seed: u64,
 }
 
@@ -57,6 +67,8 @@ pub struct SuiteRequest {
     pub scenario: Option<Scenario>,
     /// The binary of a real server.
     pub server: Option<String>,
+    /// Further local ports at which the tests find Redis.
+    pub ports: Vec<u16>,
     pub seed: u64,
 }
 
@@ -102,7 +114,8 @@ impl SuiteWorlds {
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let variables = variables.filter(|(name, _)| !SHELL_VARIABLES.contains(&name.as_str())).collect();
-        Ok(SuiteWorlds { scenario, suite, repair: request.repair, variables, seed: request.seed })
+        let SuiteRequest { repair, ports, seed, .. } = request;
+        Ok(SuiteWorlds { scenario, suite, repair, variables, ports, date_micros: first_date(), seed })
     }
 
     async fn play(self, world: World, setup: GuestSetup, worker: Worker) -> Result<(), Halt> {
@@ -138,7 +151,7 @@ impl SuiteWorlds {
         }
         self.start_services(world, services).await?;
 
-        let mut ports = vec![DEFAULT_PORT, address.port];
+        let mut ports = [&[DEFAULT_PORT, address.port], &self.ports[..]].concat();
         ports.dedup();
         let direct = RedisRoute {
             node,
@@ -155,11 +168,13 @@ impl SuiteWorlds {
             )
         });
         let has_services = services.iter().any(|service| service.is_background());
+        let date_micros = self.date_micros;
         run_on_machine(world, proxy, move |host| {
             worker.clone().serve(Stage {
                 host,
                 node: address.clone(),
                 redis_ports: ports.clone(),
+                date_micros,
                 has_services,
                 define,
                 suite: Rc::clone(&suite),
@@ -210,6 +225,37 @@ impl Worlds for SuiteWorlds {
             }
         }
     }
+}
+
+/// The first of the dates `FIRST_DATE`, `FIRST_DATE + DATE_STEP` and so on that is later than the files of the project. Build
+/// tools warn of files from the future, and the real date would give each day's runs other timestamps.
+#[allow(clippy::disallowed_methods, reason = "the project is a real folder")]
+fn first_date() -> u64 {
+    let mut newest = Duration::ZERO;
+    let mut folders = VecDeque::from([PathBuf::from(".")]);
+    let mut files_left = FILES_DATED_MAX;
+    while let Some(folder) = folders.pop_front() {
+        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten().take(files_left) {
+            let name = entry.file_name();
+            // Version control, caches and installed packages change without the project.
+            if name.as_encoded_bytes().starts_with(b".") || name == "node_modules" || name == "__pycache__" {
+                continue;
+            }
+            files_left -= 1;
+            match entry.metadata() {
+                Ok(metadata) if metadata.is_dir() => folders.push_back(entry.path()),
+                metadata => {
+                    let modified = metadata.and_then(|metadata| metadata.modified()).unwrap_or(UNIX_EPOCH);
+                    // A file from the real future must not drag the tests there.
+                    if modified <= SystemTime::now() {
+                        newest = newest.max(modified.duration_since(UNIX_EPOCH).unwrap_or_default());
+                    }
+                }
+            }
+        }
+    }
+    let steps = newest.saturating_sub(FIRST_DATE).as_secs().div_ceil(DATE_STEP.as_secs());
+    (FIRST_DATE.as_secs() + steps * DATE_STEP.as_secs()) * 1_000_000
 }
 
 /// Waits until the node has started.

@@ -1,7 +1,7 @@
-"""Finds the operations of a Python test, and tells the proxy of `squall test` where each request comes from.
+"""Finds the operations of a Python test, and says where each request comes from.
 
-An operation is an outermost call from a test into the project's code, or one request of a web framework's test client.
-This module runs in the user's interpreter, so it needs nothing but the standard library of Python 3.8.
+An operation is an outermost call into the project's code while the body of a test runs, in any thread or task. One request
+of a web framework's test client is an operation too, and so is a library's wrapper around a function of the project.
 """
 
 from __future__ import annotations
@@ -10,94 +10,48 @@ import concurrent.futures
 import contextvars
 import dataclasses
 import dis
-import enum
 import functools
-import importlib
 import inspect
-import json
 import os
-import socket
 import sys
-import sysconfig
+import threading
+import types
 from collections import Counter
 from collections.abc import Callable, Iterator
 from types import CodeType, FrameType
 from typing import Any
 
-RESULT_CHARACTERS_MAX = 4000
-# The packages of the client libraries, and their names.
-CLIENTS = {"redis": "redis-py", "valkey": "valkey-py"}
-TEST_FOLDERS = {"test", "tests", "testing", "__tests__"}
-TEST_FILES = {"conftest.py", "tests.py", "test.py"}
-PACKAGE_FOLDERS = {"site-packages", "dist-packages"}
-# unittest calls these within the phase that pytest takes for the test itself.
-FIXTURE_METHODS = {"_callSetUp", "_callTearDown", "doCleanups", "asyncSetUp", "asyncTearDown", "_pre_setup"}
-# The function of each test client through which all its requests pass.
-TEST_CLIENTS = {
-    "django/test/client.py": "request",
-    "werkzeug/test.py": "open",
-    "flask/testing.py": "open",
-    # The test clients of FastAPI and Starlette are built on these.
-    "httpx/_client.py": "send",
-    "httpx2/_client.py": "send",
-}
+from squall_answers import describe_result, describe_state, describe_value
+from squall_imports import CLIENTS
+from squall_sources import Kind, Sources
+
+# A test case with a `run` of its own calls these within what has to be taken for the body of its test.
+FIXTURE_METHODS = {"setUp", "tearDown", "doCleanups", "asyncSetUp", "asyncTearDown", "_pre_setup", "_post_teardown"}
+# These take a function and catch its error, but for the test and not for the project.
+TEST_LIBRARIES = ("_pytest", "pytest", "mock", "hypothesis")
+# An error that is only logged has not reached the caller.
+LOGGER_METHODS = {"debug", "info", "warn", "warning", "error", "exception", "critical", "log"}
+WRAPPERS_MAX = 10
+CALLBACK_ARGUMENTS_MAX = 20
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
-
-
-class Kind(enum.Enum):
-    PROJECT = enum.auto()
-    TEST_CLIENT = enum.auto()
-    OTHER = enum.auto()
-
-
-class Sources:
-    """Tells the project's code from tests and libraries."""
-
-    def __init__(self, own_folders: list[str], test_files: set[str]) -> None:
-        self.root = os.getcwd()
-        self.own_folders = tuple(os.path.join(os.path.realpath(folder), "") for folder in own_folders)
-        self.test_files = {os.path.realpath(path) for path in test_files}
-        libraries = (sysconfig.get_path("stdlib"), os.path.dirname(__file__))
-        self.library_folders = tuple(os.path.join(os.path.realpath(folder), "") for folder in libraries)
-        self.files: dict[str, tuple[bool, str | None]] = {}
-
-    def kind_of(self, code: CodeType) -> Kind:
-        name = code.co_filename
-        if name not in self.files:
-            entries = (function for path, function in TEST_CLIENTS.items() if name.endswith(path))
-            self.files[name] = (self.is_project(name), next(entries, None))
-        is_project, client_entry = self.files[name]
-        if is_project:
-            return Kind.PROJECT
-        return Kind.TEST_CLIENT if code.co_name == client_entry else Kind.OTHER
-
-    def is_project(self, name: str) -> bool:
-        if not name.endswith(".py"):
-            return False
-        path = os.path.normpath(os.path.join(self.root, name))
-        *folders, file = os.path.relpath(path, self.root).split(os.sep)
-        if file in TEST_FILES or file.startswith("test_") or file.endswith("_test.py") or path in self.test_files:
-            return False
-        if not TEST_FOLDERS.isdisjoint(folders):
-            return False
-        if os.path.join(path, "").startswith(self.own_folders):
-            return True
-        return PACKAGE_FOLDERS.isdisjoint(path.split(os.sep)) and not path.startswith(self.library_folders)
-
-    @functools.lru_cache(maxsize=None)  # noqa: B019, UP033 (there is one instance, and Python 3.8 has no `cache`)
-    def describe(self, code: CodeType) -> tuple[str, str]:
-        """The function and the file. A lambda or a comprehension counts as the function that contains it."""
-        scopes = getattr(code, "co_qualname", code.co_name).split(".<locals>.")
-        named = [scope for scope in scopes if "<" not in scope] or scopes
-        return ".".join(named), os.path.relpath(os.path.join(self.root, code.co_filename), self.root)
 
 
 @dataclasses.dataclass
 class Operation:
     id: str
+    # None once it has ended.
     frame: FrameType | None
+    # Its function, file and first line, if that function is the project's.
+    root: tuple[str, str, int] | None
+    # The project has begun it by itself, and no caller waits for its result.
+    is_background: bool
     is_web_request: bool
-    has_sent: bool = False
+    process: int
+    # The receiver and the other arguments, and their state at its first request.
+    arguments: dict[str, Any]
+    state: dict[str, str] | None = None
+    # The functions of the test that it has called since then, each with the arguments of those calls.
+    callbacks: dict[str, set[str]] = dataclasses.field(default_factory=dict)
     # The instruction at which its frame last saw an exception.
     raised_at: int = -1
     # The last call of the client library, and all that it has sent, which includes the greetings after a reconnect.
@@ -108,145 +62,223 @@ class Operation:
     def is_open(self) -> bool:
         return self.frame is not None
 
+    @property
+    def has_sent(self) -> bool:
+        return self.state is not None
 
-# Tasks inherit it, so a task that outlives its operation is known as background work.
+    def effects(self) -> dict[str, str]:
+        """The ways other than its result in which it may have told its caller something."""
+        earlier = self.state or {}
+        effects = {name: text for name, text in describe_state(self.arguments).items() if earlier.get(name) != text}
+        effects.update({f"{name}()": f"({' '.join(sorted(calls))})" for name, calls in self.callbacks.items()})
+        return effects
+
+
+# Tasks and threads inherit it. What they do after the operation has ended is background work.
 CURRENT: contextvars.ContextVar[Operation | None] = contextvars.ContextVar("squall_operation", default=None)
 
 
 class Tracker:
-    """Follows the calls of one test."""
+    """Follows the calls of one test. It does nothing until a run has given it `sources`."""
 
-    def __init__(self, sources: Sources, redis_ports: list[int]) -> None:
-        self.sources = sources
-        self.redis_ports = redis_ports
-        self.calls: Counter[str] = Counter()
+    def __init__(self) -> None:
+        self.sources: Sources | None = None
+        self.is_installed = False
+        self.is_in_body = False
+        self.loops: set[str] = set()
         self.target: str | None = None
-        self.on_target: Callable[[], None] = lambda: None
-        self.on_end: Callable[[str, str | None], None] = lambda operation, result: None
-        self.process = os.getpid()
+        self.report: Callable[..., Any] = lambda event, **details: None
+        self.calls: Counter[str] = Counter()
+        # Tells the operations of a process that the test has forked from those of its parent.
+        self.process_suffix = ""
+        self.forks = 0
+        # By file, line and reason: the commands of the project that have not passed the proxy.
+        self.unseen: Counter[tuple[str, int, str]] = Counter()
+
+    def install(self) -> None:
+        """Follows the threads that start from now on. A worker's thread is often older than the test."""
+        if not self.is_installed:
+            self.is_installed = True
+            threading.settrace(self.on_call)
+            pass_operation_to_threads()
+            os.register_at_fork(before=self.count_fork, after_in_child=self.enter_fork)
+
+    def count_fork(self) -> None:
+        # The runner's own forks come before it has `sources`, and their number differs from run to run.
+        self.forks += self.sources is not None
+
+    def enter_fork(self) -> None:
+        if self.sources is not None:
+            self.process_suffix += f".{self.forks}"
 
     def start(self) -> None:
-        self.process = os.getpid()
+        self.is_in_body = True
         sys.settrace(self.on_call)
 
     def stop(self) -> None:
         sys.settrace(None)
+        self.is_in_body = False
 
     def on_call(self, frame: FrameType, event: str, argument: Any) -> Any:
-        if CURRENT.get() is not None:
+        if not self.is_in_body or self.sources is None:
             return None
-        kind = self.sources.kind_of(frame.f_code)
-        if kind is Kind.OTHER or not self.begins_operation(frame):
+        current = CURRENT.get()
+        if current is not None and current.is_open:
+            self.note_inner_call(self.sources, current, frame)
             return None
-        name = "web request" if kind is Kind.TEST_CLIENT else self.sources.describe(frame.f_code)[0]
-        self.calls[name] += 1
-        operation = Operation(f"{name}#{self.calls[name]}", frame, is_web_request=kind is Kind.TEST_CLIENT)
-        CURRENT.set(operation)
-        if operation.id == self.target and os.getpid() == self.process:
-            self.on_target()
+        name = self.operation_name(self.sources, frame)
+        if name is None or name in self.loops:
+            return None
+        callers = list(stack_of(self.sources, frame.f_back))
+        if any(caller.f_code.co_name in FIXTURE_METHODS for caller in callers):
+            return None
+        is_below_project = any(self.sources.kind_of(caller.f_code) is Kind.PROJECT for caller in callers)
+        operation = self.begin(self.sources, name, frame, is_background=current is not None or is_below_project)
         frame.f_trace_lines = False
-        return functools.partial(self.on_event, operation)
+        return functools.partial(self.on_event, operation, current)
 
-    def begins_operation(self, frame: FrameType) -> bool:
+    def operation_name(self, sources: Sources, frame: FrameType) -> str | None:
+        """The name of the operation that this call begins, if it begins one."""
         code = frame.f_code
-        # A coroutine that was started before the test is only being resumed.
-        if code.co_name == "<module>" or code.co_flags & inspect.CO_COROUTINE and not is_at_start(frame):
-            return False
-        for caller in stack_of(frame.f_back):
-            if caller.f_code.co_name in FIXTURE_METHODS or self.sources.kind_of(caller.f_code) is Kind.PROJECT:
-                return False
-        return True
+        kind = sources.kind_of(code)
+        if kind is Kind.PYTHON or kind is Kind.TEST or code.co_name == "<module>":
+            return None
+        # A coroutine that was started earlier is only being resumed.
+        if code.co_flags & inspect.CO_COROUTINE and not is_at_start(frame):
+            return None
+        if kind is Kind.PROJECT:
+            return sources.describe(code, code.co_filename)[0]
+        if sources.is_web_request(code):
+            return "web request"
+        wrapped = wrapped_function(sources, frame)
+        return None if wrapped is None else sources.describe(wrapped, wrapped.co_filename)[0]
 
-    def on_event(self, operation: Operation, frame: FrameType, event: str, argument: Any) -> Any:
+    def begin(self, sources: Sources, name: str, frame: FrameType, is_background: bool) -> Operation:
+        self.calls[name] += 1
+        is_web_request = sources.is_web_request(frame.f_code)
+        is_project = sources.kind_of(frame.f_code) is Kind.PROJECT
+        operation = Operation(
+            id=f"{name}#{self.calls[name]}{self.process_suffix}",
+            frame=frame,
+            root=position_of(sources, frame) if is_project else None,
+            is_background=is_background,
+            is_web_request=is_web_request,
+            process=os.getpid(),
+            arguments=arguments_of(frame) if is_project and not is_background else {},
+        )
+        CURRENT.set(operation)
+        if operation.id == self.target:
+            self.report("begin")
+        return operation
+
+    def note_inner_call(self, sources: Sources, operation: Operation, frame: FrameType) -> None:
+        code = frame.f_code
+        kind = sources.kind_of(code)
+        if kind is Kind.TEST and is_test_function(sources, code) and not operation.has_sent:
+            # It was a decorator or a base class of the test, which the project provides.
+            operation.frame = None
+            CURRENT.set(None)
+        elif operation.is_background:
+            return
+        elif not operation.has_sent:
+            # Below a library's wrapper, the receiver and the arguments are those of the project's function.
+            if kind is Kind.PROJECT and not operation.arguments and not operation.is_web_request:
+                operation.arguments = arguments_of(frame)
+        elif kind is Kind.TEST or code.co_name == "_increment_mock_call":
+            arguments = arguments_of(frame)
+            name = code.co_name if kind is Kind.TEST else str(vars(arguments["self"]).get("_mock_name") or "mock")
+            calls = operation.callbacks.setdefault(name, set()) if name not in LOGGER_METHODS else set()
+            if len(calls) < CALLBACK_ARGUMENTS_MAX:
+                calls.add(describe_value([value for name, value in arguments.items() if name != "self"]))
+
+    def on_event(self, operation: Operation, outer: Operation | None, frame: FrameType, event: str, value: Any) -> Any:
         if event == "exception":
             operation.raised_at = frame.f_lasti
         elif event == "return" and operation.is_open:
             instruction = dis.opname[frame.f_code.co_code[frame.f_lasti]]
-            has_yielded = is_at_yield(frame) and (argument is not None or operation.raised_at != frame.f_lasti)
-            if not (has_yielded and is_awaiting(frame, argument)):
-                self.end(operation, argument, has_raised=not has_yielded and not instruction.startswith("RETURN_"))
+            has_yielded = is_at_yield(frame) and (value is not None or operation.raised_at != frame.f_lasti)
+            if not (has_yielded and is_awaiting(frame, value)):
+                if CURRENT.get() is operation:
+                    CURRENT.set(outer)
+                self.end(operation, value, has_raised=not has_yielded and not instruction.startswith("RETURN_"))
         # The frame keeps this function if None is returned.
         return None
 
     def end(self, operation: Operation, result: Any, has_raised: bool) -> None:
         operation.frame = None
         operation.library_call = None
-        if CURRENT.get() is operation:
-            CURRENT.set(None)
-        # A process that the test has forked shares the connection to the session, and must not use it.
-        if operation.has_sent and os.getpid() == self.process:
-            self.on_end(operation.id, None if has_raised else result_text(result))
+        # A fork has a copy of the operation in which it was made, but only its parent ends that.
+        if operation.has_sent and os.getpid() == operation.process:
+            text, is_opaque = (None, False) if has_raised else describe_result(result)
+            self.report("end", operation=operation.id, result=text, is_opaque=is_opaque, effects=operation.effects())
+        operation.arguments = {}
 
-    def marker(self, client: str, sender: FrameType, payload: bytes) -> bytes:
-        """The pseudo-command that precedes a request. `sender` is the frame that is about to send it."""
+    def origin(self, client: str, sender: FrameType, payload: bytes) -> dict[str, Any]:
+        """What the marker before a request says. `sender` is the frame that is about to send it."""
+        sources = self.sources
+        if sources is None:
+            return {"client": client, "sender": "fixture"}
+        stack = list(stack_of(sources, sender))
+        own = [frame for frame in stack if sources.kind_of(frame.f_code) is Kind.PROJECT]
+        frames = [position_of(sources, frame) for frame in reversed(own)]
+        origin: dict[str, Any] = {"client": client, "frames": frames}
         operation = CURRENT.get()
-        stack = list(stack_of(sender))
-        frames = [frame for frame in stack if self.sources.kind_of(frame.f_code) is Kind.PROJECT]
-        origin: dict[str, Any] = {"client": client}
-        if operation is not None and operation.frame is not None:
-            operation.has_sent = True
-            # A task or a pool's thread has a stack of its own, which begins below the operation.
-            if not operation.is_web_request and operation.frame not in frames:
-                frames.append(operation.frame)
-            library_call = library_entry(stack)
-            if library_call is not operation.library_call:
-                operation.library_call = library_call
-                operation.sent_by_call.clear()
-            origin.update(operation=operation.id, resent=payload in operation.sent_by_call)
-            operation.sent_by_call.add(payload)
-        origin["frames"] = [(*self.sources.describe(frame.f_code), frame.f_lineno or 0) for frame in reversed(frames)]
-        text = json.dumps(origin).encode()
-        return b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n" % (len(text), text)
+        # A task or a thread has a stack of its own, which begins below the operation.
+        if operation is not None and operation.root is not None:
+            if operation.frame is not None and operation.frame not in own:
+                frames.insert(0, position_of(sources, operation.frame))
+            elif not frames:
+                frames.append(operation.root)
+        if operation is not None and operation.is_open and (frames or operation.is_web_request):
+            origin.update(self.note_request(operation, stack, payload))
+            return origin
+        entry = library_entry(stack)
+        tests = [frame for frame in stack if sources.kind_of(frame.f_code) is Kind.TEST]
+        caller = tests[0] if tests else entry.f_back or entry
+        if not frames:
+            origin["caller"] = position_of(sources, caller)
+        if not self.is_in_body or any(frame.f_code.co_name in FIXTURE_METHODS for frame in stack):
+            origin["sender"] = "fixture"
+        elif not frames and sources.kind_of(caller.f_code) is not Kind.LIBRARY:
+            # Without a frame of the test, it has handed a method of the client to a task or a thread.
+            origin["sender"] = "test"
+        elif own and own[0].f_code.co_name == "<module>":
+            origin["doubt"] = "a module sends them while it is imported"
+        elif frames and not own:
+            origin["doubt"] = "they outlast the call that has led to them"
+        return origin
 
-    def leads_to_proxy(self, connection: Any, sock: Any) -> bool:
-        """A fake, a Unix socket, or a server that the tests have started must not get markers."""
-        is_tcp = getattr(sock, "family", None) == socket.AF_INET
-        return is_tcp and int(getattr(connection, "port", 0)) in self.redis_ports
+    def note_request(self, operation: Operation, stack: list[FrameType], payload: bytes) -> dict[str, Any]:
+        if operation.state is None:
+            operation.state = describe_state(operation.arguments)
+        library_call = library_entry(stack)
+        if library_call is not operation.library_call:
+            operation.library_call = library_call
+            operation.sent_by_call.clear()
+        is_resent = payload in operation.sent_by_call
+        operation.sent_by_call.add(payload)
+        return {"operation": operation.id, "background": operation.is_background, "resent": is_resent}
 
-    def install(self) -> None:
-        """Patches the client libraries that are installed."""
-        for package, client in CLIENTS.items():
-            for module, patch in (("connection", self.patch), ("asyncio.connection", self.patch_asyncio)):
-                try:
-                    classes = vars(importlib.import_module(f"{package}.{module}"))
-                except ImportError:
-                    continue
-                patch(classes.get("AbstractConnection") or classes["Connection"], client)
-        inherit_operation_in_pools()
-
-    def patch(self, connection_class: Any, client: str) -> None:
-        original = connection_class.send_packed_command
-
-        def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
-            if not connection._sock:
-                connection.connect()
-            if self.leads_to_proxy(connection, connection._sock):
-                payload = joined(command)
-                command = [self.marker(client, sys._getframe(1), payload) + payload]
-            return original(connection, command, *arguments, **options)
-
-        connection_class.send_packed_command = send_packed_command
-
-    def patch_asyncio(self, connection_class: Any, client: str) -> None:
-        original = connection_class.send_packed_command
-
-        async def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
-            if not connection.is_connected:
-                await connection.connect()
-            transport_info = getattr(connection._writer, "get_extra_info", lambda name: None)
-            if self.leads_to_proxy(connection, transport_info("socket")):
-                payload = joined(command)
-                command = [self.marker(client, sys._getframe(1), payload) + payload]
-            return await original(connection, command, *arguments, **options)
-
-        connection_class.send_packed_command = send_packed_command
+    def note_unseen(self, sender: FrameType, reason: str, commands: int) -> None:
+        if self.sources is None or not self.is_in_body or commands == 0:
+            return
+        for frame in stack_of(self.sources, sender):
+            if self.sources.kind_of(frame.f_code) is Kind.PROJECT:
+                _, file, line = position_of(self.sources, frame)
+                self.unseen[file, line, reason] += commands
+                return
 
 
-def inherit_operation_in_pools() -> None:
-    """Work that an operation hands to a pool of threads belongs to it. A thread that it starts is background work."""
-    original = concurrent.futures.ThreadPoolExecutor.submit
+TRACKER = Tracker()
 
-    def submit(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
+
+def pass_operation_to_threads() -> None:
+    """Work that an operation hands to a thread or to a pool belongs to it, for as long as the operation lasts."""
+    submit = concurrent.futures.ThreadPoolExecutor.submit
+    start = threading.Thread.start
+    bootstrap = threading.Thread._bootstrap_inner  # type: ignore[attr-defined]
+
+    def submit_within_operation(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
         operation = CURRENT.get()
 
         def within_operation() -> Any:
@@ -256,31 +288,96 @@ def inherit_operation_in_pools() -> None:
             finally:
                 CURRENT.reset(token)
 
-        return original(pool, within_operation)
+        return submit(pool, within_operation)
 
-    concurrent.futures.ThreadPoolExecutor.submit = submit  # type: ignore[method-assign]
+    def start_within_operation(thread: Any) -> None:
+        thread._squall_operation = CURRENT.get()
+        start(thread)
+
+    def bootstrap_within_operation(thread: Any) -> None:
+        CURRENT.set(vars(thread).pop("_squall_operation", None))
+        bootstrap(thread)
+
+    concurrent.futures.ThreadPoolExecutor.submit = submit_within_operation  # type: ignore[method-assign]
+    threading.Thread.start = start_within_operation  # type: ignore[method-assign, assignment]
+    threading.Thread._bootstrap_inner = bootstrap_within_operation  # type: ignore[attr-defined]
 
 
-def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
-    while frame is not None:
+def stack_of(sources: Sources, frame: FrameType | None) -> Iterator[FrameType]:
+    """The frames up to the test or the runner. A script of the project that has started the runner is not among them."""
+    while frame is not None and frame.f_globals.get("__name__") != "squall_session":
         yield frame
+        if is_test_function(sources, frame.f_code):
+            return
         frame = frame.f_back
+
+
+def is_test_function(sources: Sources, code: CodeType) -> bool:
+    return code.co_name.startswith("test") and sources.kind_of(code) is Kind.TEST
+
+
+def position_of(sources: Sources, frame: FrameType) -> tuple[str, str, int]:
+    return (*sources.describe(frame.f_code, frame.f_code.co_filename), frame.f_lineno or 0)
+
+
+def arguments_of(frame: FrameType) -> dict[str, Any]:
+    code = frame.f_code
+    stars = bool(code.co_flags & inspect.CO_VARARGS) + bool(code.co_flags & inspect.CO_VARKEYWORDS)
+    names = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + stars]
+    values = frame.f_locals
+    arguments = {name: values[name] for name in names if name in values}
+    # A decorator has the receiver and the callbacks in its `*args` and `**kwargs`.
+    for name in names[len(names) - stars :]:
+        packed = arguments.pop(name, ())
+        if isinstance(packed, (dict, tuple)):
+            pairs = packed.items() if isinstance(packed, dict) else enumerate(packed)
+            arguments.update({f"{name}[{key}]": value for key, value in pairs})
+    return arguments
+
+
+def wrapped_function(sources: Sources, frame: FrameType) -> CodeType | None:
+    """The project's function that this call of a library has been given, or that it decorates.
+
+    A decorator may call it several times, as one for retries does. As operations of their own, all attempts would look
+    right, although together they have written twice.
+    """
+    is_called_directly = frame.f_back is None or sources.kind_of(frame.f_back.f_code) is not Kind.LIBRARY
+    module = str(frame.f_globals.get("__name__"))
+    if not is_called_directly or module.startswith(TEST_LIBRARIES) or module.partition(".")[0] in CLIENTS:
+        return None
+    candidates = list(frame.f_locals.values())
+    if frame.f_code.co_name == "__call__":
+        candidates += own_attributes(frame.f_locals.get("self")).values()
+    for candidate in candidates:
+        for _ in range(WRAPPERS_MAX):
+            if type(candidate) is types.FunctionType and sources.kind_of(candidate.__code__) is Kind.PROJECT:
+                return candidate.__code__
+            if type(candidate) is types.MethodType:
+                candidate = candidate.__func__
+            elif type(candidate) is functools.partial:
+                candidate = candidate.func
+            elif callable(candidate):
+                candidate = own_attributes(candidate).get("__wrapped__")
+    return None
+
+
+def own_attributes(value: Any) -> dict[str, Any]:
+    """Unlike `getattr`, this runs no `__getattr__`, which a lazy object would take as its first use."""
+    try:
+        return dict(object.__getattribute__(value, "__dict__"))
+    except (AttributeError, TypeError):
+        return {}
 
 
 def library_entry(stack: list[FrameType]) -> FrameType:
     """The call by which the client library was entered. If it sends the same bytes twice, the library has retried."""
     entry = stack[0]
     for frame in stack:
-        # A health check passes through this module twice.
-        if str(frame.f_globals.get("__name__")).partition(".")[0] not in (*CLIENTS, __name__):
+        # A health check passes through the plugin twice.
+        if str(frame.f_globals.get("__name__")).partition(".")[0] not in (*CLIENTS, "squall_clients"):
             break
         entry = frame
     return entry
-
-
-def joined(command: Any) -> bytes:
-    parts = [command] if isinstance(command, (str, bytes)) else command
-    return b"".join(part.encode() if isinstance(part, str) else part for part in parts)
 
 
 def is_at_start(frame: FrameType) -> bool:
@@ -304,43 +401,3 @@ def is_awaiting(frame: FrameType, yielded: Any) -> bool:
     if frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR:
         return yielded is None or hasattr(yielded, "_asyncio_future_blocking")
     return bool(frame.f_code.co_flags & inspect.CO_COROUTINE)
-
-
-def result_text(result: Any) -> str | None:
-    """What the caller has been told. None stands for an error, which includes a response with a status from 500 on."""
-    try:
-        status = getattr(result, "status_code", None) if "Response" in type(result).__name__ else None
-        if not isinstance(status, int):
-            return value_text(result, depth=4)[:RESULT_CHARACTERS_MAX]
-        return None if status >= 500 else f"{status} {body_of(result).strip()}"[:RESULT_CHARACTERS_MAX].strip()
-    except Exception:
-        return f"<{type(result).__name__}>"
-
-
-def body_of(response: Any) -> str:
-    """Reading a response that is streamed would run the application, and take the body from the test."""
-    if type(response).__module__.startswith("httpx"):
-        body = vars(response).get("_content")
-    elif hasattr(response, "get_data"):
-        body = response.get_data() if response.content_length is not None else b""
-    else:
-        body = getattr(response, "content", None) or getattr(response, "body", b"")
-    return body[:RESULT_CHARACTERS_MAX].decode(errors="replace") if isinstance(body, bytes) else ""
-
-
-def value_text(value: Any, depth: int) -> str:
-    """Like `repr`, but it runs none of the project's code, which might send commands."""
-    if value is None or isinstance(value, enum.Enum):
-        return str(getattr(value, "name", None))
-    if type(value) in (bool, int, float, str, bytes) or type(value).__module__ == "decimal":
-        return repr(value)
-    if depth > 0 and isinstance(value, dict):
-        pairs = list(dict.items(value))[:100]
-        return "{" + ", ".join(sorted(f"{value_text(k, 1)}: {value_text(v, depth - 1)}" for k, v in pairs)) + "}"
-    if depth > 0 and isinstance(value, (list, tuple, set, frozenset)):
-        items = [value_text(item, depth - 1) for item in list(value)[:100]]
-        return "[" + ", ".join(items if isinstance(value, (list, tuple)) else sorted(items)) + "]"
-    is_record = dataclasses.is_dataclass(type(value)) or hasattr(type(value), "__pydantic_fields__")
-    if depth > 0 and is_record:
-        return type(value).__name__ + value_text(vars(value), depth - 1)
-    return f"<{type(value).__name__}>"

@@ -1,5 +1,7 @@
 //! The file of findings that a team tolerates. People edit it, so it is only ever appended to.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 
 use crate::finding::{Cause, Finding};
@@ -13,7 +15,14 @@ const HEADER: &str =
 #[derive(Clone, Debug, Default)]
 pub struct Accepted {
     text: String,
-    causes: Vec<Cause>,
+    entries: Vec<Acceptance>,
+}
+
+#[derive(Clone, Debug)]
+struct Acceptance {
+    cause: Cause,
+    /// For the retries of a client library: the functions in which they are tolerated. Entries of Squall 0.3 have none.
+    functions: Option<BTreeSet<String>>,
 }
 
 #[derive(Deserialize)]
@@ -30,6 +39,7 @@ struct Entry {
     function: String,
     #[serde(default)]
     file: String,
+    affects: Option<BTreeSet<String>>,
     /// For the people who read the file.
     #[serde(default, rename = "reason")]
     _reason: String,
@@ -38,25 +48,48 @@ struct Entry {
 impl Accepted {
     pub fn parse(text: &str) -> Result<Accepted, String> {
         let file: File = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
-        let mut causes = Vec::new();
+        let mut entries = Vec::new();
         for entry in file.finding {
-            causes.push(Cause { rule: entry.rule.parse()?, function: entry.function, file: entry.file });
+            let cause = Cause { rule: entry.rule.parse()?, function: entry.function, file: entry.file };
+            entries.push(Acceptance { cause, functions: entry.affects });
         }
-        Ok(Accepted { text: text.to_owned(), causes })
+        Ok(Accepted { text: text.to_owned(), entries })
     }
 
     /// Marks the findings that the file lists. Returns the entries that match none.
-    pub fn mark(&self, findings: &mut [Finding]) -> Vec<&Cause> {
-        // An entry without a file holds for any.
-        let matches = |entry: &Cause, cause: &Cause| {
-            entry.rule == cause.rule
-                && entry.function == cause.function
-                && (entry.file.is_empty() || entry.file == cause.file)
-        };
-        for finding in findings.iter_mut() {
-            finding.is_accepted = self.causes.iter().any(|entry| matches(entry, &finding.cause));
+    ///
+    /// A finding about a client library is new as long as it affects a function that the file does not list. It then keeps
+    /// only such functions.
+    pub fn mark(&self, findings: &mut [Finding], had_bare_names: bool) -> Vec<&Cause> {
+        let is_found =
+            |entry: &&Acceptance| findings.iter().any(|it| entry.matches(&it.cause, had_bare_names));
+        let unused = self.entries.iter().filter(|entry| !is_found(entry)).map(|entry| &entry.cause).collect();
+        for finding in findings {
+            finding.is_accepted =
+                self.entries.iter().any(|entry| entry.matches(&finding.cause, had_bare_names));
+            let Some(tolerated) = self.tolerated_functions(&finding.cause) else { continue };
+            let first_new = finding.functions.iter().find(|(function, _)| !tolerated.contains(function));
+            if let Some((_, example)) = first_new {
+                finding.example = example.clone();
+                finding.functions.retain(|function, _| !tolerated.contains(function));
+                finding.is_accepted = false;
+            }
         }
-        self.causes.iter().filter(|entry| !findings.iter().any(|it| matches(entry, &it.cause))).collect()
+        unused
+    }
+
+    /// Whether the file accepts a client library's retries without naming functions, and so also those of future code.
+    pub fn is_open_ended(&self, finding: &Finding) -> bool {
+        finding.is_accepted
+            && !finding.functions.is_empty()
+            && self.tolerated_functions(&finding.cause).is_none()
+    }
+
+    /// `None` if no entry for this cause names functions.
+    fn tolerated_functions(&self, cause: &Cause) -> Option<BTreeSet<&String>> {
+        let of_cause = self.entries.iter().filter(|entry| entry.matches(cause, false));
+        let mut lists = of_cause.filter_map(|entry| entry.functions.as_ref()).peekable();
+        lists.peek().is_some().then(|| lists.flatten().collect())
     }
 
     /// The text of the file with these findings added.
@@ -66,14 +99,29 @@ impl Accepted {
         if !text.ends_with('\n') {
             text.push('\n');
         }
-        for Finding { cause, title, .. } in findings {
+        for Finding { cause, title, functions, .. } in findings {
             text += &format!("\n# {title}\n[[finding]]\nrule = {}\n", quoted(&cause.rule.id()));
             text += &format!("function = {}\n", quoted(&cause.function));
             if !cause.file.is_empty() {
                 text += &format!("file = {}\n", quoted(&cause.file));
             }
+            if !functions.is_empty() {
+                let names: Vec<String> = functions.keys().map(|function| quoted(function)).collect();
+                text += &format!("affects = [{}]\n", names.join(", "));
+            }
             text += "reason = \"\"\n";
         }
         text
+    }
+}
+
+impl Acceptance {
+    fn matches(&self, cause: &Cause, had_bare_names: bool) -> bool {
+        let Cause { rule, function, file } = &self.cause;
+        let is_bare_name = had_bare_names && cause.function.rsplit('.').next() == Some(function);
+        // An entry without a file holds for any.
+        *rule == cause.rule
+            && (*function == cause.function || is_bare_name)
+            && (file.is_empty() || *file == cause.file)
     }
 }

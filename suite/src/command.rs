@@ -6,7 +6,8 @@ use bytes::Bytes;
 use squall_resp::{Args, Value};
 
 use crate::data::Key;
-use crate::mask::{masked, one_line, shown};
+use crate::document::Node;
+use crate::mask::{is_binary, masked, one_line, shown};
 
 const WORDS_SHOWN_MAX: usize = 7;
 const ELEMENTS_SHOWN_MAX: usize = 4;
@@ -116,7 +117,7 @@ impl fmt::Display for Command {
             match position {
                 0 => f.write_str(&shown(word).to_uppercase())?,
                 1 if self.name.starts_with("eval") => f.write_str(" <script>")?,
-                _ => write!(f, " {}", shown(word))?,
+                _ => write!(f, " {}", value_text(word))?,
             }
         }
         if self.words.len() > WORDS_SHOWN_MAX {
@@ -198,6 +199,15 @@ pub(crate) fn reply_text(value: &Value) -> String {
             }
             one_line(&format!("[{}]", texts.join(", ")), 80)
         }
-        _ => shown(&leaves(value).concat()),
+        _ => value_text(&leaves(value).concat().into()),
+    }
+}
+
+/// A pickle or another binary document is shown by its content.
+fn value_text(bytes: &Bytes) -> String {
+    match is_binary(bytes).then(|| Node::decode(bytes)) {
+        Some(Node::Text(text)) => shown(&text),
+        Some(document) => shown(document.to_string().as_bytes()),
+        None => shown(bytes),
     }
 }

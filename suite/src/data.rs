@@ -63,6 +63,12 @@ impl Entry {
         self.shape == other.shape && self.has_ttl() == other.has_ttl() && self.elements == other.elements
     }
 
+    /// The value of a field, or for the empty name that of a string. The elements of both are sorted.
+    pub(crate) fn value_of(&self, field: &[u8]) -> Option<&Bytes> {
+        let position = self.elements.binary_search_by(|(own, _)| own[..].cmp(field)).ok()?;
+        Some(&self.elements[position].1)
+    }
+
     /// The value of a string.
     pub(crate) fn text(&self) -> Option<&Bytes> {
         self.elements.first().filter(|_| self.shape == Shape::Text).map(|(_, value)| value)

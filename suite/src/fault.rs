@@ -1,6 +1,7 @@
 //! The faults that a run of a test can get. A run gets at most one.
 
 use bytes::Bytes;
+use squall_clock::Nanos;
 
 use crate::data::Key;
 use crate::recording::{Label, Request};
@@ -15,6 +16,7 @@ pub(crate) enum Fault {
     Crash {
         operation: String,
         replay: Replay,
+        downtime: Nanos,
         /// These expire whatever their TTL is.
         leases: Vec<Key>,
         /// The application's clean-up runs before the restart.
@@ -32,6 +34,8 @@ pub(crate) enum Fault {
         /// The real operation begins with the data that this earlier operation began with.
         rewind_to: Option<String>,
     },
+    /// The TTL of the key ends just before this request.
+    Expiry { before: Label, key: Key },
     /// Before this request releases the lock, its lease ends and another client takes it.
     NextHolder { release: Label, lock: Key },
     /// A consumer loses its connection just before this request writes what it waits for.
@@ -44,6 +48,8 @@ pub(crate) struct Replay {
     pub(crate) requests: Vec<Request>,
     /// An invalidation goes on in the same way whether or not the entry was there.
     pub(crate) ignores_deletions: bool,
+    /// The keys that only count for statistics. The code does not look at their replies.
+    pub(crate) statistics: Vec<Key>,
 }
 
 /// A background thread or task that waits for data.
@@ -62,6 +68,7 @@ impl Fault {
             Fault::Reset(label)
             | Fault::LostReply(label)
             | Fault::Race { hold: label, .. }
+            | Fault::Expiry { before: label, .. }
             | Fault::NextHolder { release: label, .. }
             | Fault::Disconnect { write: label, .. } => Some(label),
             Fault::Crash { .. } | Fault::Around { .. } => None,

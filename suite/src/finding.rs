@@ -1,6 +1,6 @@
 //! The seven rules, and what is reported when one is broken.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -63,6 +63,27 @@ impl FromStr for Rule {
                 Rule::ALL.map(Rule::id).join(", ")
             )
         })
+    }
+}
+
+/// How much harm a finding does. Findings are listed in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Severity {
+    /// Data is lost or doubled, or work stops for good.
+    High,
+    /// A check is passed twice or a key stays, or it takes a long pause or a setting of the client to do harm.
+    Medium,
+    /// The data is right, or becomes so with the next call.
+    Low,
+}
+
+impl Severity {
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::High => "high",
+            Severity::Medium => "medium",
+            Severity::Low => "low",
+        }
     }
 }
 
@@ -145,18 +166,25 @@ impl fmt::Display for WrongData {
     }
 }
 
+/// One run in which a rule was broken.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Example {
+    pub steps: Vec<Step>,
+    pub wrong: Vec<WrongData>,
+    /// Without a plugin, this is empty.
+    pub test: String,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
     pub cause: Cause,
+    pub severity: Severity,
     /// The harm in a few words.
     pub title: &'static str,
-    pub steps: Vec<Step>,
-    pub wrong: Vec<WrongData>,
     pub remedy: &'static str,
-    /// The test in which it was seen. Without a plugin, this is empty.
-    pub test: String,
-    /// The functions in which it was seen, if the cause is a client library.
-    pub functions: BTreeSet<String>,
+    pub example: Example,
+    /// If the cause is a client library: the functions in which it was seen, each with an example of its own.
+    pub functions: BTreeMap<String, Example>,
     /// The number of points at which a fault has shown it.
     pub alarms: usize,
     /// The file of accepted findings lists it.

@@ -8,7 +8,8 @@
 //!    operations and their source lines, and a proxy in front of Redis makes a `recording` and injects a `fault`.
 //! 2. `plan` finds the points of the recordings at which a fault can do harm, and keeps one for each source line.
 //! 3. `rules` inject one fault for each point, and [`compare`] the data with that of runs without it.
-//! 4. [`campaign`] spreads this work over several worlds, and [`report`] presents the [`outcome`].
+//! 4. [`campaign`] spreads this work over several worlds, and accounts for each command that was not judged. [`report`]
+//!    presents the [`outcome`].
 //!
 //! Only one real process runs. The second client of a race, and the process that crashes, are replays of a recording.
 #![forbid(unsafe_code)]
@@ -18,6 +19,7 @@ pub mod campaign;
 pub mod command;
 pub mod compare;
 pub mod data;
+mod document;
 mod fault;
 pub mod finding;
 pub mod mask;

@@ -1,4 +1,4 @@
-//! Hides what differs between two correct runs: random identifiers and times. It also turns bytes into text for people.
+//! Recognises random identifiers and times by their form, splits texts into words, and turns bytes into text for people.
 
 const ID: &[u8] = b"<id>";
 const TIME: &[u8] = b"<time>";
@@ -10,32 +10,68 @@ const CHARACTERS_SHOWN_MAX: usize = 60;
 
 /// The text with `<id>` for each UUID or long hexadecimal number, and `<time>` for each ISO time, epoch time or stream ID.
 pub fn masked(text: &[u8]) -> Vec<u8> {
-    let mut result = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(&first) = rest.first() {
-        let (replacement, len) = if !first.is_ascii_hexdigit() {
-            (&rest[..1], 1)
+    spans(text).flat_map(|(span, mask)| mask.unwrap_or(span)).copied().collect()
+}
+
+/// Cuts a text into identifiers and times, each with its mask, and into the numbers and single bytes between them.
+fn spans(mut rest: &[u8]) -> impl Iterator<Item = (&[u8], Option<&'static [u8]>)> {
+    std::iter::from_fn(move || {
+        let (mask, len) = if !rest.first()?.is_ascii_hexdigit() {
+            (None, 1)
         } else if let Some(len) = shape_len(rest, b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx") {
-            (ID, len)
+            (Some(ID), len)
         } else if let Some(len) = iso_time_len(rest).or_else(|| epoch_time_len(rest)) {
-            (TIME, len)
+            (Some(TIME), len)
         } else if run_len(rest, u8::is_ascii_hexdigit) >= HEX_DIGITS_MIN {
-            (ID, run_len(rest, u8::is_ascii_hexdigit))
+            (Some(ID), run_len(rest, u8::is_ascii_hexdigit))
         } else {
             // A number is taken whole, so that no time is found in its middle.
             let digits = run_len(rest, u8::is_ascii_digit);
-            let len = if digits > 0 { digits + long_fraction_len(&rest[digits..]) } else { 1 };
-            (&rest[..len], len)
+            (None, if digits > 0 { digits + long_fraction_len(&rest[digits..]) } else { 1 })
         };
-        result.extend(replacement);
-        rest = &rest[len..];
+        Some((rest.split_off(..len)?, mask))
+    })
+}
+
+/// Cuts a text into words and what stands between them. Each identifier or time is one word, and so is a token in base 64.
+/// Bytes that are no text have no words that could be told apart.
+pub(crate) fn words(text: &[u8]) -> Vec<&[u8]> {
+    if is_binary(text) {
+        return vec![text];
     }
-    result
+    let is_digit_at = |position: usize| text.get(position).is_some_and(u8::is_ascii_digit);
+    let mut words = Vec::new();
+    let mut word_start = 0;
+    let mut position = 0;
+    let mut was_in_word = false;
+    for (span, mask) in spans(text) {
+        let is_decimal_point =
+            span == b"." && position > 0 && is_digit_at(position - 1) && is_digit_at(position + 1);
+        let is_letter = span[0].is_ascii_alphanumeric() || !span[0].is_ascii() || b"-_+/".contains(&span[0]);
+        let is_in_word = mask.is_none() && (is_letter || is_decimal_point);
+        if position > 0 && !(is_in_word && was_in_word) {
+            words.push(&text[word_start..position]);
+            word_start = position;
+        }
+        was_in_word = is_in_word;
+        position += span.len();
+    }
+    words.push(&text[word_start..]);
+    words
+}
+
+pub(crate) fn is_binary(bytes: &[u8]) -> bool {
+    let is_control = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    bytes.iter().any(is_control) || std::str::from_utf8(bytes).is_err()
 }
 
 /// Whether the text contains a random identifier or a time.
 pub fn is_generated(text: &[u8]) -> bool {
-    masked(text) != text
+    spans(text).any(|(_, mask)| mask.is_some())
+}
+
+pub(crate) fn is_time(text: &[u8]) -> bool {
+    spans(text).next().is_some_and(|(_, mask)| mask == Some(TIME))
 }
 
 /// The runs of letters and digits in a text.
@@ -51,12 +87,14 @@ pub(crate) fn family(key: &[u8]) -> Vec<u8> {
     family
 }
 
-/// A key or value as a short line of text. It is masked, so that a finding reads the same in each run.
+/// A word of a command or a reply as a short line of text. Identifiers and times would only distract from the steps of a
+/// finding, so they are masked. A whole number stays, because it may be an amount.
 pub fn shown(bytes: &[u8]) -> String {
-    let masked = masked(bytes);
-    match std::str::from_utf8(&masked) {
-        Ok("") => "\"\"".to_owned(),
-        Ok(text) => one_line(text, CHARACTERS_SHOWN_MAX),
+    let is_number = |span: &[u8]| span.iter().all(u8::is_ascii_digit);
+    let parts = spans(bytes).flat_map(|(span, mask)| mask.filter(|_| !is_number(span)).unwrap_or(span));
+    match String::from_utf8(parts.copied().collect()) {
+        Ok(text) if text.is_empty() => "\"\"".to_owned(),
+        Ok(text) => one_line(&text, CHARACTERS_SHOWN_MAX),
         Err(_) => format!("<{} bytes>", bytes.len()),
     }
 }

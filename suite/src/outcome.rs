@@ -15,7 +15,7 @@ pub(crate) const TEST_TOO_LARGE: &str =
 pub struct Outcome {
     /// The test runner whose plugin was loaded.
     pub runner: Option<String>,
-    /// By file and function.
+    /// The gravest come first. Those of one severity are by file and function.
     pub findings: Vec<Finding>,
     pub coverage: Coverage,
     pub omissions: Vec<Omission>,
@@ -24,6 +24,8 @@ pub struct Outcome {
     pub notes: BTreeSet<String>,
     /// Why the absence of findings would prove nothing.
     pub inconclusive: Option<String>,
+    /// The runner is one for which Squall 0.3 named methods without their class, as its accepted findings still do.
+    pub had_bare_names: bool,
     /// The simulator could not run the command at all.
     pub halt: Option<HaltKind>,
 }
@@ -33,14 +35,20 @@ pub struct Coverage {
     pub tests: usize,
     /// Those that passed without faults.
     pub tests_recorded: usize,
+    /// Those of them in which the project's code has sent a command.
+    pub tests_with_operations: usize,
+    /// The tests for which the time has not sufficed.
+    pub tests_left_out: usize,
     pub operations: usize,
     /// The commands of those operations. Without a plugin, all commands.
     pub commands: usize,
-    /// The source lines that have sent them.
+    /// The source lines that have sent commands, apart from those of tests and fixtures.
     pub lines: usize,
     pub operations_with_faults: usize,
     pub commands_with_faults: usize,
     pub lines_with_faults: usize,
+    /// Those of them at which each fault has led to a verdict.
+    pub lines_judged: usize,
     /// The faults that were judged, by kind.
     pub faults: BTreeMap<&'static str, usize>,
     /// The rules that those faults could have broken.
@@ -51,7 +59,7 @@ pub struct Coverage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Omission {
     pub count: usize,
-    /// `test`, `operation`, `command` or `fault`.
+    /// `test`, `file`, `operation`, `command` or `fault`.
     pub unit: &'static str,
     pub reason: String,
     /// Source lines, or tests.
@@ -72,16 +80,41 @@ pub enum Status {
     Inconclusive,
 }
 
+impl Coverage {
+    /// Why too little has been judged, if it has. Tests count as well, since nobody knows the lines of those that were left
+    /// out.
+    pub(crate) fn shortfall(&self, min_percent: u8) -> Option<String> {
+        let shares = [
+            (self.tests - self.tests_left_out, self.tests, "tests were run"),
+            (self.lines_judged, self.lines, "source lines were judged"),
+        ];
+        let (part, all, what) =
+            shares.into_iter().find(|(part, all, _)| 100 * part < usize::from(min_percent) * all)?;
+        let percent = 100 * part / all;
+        Some(format!(
+            "only {part} of {all} {what}, which is {percent} % and less than {min_percent} %. To let a run pass with \
+             that, give --min-judged {percent}"
+        ))
+    }
+}
+
+/// Advice for a suite that has found nobody listening at these local ports.
+pub(crate) fn port_hint(refused_ports: &BTreeSet<u16>) -> Option<String> {
+    let port = refused_ports.first()?;
+    Some(format!(
+        "nobody listens at port {port}. If the tests expect Redis there, give --port {port}. Other services go into a \
+         file for --scenario."
+    ))
+}
+
 impl Outcome {
     pub fn new_findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| !finding.is_accepted)
     }
 
-    /// Whether a time budget or the limits of a recording have left something out.
+    /// Whether some of the project's code has not been judged.
     pub fn is_partial(&self) -> bool {
-        self.omissions
-            .iter()
-            .any(|omission| [OUT_OF_TIME, TEST_TOO_LARGE].contains(&omission.reason.as_str()))
+        self.coverage.shortfall(100).is_some()
     }
 
     /// A finding stands even if other tests could not be judged.

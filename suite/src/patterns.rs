@@ -1,17 +1,40 @@
-//! Recognises the common uses of keys in a recording: locks, leases, counters of IDs, and entries of a cache.
+//! Recognises the common uses of keys in a recording: locks, leases, counters, and entries of a cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_resp::Value;
 
 use crate::command::{Access, Command};
-use crate::data::Key;
+use crate::data::{Change, Key, Shape};
 use crate::mask::tokens;
 use crate::recording::{Operation, Recording, Request};
 
 const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
 const ID_WORDS: [&str; 10] =
     ["id", "ids", "nextid", "lastid", "next", "seq", "sequence", "serial", "fence", "fencing"];
+
+const STATISTICS_WORDS: [&str; 17] = [
+    "stat",
+    "stats",
+    "statistics",
+    "metric",
+    "metrics",
+    "telemetry",
+    "hit",
+    "hits",
+    "miss",
+    "misses",
+    "calls",
+    "attempts",
+    "tries",
+    "retries",
+    "errors",
+    "failures",
+    "duplicates",
+];
+/// What these commands leave in a key does not depend on the value that it had.
+const PLAIN_WRITES: [&str; 11] =
+    ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hsetnx", "expire", "pexpire", "del"];
 
 /// A key that one operation creates and deletes.
 #[derive(Clone, Debug)]
@@ -83,6 +106,82 @@ pub(crate) fn id_counters(recording: &Recording, operation: &Operation) -> BTree
         }
     }
     counters
+}
+
+/// The changes with which the operation counts something up by one, without reading that key.
+pub(crate) fn counters<'a>(recording: &'a Recording, operation: &'a Operation) -> Vec<&'a Change> {
+    let reads = recording.requests_of(operation).flat_map(|request| &request.commands);
+    let read: BTreeSet<&Key> = reads.filter(|it| it.access == Access::Read).flat_map(|it| &it.keys).collect();
+    let changes = || recording.requests_of(operation).flat_map(|request| &request.changes);
+    // Giving a counter its TTL changes no element.
+    let only_counts = |key: &Key| {
+        changes()
+            .filter(|it| it.key == *key)
+            .all(|it| !it.deletes() && changed_fields(it).all(|(_, counts)| counts))
+    };
+    let counting = changes().filter(|change| changed_fields(change).next().is_some_and(|(_, counts)| counts));
+    counting.filter(|change| !read.contains(&change.key) && only_counts(&change.key)).collect()
+}
+
+/// The fields that have a new value, each with whether that is a number which has grown by one. A string has one field.
+fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
+    let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
+    change.after.iter().flat_map(move |after| {
+        after.elements.iter().filter_map(move |(field, value)| {
+            if after.shape == Shape::Members {
+                return Some((&field[..], false));
+            }
+            let earlier = change.before.as_ref().and_then(|before| before.value_of(field));
+            let counted_from = earlier.map_or(Some(0), |text| number(text));
+            let counts = counted_from.is_some_and(|from| number(value) == from.checked_add(1));
+            (earlier != Some(value)).then_some((&field[..], counts))
+        })
+    })
+}
+
+/// The counters that the operation keeps beside its real work, and whose name says that they are statistics.
+pub(crate) fn statistics(recording: &Recording, operation: &Operation) -> Vec<Key> {
+    let has_name = |name: &[u8]| {
+        let mut words = name.split(|byte| !byte.is_ascii_alphabetic());
+        words.any(|word| STATISTICS_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())))
+    };
+    let is_statistic = |change: &&Change| {
+        has_name(&change.key.name) || changed_fields(change).all(|(field, _)| has_name(field))
+    };
+    let counters = counters(recording, operation).into_iter().filter(is_statistic);
+    beside_other_work(recording, operation, counters.map(|change| change.key.clone()).collect())
+}
+
+/// The counters that the operation keeps beside its real work, and that nothing in the test reads.
+pub(crate) fn unread_counters(recording: &Recording, operation: &Operation) -> Vec<Key> {
+    let is_read = |key: &Key| recording.requests.iter().flat_map(Request::keys_read).any(|read| read == key);
+    let keys = counters(recording, operation).into_iter().map(|change| change.key.clone());
+    beside_other_work(recording, operation, keys.filter(|key| !is_read(key)).collect())
+}
+
+/// If an operation uses no other keys than these counters, counting is its real work.
+fn beside_other_work(recording: &Recording, operation: &Operation, counters: Vec<Key>) -> Vec<Key> {
+    let has_other_work = recording
+        .requests_of(operation)
+        .any(|request| request.has(Access::Publish) || request.keys().any(|key| !counters.contains(key)));
+    if has_other_work { counters } else { Vec::new() }
+}
+
+/// The keys whose new value may build on their old one: the operation has read them first, or has changed them in place.
+pub(crate) fn derived_keys<'a>(recording: &'a Recording, operation: &'a Operation) -> BTreeSet<&'a Key> {
+    let mut read = BTreeSet::new();
+    let mut derived = BTreeSet::new();
+    for request in recording.requests_of(operation) {
+        for change in request.changes.iter().filter(|it| it.after.iter().any(|it| it.shape != Shape::Members))
+        {
+            let mut on_key = request.data_commands().filter(|command| command.keys.contains(&change.key));
+            if read.contains(&change.key) || on_key.any(|command| !PLAIN_WRITES.contains(&command.name)) {
+                derived.insert(&change.key);
+            }
+        }
+        read.extend(request.keys_read());
+    }
+    derived
 }
 
 /// Amounts, scores and the like are small numbers too, but no IDs.

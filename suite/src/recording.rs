@@ -1,24 +1,42 @@
 //! What happened in one run of one test: its operations, their requests, and the data between them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use squall_clock::{Mono, Nanos};
 
 use crate::command::{Access, Command};
 use crate::data::{Change, Data, Key};
-use crate::mask::family;
+use crate::mask::{family, shown};
 use crate::outcome::TEST_TOO_LARGE;
+
+pub(crate) const DISTURBED: &str = "another thread, task or program changed the same keys meanwhile";
 
 /// A test, as the runner lists it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 pub(crate) struct Test {
     pub(crate) id: String,
     pub(crate) file: String,
-    /// It passes only after the earlier tests of its file, so these run before it.
     #[serde(skip)]
-    pub(crate) needs_predecessors: bool,
+    pub(crate) companions: Companions,
+    /// It fails if its connections to other servers are led to the proxy, so they go where they were aimed.
+    #[serde(skip)]
+    pub(crate) needs_own_servers: bool,
+    /// The functions that run as long as a worker does. Each call that they make is an operation, and they are none.
+    #[serde(skip)]
+    pub(crate) loops: BTreeSet<String>,
+}
+
+/// The other tests of its file without which a test does not pass.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Companions {
+    #[default]
+    None,
+    Earlier,
+    /// The clean-up of the file needs what a later test leaves behind.
+    File,
 }
 
 /// A call in the project's code.
@@ -33,16 +51,43 @@ pub(crate) struct Frame {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Origin {
-    /// The ID of the operation. Fixtures, the test itself and background threads have none.
+    /// The ID of the operation, if the request belongs to one.
     pub(crate) operation: Option<String>,
-    /// From the outermost call to the innermost.
+    /// The project has begun that operation by itself, as a worker does. No caller waits for its result.
+    pub(crate) background: bool,
+    /// Who has sent a request outside of operations, if the plugin has seen that.
+    pub(crate) sender: Option<Sender>,
+    /// Why the request has neither an operation nor a sender, if the plugin knows.
+    pub(crate) doubt: Option<String>,
+    /// The calls in the project's code, from the outermost to the innermost.
     pub(crate) frames: Vec<Frame>,
+    /// Where there are none of those: the call in a test or a library.
+    pub(crate) caller: Option<Frame>,
     /// The name of the client library.
     pub(crate) client: String,
     /// The library sends this request again by itself.
     pub(crate) resent: bool,
     /// Commands with the same number, other than zero, form one pipeline.
     pub(crate) pipeline: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Sender {
+    /// The body of the test, with no code of the project in between.
+    Test,
+    /// Anything that runs before or after that body.
+    Fixture,
+}
+
+/// Commands that have not passed the proxy, or a file whose commands cannot be traced.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Unseen {
+    pub(crate) file: String,
+    /// Zero if the whole file is meant.
+    pub(crate) line: u32,
+    pub(crate) reason: String,
+    pub(crate) commands: usize,
 }
 
 /// A command, a pipeline or a transaction.
@@ -59,6 +104,8 @@ pub(crate) struct Request {
     pub(crate) answered: Option<Mono>,
     /// Finds the same request in another run.
     pub(crate) label: Label,
+    /// The body of the test was running, and not only its fixtures.
+    pub(crate) is_during_body: bool,
     /// The run's fault came at this request.
     pub(crate) is_hit: bool,
 }
@@ -73,7 +120,7 @@ pub(crate) struct Label {
     pub(crate) occurrence: usize,
 }
 
-/// An outermost call from a test into the project's code, which has sent a request.
+/// An outermost call into the project's code, which has sent a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {
     /// The function and the number of its call, such as `add_points#2`.
@@ -86,14 +133,25 @@ pub(crate) struct Operation {
     /// Missing if it never ended, or if the data was not being watched.
     pub(crate) after: Option<Data>,
     pub(crate) end: End,
-    /// Somebody else has changed data while it ran.
+    /// The keys that somebody else has changed while it ran. Comparisons leave them out.
+    pub(crate) foreign_keys: BTreeSet<Key>,
+    /// It has used one of those keys, so its outcome depends on timing.
     pub(crate) is_disturbed: bool,
+}
+
+/// What the caller of an operation has been told, in the plugin's words.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Answer {
+    pub(crate) result: String,
+    /// The plugin could not look into the result.
+    pub(crate) is_opaque: bool,
+    /// By name: its calls into the test's code, and what it has changed in its receiver and arguments.
+    pub(crate) effects: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum End {
-    /// With the plugin's text for the result.
-    Returned(String),
+    Returned(Answer),
     Raised,
     Hung,
     /// It was still running when the test ended.
@@ -154,6 +212,11 @@ pub(crate) struct Recording {
     pub(crate) deliveries: Vec<Delivery>,
     /// The commands that came after the recording had reached its limits.
     pub(crate) commands_left_out: usize,
+    /// The plugin has led a connection to the proxy that was aimed at another server.
+    pub(crate) is_redirected: bool,
+    pub(crate) unseen: Vec<Unseen>,
+    /// The local ports at which the test has found nobody listening.
+    pub(crate) refused_ports: BTreeSet<u16>,
     pub(crate) injection: Injection,
     /// The data after a crash and the repair, before the restart.
     pub(crate) repaired: Option<Data>,
@@ -170,6 +233,11 @@ impl Request {
             parts.push(key_family(commands));
         }
         parts.join(" ").into()
+    }
+
+    /// Its operation, unless that is background work.
+    pub(crate) fn foreground_operation(&self) -> Option<&String> {
+        self.label.operation.as_ref().filter(|_| !self.origin.background)
     }
 
     /// The commands that touch data or channels.
@@ -216,8 +284,8 @@ impl Request {
 }
 
 /// The names of the commands, each once. A loop that fills a pipeline then gives the same names for any length.
-pub(crate) fn command_names(commands: &[Command]) -> BTreeSet<&'static str> {
-    commands.iter().map(Command::stable_name).collect()
+pub(crate) fn command_names<'a>(commands: impl IntoIterator<Item = &'a Command>) -> BTreeSet<&'static str> {
+    commands.into_iter().map(Command::stable_name).collect()
 }
 
 /// The first key or channel of the commands, up to its first colon: `session:*`.
@@ -225,7 +293,7 @@ pub(crate) fn key_family(commands: &[Command]) -> String {
     let key = commands.iter().flat_map(|command| &command.keys).map(|key| &key.name).next();
     let on_channel = commands.iter().find(|it| matches!(it.access, Access::Publish | Access::Subscribe));
     let Some(name) = key.or_else(|| on_channel?.words.get(1)) else { return String::new() };
-    let name = crate::mask::shown(&family(name));
+    let name = shown(&family(name));
     match name.split_once(':') {
         Some((prefix, _)) => format!("{prefix}:*"),
         None => name,
@@ -233,11 +301,15 @@ pub(crate) fn key_family(commands: &[Command]) -> String {
 }
 
 impl Operation {
-    pub(crate) fn result(&self) -> Option<&str> {
+    pub(crate) fn answer(&self) -> Option<&Answer> {
         match &self.end {
-            End::Returned(result) => Some(result),
+            End::Returned(answer) => Some(answer),
             _ => None,
         }
+    }
+
+    pub(crate) fn result(&self) -> Option<&str> {
+        self.answer().map(|answer| &answer.result[..])
     }
 }
 
@@ -267,7 +339,7 @@ impl Recording {
         } else if operation.before.is_none() || operation.after.is_none() {
             Some(TEST_TOO_LARGE)
         } else if operation.is_disturbed {
-            Some("another thread, task or program changed data meanwhile")
+            Some(DISTURBED)
         } else {
             None
         }

@@ -6,10 +6,12 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::process::ExitStatus;
 use std::rc::Rc;
 
-use squall_guest::{Command, Surroundings, Tap};
+use bytes::BytesMut;
+use squall_guest::{Command, Surroundings, Tap, Variable};
+use squall_resp::{Limits, Parsed, RequestParser};
 use squall_scenario_format::programs::ProgramSpec;
 use squall_sim::{ConnectionId, MachineId, Process, SimHost, World};
-use squall_suite::session::{Additions, Machine, PROXY_PORT, Variable};
+use squall_suite::session::{Additions, Machine, OtherConnections, PROXY_PORT};
 
 use super::Guests;
 
@@ -36,9 +38,20 @@ struct State {
     machine: MachineId,
     spec: ProgramSpec,
     environment: BTreeMap<String, String>,
+    /// What each of its programs gets in addition, since the last start.
+    variables: RefCell<Vec<Variable>>,
     redis: RedisRoute,
+    other_connections: RefCell<OtherConnections>,
     output: RefCell<VecDeque<String>>,
     exit_status: Cell<Option<ExitStatus>>,
+}
+
+/// Counts the Redis commands on a connection that does not lead to the proxy.
+struct CommandCounter {
+    machine: SuiteMachine,
+    port: u16,
+    /// The bytes of an incomplete command. `None` once the connection has turned out to speak another protocol.
+    input: RefCell<Option<BytesMut>>,
 }
 
 impl RedisRoute {
@@ -61,7 +74,9 @@ impl Guests {
             machine: self.0.world.add_machine(&spec.name),
             spec: spec.clone(),
             environment,
+            variables: RefCell::default(),
             redis,
+            other_connections: RefCell::default(),
             output: RefCell::default(),
             exit_status: Cell::new(None),
         })))
@@ -73,18 +88,12 @@ impl SuiteMachine {
         &self.0.guests.0.world
     }
 
-    fn command(&self, additions: Additions) -> Command {
-        let mut environment = self.0.environment.clone();
-        for Variable { name, separator, value } in additions.variables {
-            let own = environment.get(name).filter(|own| !own.is_empty());
-            let joined = own.zip(separator).map(|(own, separator)| format!("{own}{separator}{value}"));
-            environment.insert(name.to_owned(), joined.unwrap_or(value));
-        }
+    fn command(&self, files: Vec<(String, Vec<u8>)>) -> Command {
         Command {
             arguments: vec!["/bin/sh".to_owned(), "-c".to_owned(), self.0.spec.run.clone()],
-            environment: environment.into_iter().collect(),
+            environment: self.0.environment.clone().into_iter().collect(),
             has_own_folder: false,
-            files: additions.files,
+            files,
             stuck_after: self.0.spec.stuck_after.0,
             shares_entropy: false,
         }
@@ -106,7 +115,8 @@ impl Machine for SuiteMachine {
         self.0.exit_status.set(None);
         // What the last start has written is thrown away.
         self.world().replace_disk(self.0.machine);
-        let command = self.command(additions);
+        self.0.variables.replace(additions.variables);
+        let command = self.command(additions.files);
         let machine = self.clone();
         let program = move |host| Box::pin(machine.clone().run(host, command.clone())) as Process;
         self.world().start(self.0.machine, Rc::new(program));
@@ -126,6 +136,10 @@ impl Machine for SuiteMachine {
 
     fn output(&self) -> Vec<String> {
         self.0.output.borrow().iter().cloned().collect()
+    }
+
+    fn take_other_connections(&self) -> OtherConnections {
+        self.0.other_connections.take()
     }
 }
 
@@ -182,7 +196,47 @@ impl Surroundings for SuiteMachine {
         Some(if self.0.guests.machine_at(to).is_some() { to } else { NOWHERE })
     }
 
-    fn connected(&self, _: SocketAddrV4, _: SocketAddrV4, _: Option<ConnectionId>) -> Option<Box<dyn Tap>> {
-        None
+    fn variables(&self) -> Vec<Variable> {
+        self.0.variables.borrow().clone()
     }
+
+    fn connected(
+        &self,
+        dialed: SocketAddrV4,
+        reached: SocketAddrV4,
+        connection: Option<ConnectionId>,
+    ) -> Option<Box<dyn Tap>> {
+        // The machine of the proxy also has the port for the plugins.
+        if reached.ip() == self.0.redis.destination.ip() {
+            return None;
+        }
+        if connection.is_none() && dialed.ip().is_loopback() {
+            self.0.other_connections.borrow_mut().refused_ports.insert(dialed.port());
+        }
+        let input = RefCell::new(Some(BytesMut::new()));
+        Some(Box::new(CommandCounter { machine: self.clone(), port: dialed.port(), input }))
+    }
+}
+
+impl Tap for CommandCounter {
+    fn sent(&self, bytes: &[u8]) {
+        let mut state = self.input.borrow_mut();
+        let Some(input) = state.as_mut() else { return };
+        input.extend_from_slice(bytes);
+        // Any line of text is an inline command, so only arrays count, which all client libraries send.
+        while input.starts_with(b"*") {
+            match RequestParser::new().parse(input, &Limits::default()) {
+                Ok(Parsed::Incomplete) => return,
+                Ok(Parsed::Command { consumed } | Parsed::Empty { consumed }) => {
+                    drop(input.split_to(consumed))
+                }
+                Err(_) => break,
+            }
+            *self.machine.0.other_connections.borrow_mut().commands_by_port.entry(self.port).or_default() +=
+                1;
+        }
+        state.take_if(|input| !input.is_empty());
+    }
+
+    fn received(&self, _: &[u8]) {}
 }

@@ -44,6 +44,7 @@ mod stacks;
 mod statistics;
 mod stories;
 mod studies;
+mod suite_verdicts;
 mod summaries;
 mod swarms;
 mod test_suites;

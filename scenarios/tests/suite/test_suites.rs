@@ -2,6 +2,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Output;
 
@@ -30,7 +31,7 @@ pub(crate) fn project(app: &str, tests: &str) -> TempDir {
     folder
 }
 
-fn write(folder: &TempDir, name: &str, content: &str) {
+pub(crate) fn write(folder: &TempDir, name: &str, content: &str) {
     std::fs::write(folder.path().join(name), content).expect("a file");
 }
 
@@ -47,7 +48,7 @@ pub(crate) fn squall_test(folder: impl AsRef<Path>, options: &[&str], line: &str
 
 /// The exit status has to agree with the JSON.
 #[track_caller]
-fn result(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Value {
+pub(crate) fn result(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Value {
     let output = squall_test(folder, &[&["--json"], options].concat(), line);
     let result: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)));
@@ -60,21 +61,27 @@ fn result(folder: impl AsRef<Path>, options: &[&str], line: &str) -> Value {
     result
 }
 
-fn ids(result: &Value) -> Vec<&str> {
+pub(crate) fn ids(result: &Value) -> Vec<&str> {
     let findings = result["findings"].as_array().expect("a list of findings");
     findings.iter().filter_map(|finding| finding["id"].as_str()).collect()
+}
+
+pub(crate) fn finding<'a>(result: &'a Value, id: &str) -> &'a Value {
+    let findings = result["findings"].as_array().expect("a list of findings");
+    findings.iter().find(|finding| finding["id"] == id).unwrap_or_else(|| panic!("no {id} in {result:#}"))
 }
 
 #[track_caller]
 fn assert_separates(example: &str, line: &str, expected: &[&str]) -> Value {
     let folder = Path::new(EXAMPLES).join(example);
     let with_bugs = result(&folder, &[], line);
-    assert_eq!(ids(&with_bugs), expected, "{with_bugs:#}");
+    let found: BTreeSet<&str> = ids(&with_bugs).into_iter().collect();
+    assert_eq!(found, expected.iter().copied().collect(), "{with_bugs:#}");
     assert!(with_bugs["inconclusive"].is_null(), "{with_bugs:#}");
     let twins = result(&folder, &[], &format!("FIXED=1 {line}"));
     assert_eq!(twins["status"], "passed", "{twins:#}");
     // A twin passes because it survives its faults, not because it gets none.
-    assert_eq!(twins["coverage"]["lines_with_faults"], twins["coverage"]["lines"], "{twins:#}");
+    assert_eq!(twins["coverage"]["lines_judged"], twins["coverage"]["lines"], "{twins:#}");
     with_bugs
 }
 
@@ -114,10 +121,9 @@ fn each_bug_of_the_jest_examples_is_found_and_no_twin_is_accused() {
         ];
         let result = assert_separates("jest", RUN_JEST, &expected);
         // The lines have come through Babel's source map and the plugin's own changes.
-        let code =
-            |finding: usize, step: usize| result["findings"][finding]["steps"][step]["code"].to_string();
-        assert!(code(1, 0).contains("client.hExists("), "{result:#}");
-        assert!(code(7, 2).contains("this.redis.rpush("), "{result:#}");
+        let code = |id: &str, step: usize| finding(&result, id)["steps"][step]["code"].to_string();
+        assert!(code("race:claimNickname", 0).contains("client.hExists("), "{result:#}");
+        assert!(code("partial-operation:Game.gift", 2).contains("this.redis.rpush("), "{result:#}");
     }
 }
 
@@ -268,6 +274,16 @@ fn any_other_command_gets_three_rules_and_is_told_so() {
         "{output}"
     );
     assert!(output.contains("only 3 of the 7 rules apply"), "{output}");
+
+    // Without a finding, that is a pass only for someone who has asked for those rules, here at another port.
+    let harmless = "redis-cli -p 7001 SET session:1 ada EX 60";
+    let unasked = result(&folder, &["--port", "7001"], harmless);
+    assert!(
+        unasked["inconclusive"].to_string().contains("no test runner has loaded its plugin"),
+        "{unasked:#}"
+    );
+    assert_eq!(result(&folder, &["--port", "7001", "--only", "stall"], harmless)["status"], "passed");
+    assert!(result(&folder, &[], harmless)["inconclusive"].to_string().contains("--port 7001"));
 }
 
 #[test]

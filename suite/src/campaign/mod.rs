@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "a time budget is in real time, and each world has a thread")]
 
+mod ledger;
+mod recorder;
 mod tally;
 mod worker;
 
@@ -18,7 +20,8 @@ use crate::outcome::{OUT_OF_TIME, Outcome};
 use crate::plan::Plan;
 use crate::recording::Test;
 use crate::session::{Discovery, Interruption};
-use tally::{FAULTS, TESTS, Tally, place_of};
+use ledger::{COMMANDS, OF_FIXTURES};
+use tally::Tally;
 use worker::{Job, Queue, Report};
 
 const TICK: Duration = Duration::from_millis(100);
@@ -34,6 +37,8 @@ pub struct Options {
     pub tests: Vec<String>,
     /// Folders among the installed packages that count as the project's code.
     pub sources: Vec<String>,
+    /// If a smaller share of the source lines or of the tests is judged, the run is inconclusive.
+    pub min_judged_percent: u8,
     /// Set by ^C.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -64,6 +69,8 @@ struct Campaign<'a> {
     alarms: usize,
     plan: Plan,
     tests: Vec<Test>,
+    /// How many targets have been given out.
+    targets: usize,
 }
 
 /// `show` is called several times a second.
@@ -86,6 +93,7 @@ pub fn run(options: &Options, worlds: &dyn Worlds, show: &mut dyn FnMut(Progress
             alarms: 0,
             plan: Plan::default(),
             tests: Vec::new(),
+            targets: 0,
         };
         campaign.run()
     })
@@ -100,19 +108,32 @@ impl Drop for Campaign<'_> {
 
 impl Campaign<'_> {
     fn run(mut self) -> Outcome {
-        self.work_off(Phase::Starting, vec![Job::Discover]);
-        let jobs = self.recording_jobs();
-        self.tally.outcome.coverage.tests = jobs.len();
-        self.work_off(Phase::Recording, jobs);
-        let targets = std::mem::take(&mut self.plan).into_targets().into_iter().enumerate();
-        self.work_off(
-            Phase::Injecting,
-            targets.map(|(position, target)| Job::Judge { position, target }).collect(),
-        );
+        let undone = self.work_off(Phase::Starting, vec![Job::Discover], None);
+        undone.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
+        let mut unrecorded = self.recording_jobs();
+        self.tally.outcome.coverage.tests = unrecorded.len();
+        // Recordings alone find nothing, so half of the time that is left is kept for their faults. If those need less,
+        // more tests are recorded.
+        while !unrecorded.is_empty() && !self.has_to_stop() {
+            let elapsed = self.begun.elapsed();
+            let halfway = self.options.budget.map(|budget| elapsed + budget.saturating_sub(elapsed) / 2);
+            unrecorded = self.work_off(Phase::Recording, unrecorded, halfway);
+            let jobs = self.judging_jobs();
+            let undone = self.work_off(Phase::Injecting, jobs, None);
+            undone.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
+        }
+        unrecorded.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
         if self.options.interrupted.load(Ordering::Relaxed) {
             self.tally.outcome.inconclusive = Some("it was interrupted".to_owned());
         }
-        std::mem::take(&mut self.tally).finish(&self.options.only)
+        std::mem::take(&mut self.tally).finish(self.options, &self.plan.sites)
+    }
+
+    fn judging_jobs(&mut self) -> Vec<Job> {
+        let targets = self.plan.take_targets();
+        let positions = self.targets..;
+        self.targets += targets.len();
+        positions.zip(targets).map(|(position, target)| Job::Judge { position, target }).collect()
     }
 
     /// The first test of each file, then the second of each, and so on. A time budget then reaches as many lines as it can.
@@ -123,7 +144,10 @@ impl Campaign<'_> {
         for (position, test) in self.tests.iter().enumerate() {
             let earlier = tests_of_file.entry(&test.file).or_default();
             if wanted.is_empty() || wanted.iter().any(|part| test.id.contains(part)) {
-                jobs.push((*earlier, Job::Record { position, test: test.clone(), is_first: *earlier == 0 }));
+                jobs.push((
+                    *earlier,
+                    Job::Record { position, test: test.clone(), position_in_file: *earlier },
+                ));
             }
             *earlier += 1;
         }
@@ -131,23 +155,20 @@ impl Campaign<'_> {
         jobs.into_iter().map(|(_, job)| job).collect()
     }
 
-    /// Returns when each job has been done, or given up.
-    fn work_off(&mut self, phase: Phase, jobs: Vec<Job>) {
+    /// Does the jobs, and returns those that have not begun when the campaign has to stop, or when the time `pause_at` has
+    /// come and at least one is done.
+    fn work_off(&mut self, phase: Phase, jobs: Vec<Job>, pause_at: Option<Duration>) -> Vec<Job> {
         let total = jobs.len();
         let mut done = 0;
+        let mut undone = Vec::new();
         self.queue.add(jobs);
-        while done < total {
-            let is_over = self.has_used(1.0) || self.options.interrupted.load(Ordering::Relaxed);
-            if is_over || self.tally.outcome.inconclusive.is_some() {
+        while done + undone.len() < total {
+            if self.has_to_stop() {
                 self.queue.stop.store(true, Ordering::Relaxed);
             }
-            // Recordings alone find nothing, so half of the time is kept for the faults.
-            let has_recorded_enough = phase == Phase::Recording && done > 0 && self.has_used(0.5);
-            if self.queue.stop.load(Ordering::Relaxed) || has_recorded_enough {
-                for job in self.queue.withdraw() {
-                    self.give_up(&job, OUT_OF_TIME);
-                    done += 1;
-                }
+            let has_to_pause = done > 0 && pause_at.is_some_and(|at| self.begun.elapsed() >= at);
+            if self.has_to_stop() || has_to_pause {
+                undone.extend(self.queue.withdraw());
             }
             (self.show)(Progress { phase, done, total, alarms: self.alarms });
             match self.reports.recv_timeout(TICK) {
@@ -156,19 +177,28 @@ impl Campaign<'_> {
                     done += 1;
                 }
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Disconnected) => {
+                    self.tally.outcome.inconclusive.get_or_insert("all worlds have ended early".to_owned());
+                    break;
+                }
             }
         }
+        undone
     }
 
-    fn has_used(&self, share: f64) -> bool {
-        self.options.budget.is_some_and(|budget| self.begun.elapsed() >= budget.mul_f64(share))
+    fn has_to_stop(&self) -> bool {
+        self.options.budget.is_some_and(|budget| self.begun.elapsed() >= budget)
+            || self.options.interrupted.load(Ordering::Relaxed)
+            || self.tally.outcome.inconclusive.is_some()
     }
 
     fn take(&mut self, job: &Job, report: Report) {
         match (job, report) {
             (_, Report::Discovered(Discovery::Plain)) => self.tests = vec![Test::default()],
-            (_, Report::Discovered(Discovery::Runner { name, listing, sequel })) => {
+            (_, Report::Discovered(Discovery::Runner { name, listing, sequel, loading_commands })) => {
+                self.tally.ledger.omit(loading_commands, COMMANDS, OF_FIXTURES, None);
+                self.tally.outcome.notes.extend(listing.notes);
+                self.tally.outcome.had_bare_names = listing.had_bare_names;
                 self.tally.sequel = sequel;
                 self.tally.outcome.runner = Some(name);
                 self.tests = listing.tests;
@@ -211,10 +241,8 @@ impl Campaign<'_> {
     fn give_up(&mut self, job: &Job, reason: &str) {
         match job {
             Job::Discover => self.tally.outcome.inconclusive = Some(reason.to_owned()),
-            Job::Record { test, .. } => self.tally.omit(1, TESTS, reason, Some(test.id.clone())),
-            Job::Judge { target, .. } => {
-                self.tally.omit(1, FAULTS, reason, Some(place_of(target.candidates[0].subject())));
-            }
+            Job::Record { test, .. } => self.tally.leave_out(&test.id),
+            Job::Judge { target, .. } => self.tally.add_missing_verdict(&target.candidates[0], reason),
         }
     }
 }

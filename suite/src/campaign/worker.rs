@@ -10,8 +10,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use squall_guest::Halt;
 
+use super::recorder::record;
 use crate::plan::{Candidate, Target};
-use crate::recording::{Recording, Test, TestStatus};
+use crate::recording::{Recording, Test};
 use crate::rules::{SecondTake, Verdict, judge};
 use crate::session::{Discovery, Interruption, Session, Stage};
 
@@ -28,11 +29,11 @@ pub trait Worlds: Sync {
 #[derive(Clone)]
 pub(super) enum Job {
     Discover,
-    /// With the position of the test, and whether it is the first of its file.
+    /// With the positions of the test in the suite and in its file.
     Record {
         position: usize,
         test: Test,
-        is_first: bool,
+        position_in_file: usize,
     },
     Judge {
         position: usize,
@@ -150,8 +151,8 @@ impl Worker {
         {
             let report = match job {
                 Job::Discover => Report::Discovered(session.discover().await?),
-                Job::Record { test, is_first, .. } => {
-                    Report::Recorded(Box::new(record(&mut session, test, is_first).await?))
+                Job::Record { test, position_in_file, .. } => {
+                    Report::Recorded(Box::new(record(&mut session, test, position_in_file).await?))
                 }
                 Job::Judge { target, .. } => self.judge_target(&mut session, &target).await?,
             };
@@ -164,10 +165,10 @@ impl Worker {
     async fn judge_target(&self, session: &mut Session, target: &Target) -> Result<Report, Interruption> {
         let best = &target.candidates[0];
         let verdict = self.judge_candidate(session, best).await?;
-        if matches!(verdict, Verdict::NotJudged(_)) {
+        if matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
             for candidate in &target.candidates[1..] {
                 let verdict = self.judge_candidate(session, candidate).await?;
-                if !matches!(verdict, Verdict::NotJudged(_)) {
+                if !matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
                     return Ok(Report::Judged(candidate.clone(), verdict));
                 }
             }
@@ -189,13 +190,4 @@ impl Worker {
         lock(&self.queue.second_takes).insert(candidate.test, Arc::clone(&second));
         judge(session, candidate, &second).await
     }
-}
-
-/// Many tests rely on what earlier ones have left behind. One that fails alone gets another chance after those.
-async fn record(session: &mut Session, test: Test, is_first: bool) -> Result<Recording, Interruption> {
-    let alone = session.record(&test, 0).await?;
-    if is_first || !matches!(alone.status, TestStatus::Failed(_)) {
-        return Ok(alone);
-    }
-    session.record(&Test { needs_predecessors: true, ..test }, 0).await
 }

@@ -57,12 +57,15 @@ fn waking_write(recording: &Recording, consumer: &Request, at: Mono) -> Option<u
 fn polled_write(recording: &Recording, empty_poll: usize, poll: usize) -> Option<usize> {
     let read = &recording.requests[poll];
     // Without a plugin, a loop in the background looks like a test that asks twice.
-    if !recording.has_plugin || recording.requests[empty_poll].label.operation != read.label.operation {
+    if !recording.has_plugin
+        || recording.requests[empty_poll].foreground_operation() != read.foreground_operation()
+    {
         return None;
     }
     (empty_poll..poll).find(|position| {
         let write = &recording.requests[*position];
-        let is_of_other = write.label.operation != read.label.operation || write.origin.frames.is_empty();
+        let is_of_other =
+            write.foreground_operation() != read.foreground_operation() || write.origin.frames.is_empty();
         is_of_other && read.keys().any(|key| write.change_of(key).is_some())
     })
 }

@@ -1,22 +1,31 @@
 //! Chooses the points that get faults.
 //!
-//! A suite passes the same lines thousands of times. The plan keeps one *target* for each kind of fault, source line and
-//! list of command names, and tries it in the shortest test that has it.
+//! A *point* is a place in one recording at which one kind of fault can do harm. A suite passes the same lines thousands of
+//! times, so the plan keeps one *target* for each kind of fault, source line and list of command names. A target has a few
+//! *candidates*, which are its points in the shortest tests. They are tried until one can be judged.
 
 mod consumers;
 mod points;
 mod races;
+mod sites;
+mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use points::{Kind, Point};
+pub(crate) use sites::Sites;
 
 use crate::finding::{Rule, Selector};
-use crate::recording::{Frame, Recording, Request, command_names};
+use crate::patterns::cache_fills;
+use crate::recording::{Companions, Frame, Recording, Request};
+use sites::lines_and_names;
+use writers::Writers;
 
 /// If a point cannot be judged in one test, so many are tried in all.
 const CANDIDATES_MAX: usize = 3;
+/// A race is tried against the writers of so many source lines.
+const RIVAL_LINES_MAX: usize = 6;
 
 /// A point in a test.
 #[derive(Clone)]
@@ -28,7 +37,7 @@ pub(crate) struct Candidate {
 }
 
 /// Points that differ only in their test and their data, the best one first.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Target {
     pub(crate) candidates: Vec<Candidate>,
 }
@@ -43,28 +52,36 @@ enum Call {
     Last,
 }
 
+/// What points must share to count as the same. The text has source lines and the names of commands.
+type Identity = (Call, Kind, String);
+
 #[derive(Default)]
 pub(crate) struct Plan {
-    targets: BTreeMap<(Call, Kind, String), Target>,
+    /// Here each chain of calls has targets of its own. Which lines are wrappers is known only from all recordings.
+    targets: BTreeMap<Identity, Target>,
+    pub(crate) sites: Sites,
+    writers: Writers,
+    /// The targets that have been given out.
+    taken: BTreeSet<Identity>,
 }
 
 impl Candidate {
-    fn request(&self) -> &Request {
+    pub(crate) fn request(&self) -> &Request {
         &self.recording.requests[self.point.request]
+    }
+
+    pub(crate) fn neighbour(&self) -> &Request {
+        &self.recording.requests[self.point.neighbour]
     }
 
     /// The request whose line a report names for it.
     pub(crate) fn subject(&self) -> &Request {
-        if self.point.kind == Kind::Consumer {
-            &self.recording.requests[self.point.neighbour]
-        } else {
-            self.request()
-        }
+        if self.point.kind == Kind::Consumer { self.neighbour() } else { self.request() }
     }
 
     /// It does not depend on the order in which the tests were recorded. A test that needs others is the slowest.
-    fn rank(&self) -> (bool, usize, usize, usize) {
-        (self.recording.test.needs_predecessors, self.recording.requests.len(), self.test, self.point.request)
+    fn rank(&self) -> (Companions, usize, usize, usize) {
+        (self.recording.test.companions, self.recording.requests.len(), self.test, self.point.request)
     }
 
     fn is_selected_by(&self, selector: &Selector) -> bool {
@@ -78,59 +95,94 @@ impl Candidate {
     }
 }
 
+impl Target {
+    fn offer(&mut self, candidate: Candidate) {
+        let has_operation = |other: &Candidate| {
+            other.test == candidate.test
+                && other.request().label.operation == candidate.request().label.operation
+        };
+        if !self.candidates.iter().any(has_operation) {
+            self.candidates.push(candidate);
+            self.candidates.sort_by_key(Candidate::rank);
+            self.candidates.truncate(CANDIDATES_MAX);
+        }
+    }
+}
+
 impl Plan {
     /// Adds the points of a test that has passed. Only recordings that have one of the best points stay in memory.
     pub(crate) fn add(&mut self, test: usize, recording: &Arc<Recording>, only: &[Selector]) {
+        self.sites.add(recording);
+        self.writers.add(test, recording);
         for point in points::points(recording) {
             let candidate = Candidate { test, recording: Arc::clone(recording), point };
             if !only.is_empty() && !only.iter().any(|selector| candidate.is_selected_by(selector)) {
                 continue;
             }
-            let place = place(&candidate);
+            let place = place(&candidate, |request, _| request.label.signature.to_string());
             for call in calls(&candidate) {
-                let key = (call, candidate.point.kind, place.clone());
-                let target = self.targets.entry(key).or_insert(Target { candidates: Vec::new() });
-                let has_operation = |other: &Candidate| {
-                    other.test == test
-                        && other.request().label.operation == candidate.request().label.operation
-                };
-                if !target.candidates.iter().any(has_operation) {
-                    target.candidates.push(candidate.clone());
-                    target.candidates.sort_by_key(Candidate::rank);
-                    target.candidates.truncate(CANDIDATES_MAX);
-                }
+                self.targets
+                    .entry((call, candidate.point.kind, place.clone()))
+                    .or_default()
+                    .offer(candidate.clone());
             }
         }
     }
 
-    /// The targets in the order in which they are tried: each line gets one fault before any gets its second, so that a
-    /// time budget leaves out as few lines as possible.
-    pub(crate) fn into_targets(self) -> Vec<Target> {
+    /// The targets that have not been given out before, in the order in which they are tried. Each line gets one fault
+    /// before any gets its second, so that a time budget leaves out as few lines as possible.
+    pub(crate) fn take_targets(&mut self) -> Vec<Target> {
+        let mut merged: BTreeMap<Identity, Target> = BTreeMap::new();
+        for ((call, kind, _), target) in std::mem::take(&mut self.targets) {
+            for candidate in target.candidates {
+                let place = place(&candidate, |request, depth| self.sites.identity(request, depth));
+                if kind == Kind::Race && call == Call::Any {
+                    self.add_rivals(&candidate, &place, &mut merged);
+                }
+                merged.entry((call, kind, place)).or_default().offer(candidate);
+            }
+        }
         let mut chosen = BTreeSet::new();
         let mut faults_of_line: BTreeMap<String, usize> = BTreeMap::new();
         let mut ranked = Vec::new();
-        for target in self.targets.into_values() {
+        for (identity, target) in merged {
             let best = &target.candidates[0];
-            if chosen.insert((best.test, best.point.kind, best.point.request, best.point.neighbour)) {
-                let earlier_faults = faults_of_line.entry(line_of(best.subject(), 1)).or_default();
-                ranked.push(((*earlier_faults, best.point.kind, best.rank()), target));
+            let Point { kind, request, neighbour, .. } = best.point;
+            // The last call of a function may also be its first, and is then tried once.
+            let is_new = best.point.rival.is_some() || chosen.insert((best.test, kind, request, neighbour));
+            if self.taken.insert(identity) && is_new {
+                let earlier_faults =
+                    faults_of_line.entry(self.sites.identity(best.subject(), 1)).or_default();
+                ranked.push(((*earlier_faults, kind, best.rank()), target));
                 *earlier_faults += 1;
             }
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, target)| target).collect()
     }
-}
 
-/// The innermost `depth` lines of a request, and the names of its commands.
-pub(crate) fn line_of(request: &Request, depth: usize) -> String {
-    let frames = &request.origin.frames;
-    if frames.is_empty() {
-        return request.label.signature.to_string();
+    /// Adds a target for each other source line that writes the key of this race.
+    fn add_rivals(&self, race: &Candidate, place: &str, targets: &mut BTreeMap<Identity, Target>) {
+        let Candidate { recording, point, .. } = race;
+        let (Some(operation), Some(write), Some(change)) =
+            (recording.operation_of(point.request), point.partner, point.raced_change(recording))
+        else {
+            return;
+        };
+        // Whoever fills a cache may overwrite another client's entry, since either of the two is right.
+        if cache_fills(recording, operation).contains(&change.key) {
+            return;
+        }
+        let rivals = self.writers.rivals(recording, operation, &recording.requests[write], change);
+        for (line, writers) in rivals.into_iter().take(RIVAL_LINES_MAX) {
+            let target =
+                targets.entry((Call::Any, Kind::RaceWithOther, format!("{place}\n{line}"))).or_default();
+            let room = CANDIDATES_MAX.saturating_sub(target.candidates.len());
+            let candidates =
+                writers.iter().map(|rival| Candidate { point: point.against(rival), ..race.clone() });
+            target.candidates.extend(candidates.take(room));
+        }
     }
-    let lines = frames.iter().rev().take(depth).map(|frame| format!("{}:{} ", frame.file, frame.line));
-    let names: Vec<&str> = command_names(&request.commands).into_iter().collect();
-    lines.collect::<String>() + &names.join(" ")
 }
 
 /// The position of the innermost call that contains both requests. That function has put them next to each other.
@@ -148,19 +200,22 @@ pub(crate) fn common_depth(one: &[Frame], other: &[Frame]) -> Option<usize> {
     depth
 }
 
-/// What points of one kind must share to count as the same.
-fn place(candidate: &Candidate) -> String {
+/// What points of one kind must share to count as the same. `identify` describes a request by so many of its source lines.
+fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) -> String {
     let request = candidate.request();
-    let neighbour = &candidate.recording.requests[candidate.point.neighbour];
+    let neighbour = candidate.neighbour();
     match candidate.point.kind {
-        // Many projects send all commands through a thin wrapper. Its caller decides what an error does.
-        Kind::Reset | Kind::LostReply => line_of(request, 2),
-        Kind::Consumer => line_of(neighbour, 2),
-        Kind::Unlock => line_of(request, 1),
+        // What an error does is often decided by the caller of the function that sends the command.
+        Kind::Reset | Kind::LostReply => identify(request, 2),
+        Kind::Consumer => identify(neighbour, 2),
+        Kind::Unlock => identify(request, 1),
         _ => {
             let common = common_depth(&request.origin.frames, &neighbour.origin.frames).unwrap_or(0);
-            let below_common = |it: &Request| line_of(it, it.origin.frames.len().saturating_sub(common));
-            let partner = candidate.point.partner.map(|it| line_of(&candidate.recording.requests[it], 1));
+            let below_common = |it: &Request| {
+                lines_and_names(it, &it.origin.frames, it.origin.frames.len().saturating_sub(common))
+            };
+            let partner = candidate.point.partner.map(|it| &candidate.recording.requests[it]);
+            let partner = partner.map(|it| lines_and_names(it, &it.origin.frames, 1));
             [below_common(request), below_common(neighbour), partner.unwrap_or_default()].join("\n")
         }
     }

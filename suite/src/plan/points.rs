@@ -1,13 +1,15 @@
 //! Finds the points of one recording at which a fault can do harm.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use squall_clock::Nanos;
 
 use super::consumers::consumer_points;
-use super::races::race_points;
+use super::races::{expiry_points, race_points};
+use super::writers::Writer;
 use crate::command::Access;
-use crate::data::Key;
+use crate::data::{Change, Key};
 use crate::finding::Rule;
 use crate::mask::{is_generated, tokens};
 use crate::patterns::{claims, has_lock_name, id_counters};
@@ -31,6 +33,10 @@ pub(crate) enum Kind {
     Pause,
     /// The operation runs inside a later one, which reads what it writes.
     RaceWithNext,
+    /// As `Race`, but the second client is another call of the suite that writes the key.
+    RaceWithOther,
+    /// The key expires between the neighbour, which finds it, and the request.
+    Expiry,
     /// A later operation invalidates the key before the request fills it.
     StaleFill,
     /// The request releases the lock that the neighbour has taken.
@@ -48,8 +54,10 @@ pub(crate) struct Point {
     pub(crate) request: usize,
     pub(crate) neighbour: usize,
     pub(crate) key: Option<Key>,
-    /// A request of the later operation that takes part.
+    /// A request of the later operation that takes part. In a race of one operation, the write that depends on the read.
     pub(crate) partner: Option<usize>,
+    /// The second client, if it comes from another recording.
+    pub(crate) rival: Option<Arc<Writer>>,
 }
 
 impl Kind {
@@ -58,7 +66,12 @@ impl Kind {
         match self {
             Kind::MissingTtl => &[Rule::MissingTtl],
             Kind::Crash => &[Rule::PartialOperation],
-            Kind::Race | Kind::Pause | Kind::RaceWithNext | Kind::StaleFill => &[Rule::Race],
+            Kind::Race
+            | Kind::Pause
+            | Kind::RaceWithNext
+            | Kind::RaceWithOther
+            | Kind::Expiry
+            | Kind::StaleFill => &[Rule::Race],
             Kind::Unlock => &[Rule::ForeignUnlock],
             Kind::Consumer => &[Rule::Stall],
             Kind::LostReply | Kind::Reset => &[Rule::DoubledWrite, Rule::SilentFailure, Rule::Stall],
@@ -69,7 +82,8 @@ impl Kind {
     pub(crate) fn fault_name(self) -> &'static str {
         match self {
             Kind::MissingTtl | Kind::Crash => "crash",
-            Kind::Race | Kind::RaceWithNext | Kind::StaleFill => "second client",
+            Kind::Race | Kind::RaceWithNext | Kind::RaceWithOther | Kind::StaleFill => "second client",
+            Kind::Expiry => "expiry",
             Kind::Pause | Kind::Unlock => "pause",
             Kind::LostReply => "lost reply",
             Kind::Reset | Kind::Consumer => "reset",
@@ -79,21 +93,34 @@ impl Kind {
 
 impl Point {
     pub(super) fn between(kind: Kind, request: usize, neighbour: usize) -> Point {
-        Point { kind, request, neighbour, key: None, partner: None }
+        Point { kind, request, neighbour, key: None, partner: None, rival: None }
     }
 
     pub(super) fn on(self, key: &Key) -> Point {
         Point { key: Some(key.clone()), ..self }
     }
 
+    /// The same race, but against another call of the suite.
+    pub(super) fn against(&self, rival: &Arc<Writer>) -> Point {
+        Point { kind: Kind::RaceWithOther, rival: Some(Arc::clone(rival)), ..self.clone() }
+    }
+
+    /// In a race of one operation: its change of the key that it has read.
+    pub(crate) fn raced_change<'a>(&self, recording: &'a Recording) -> Option<&'a Change> {
+        let write = &recording.requests[self.partner?];
+        recording.requests[self.neighbour].keys_read().find_map(|key| write.change_of(key))
+    }
+
     /// The same point in another recording of the test.
     pub(crate) fn find_again(&self, own: &Recording, other: &Recording) -> Option<Point> {
-        points(other).into_iter().find(|point| {
-            point.kind == self.kind
+        let kind = if self.rival.is_some() { Kind::Race } else { self.kind };
+        let point = points(other).into_iter().find(|point| {
+            point.kind == kind
                 && other.requests[point.request].label == own.requests[self.request].label
                 && other.requests[point.neighbour].label.signature
                     == own.requests[self.neighbour].label.signature
-        })
+        })?;
+        Some(self.rival.as_ref().map(|rival| point.against(rival)).unwrap_or(point))
     }
 }
 
@@ -104,6 +131,7 @@ pub(crate) fn points(recording: &Recording) -> Vec<Point> {
             points.extend(missing_ttl_points(recording, &operation.requests));
             points.extend(crash_points(recording, operation));
             points.extend(race_points(recording, number));
+            points.extend(expiry_points(recording, operation));
             points.extend(connection_points(recording, &operation.requests));
         }
     }

@@ -1,9 +1,11 @@
-//! Finds the points at which a second client can get between a read and the write that depends on it.
+//! Finds the points at which a second client, or the end of a TTL, can get between a read and what depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::points::{Kind, Point};
+use crate::command::{Access, Command};
 use crate::data::Key;
+use crate::mask::is_generated;
 use crate::patterns::{claims, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
 
@@ -20,7 +22,11 @@ struct Cycle<'a> {
 /// The races of the operation with this number.
 pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     let operation = &recording.operations[number];
-    let cycles = cycles(recording, operation);
+    let mut cycles = cycles(recording, operation);
+    // A worker has been handed the job whose ID is in the key's name, so no second worker makes the same call.
+    if recording.requests_of(operation).any(|request| request.origin.background) {
+        cycles.retain(|cycle| !is_generated(&cycle.key.name));
+    }
     let transients = transients(recording, operation);
     let mut points = Vec::new();
     for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
@@ -34,6 +40,32 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     for later in followers(recording, number) {
         points.extend(race_with_next(recording, operation, later, &cycles));
         points.extend(stale_fill(recording, operation, later));
+    }
+    points
+}
+
+/// The operation finds a key that has a TTL, and uses it again without having renewed that.
+pub(super) fn expiry_points(recording: &Recording, operation: &Operation) -> Vec<Point> {
+    let has_ttl =
+        |key: &Key| operation.before.iter().any(|data| data.get(key).is_some_and(|it| it.has_ttl()));
+    // For each key, the request that has found it, until a request may have written it.
+    let mut found_by: BTreeMap<&Key, Option<usize>> = BTreeMap::new();
+    let mut points = Vec::new();
+    for &position in &operation.requests {
+        let request = &recording.requests[position];
+        let keys: BTreeSet<&Key> = request.data_commands().flat_map(|command| &command.keys).collect();
+        for key in keys.into_iter().filter(|key| has_ttl(key)) {
+            // A SET with NX finds the key, and leaves it alone.
+            let only_looks = |command: &Command| {
+                command.access == Access::Read || command.access == Access::Write && claims(request, key)
+            };
+            let is_look =
+                request.data_commands().filter(|command| command.keys.contains(key)).all(only_looks);
+            let earlier = found_by.get(key).copied();
+            points
+                .extend(earlier.flatten().map(|first| Point::between(Kind::Expiry, position, first).on(key)));
+            found_by.insert(key, earlier.unwrap_or(Some(position)).filter(|_| is_look));
+        }
     }
     points
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Report;
-use crate::finding::{Finding, Step};
+use crate::finding::{Example, Finding, Step};
 use crate::outcome::{Outcome, Status};
 
 impl Report<'_> {
@@ -32,12 +32,14 @@ impl Report<'_> {
             "coverage": {
                 "tests": coverage.tests,
                 "tests_recorded": coverage.tests_recorded,
+                "tests_with_operations": coverage.tests_with_operations,
                 "operations": coverage.operations,
                 "operations_with_faults": coverage.operations_with_faults,
                 "commands": coverage.commands,
                 "commands_with_faults": coverage.commands_with_faults,
                 "lines": coverage.lines,
                 "lines_with_faults": coverage.lines_with_faults,
+                "lines_judged": coverage.lines_judged,
                 "faults": coverage.faults,
             },
             "not_judged": not_judged.collect::<Value>(),
@@ -47,6 +49,29 @@ impl Report<'_> {
     }
 
     fn finding_json(&self, finding: &Finding) -> Value {
+        let examples =
+            finding.functions.iter().map(|(function, it)| (function.clone(), self.example_json(it)));
+        let example = self.example_json(&finding.example);
+        json!({
+            "id": finding.cause.to_string(),
+            "rule": finding.cause.rule.id(),
+            "function": finding.cause.function,
+            "file": Some(&finding.cause.file).filter(|file| !file.is_empty()),
+            "title": finding.title,
+            "severity": finding.severity.name(),
+            "steps": example["steps"],
+            "wrong": example["wrong"],
+            "test": example["test"],
+            "affects": finding.functions.keys().collect::<Vec<_>>(),
+            "examples": examples.collect::<Value>(),
+            "remedy": finding.remedy,
+            "replay": self.replay_command(finding),
+            "alarms": finding.alarms,
+            "accepted": finding.is_accepted,
+        })
+    }
+
+    fn example_json(&self, example: &Example) -> Value {
         let step = |step: &Step| match step {
             Step::Request { source, text } => json!({
                 "command": text,
@@ -56,7 +81,7 @@ impl Report<'_> {
             }),
             Step::Event(text) => json!({ "event": text }),
         };
-        let wrong = finding.wrong.iter().map(|wrong| {
+        let wrong = example.wrong.iter().map(|wrong| {
             let mismatch = &wrong.mismatch;
             json!({
                 "place": mismatch.place,
@@ -66,19 +91,9 @@ impl Report<'_> {
             })
         });
         json!({
-            "id": finding.cause.to_string(),
-            "rule": finding.cause.rule.id(),
-            "function": finding.cause.function,
-            "file": Some(&finding.cause.file).filter(|file| !file.is_empty()),
-            "title": finding.title,
-            "steps": finding.steps.iter().map(step).collect::<Value>(),
+            "steps": example.steps.iter().map(step).collect::<Value>(),
             "wrong": wrong.collect::<Value>(),
-            "affects": finding.functions,
-            "test": Some(&finding.test).filter(|test| !test.is_empty()),
-            "remedy": finding.remedy,
-            "replay": self.replay_command(finding),
-            "alarms": finding.alarms,
-            "accepted": finding.is_accepted,
+            "test": Some(&example.test).filter(|test| !test.is_empty()),
         })
     }
 }

@@ -36,7 +36,7 @@ impl Report<'_> {
         let mut words =
             vec!["squall".to_owned(), "test".to_owned(), "--only".to_owned(), finding.cause.to_string()];
         if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX {
-            words.extend(["--test".to_owned(), finding.test.clone()]);
+            words.extend(["--test".to_owned(), finding.example.test.clone()]);
         }
         words.extend(self.options.iter().cloned());
         words.push("--".to_owned());
@@ -100,14 +100,18 @@ impl Report<'_> {
             let rules: Vec<&str> =
                 Rule::ALL.iter().filter(|it| !it.needs_plugin()).map(|it| it.name()).collect();
             let limits = format!(
-                "this command is neither pytest nor jest, so only 3 of the 7 rules apply ({}), and findings have no \
+                "no test runner has loaded its plugin, so only 3 of the 7 rules apply ({}), and findings have no \
                  source lines",
                 rules.join(", ")
             );
             return vec![("no plugin", limits), ("faults", faults), ("got faults", commands)];
         };
-        let tests =
+        let mut tests =
             format!("{} of {} with {runner}", coverage.tests_recorded, counted(coverage.tests, "test"));
+        let idle = coverage.tests_recorded - coverage.tests_with_operations;
+        if idle > 0 {
+            tests += &format!("; in {idle} of them, the project sends no command to the server");
+        }
         let reach = format!(
             "{} of {}, in {} of {} and {commands}",
             coverage.lines_with_faults,
@@ -115,7 +119,8 @@ impl Report<'_> {
             coverage.operations_with_faults,
             counted(coverage.operations, "operation"),
         );
-        vec![("recorded", tests), ("faults", faults), ("got faults", reach)]
+        let judged = format!("{} of {}", coverage.lines_judged, counted(coverage.lines, "source line"));
+        vec![("recorded", tests), ("faults", faults), ("got faults", reach), ("judged", judged)]
     }
 
     /// The code at a source line, as it is on disk now.

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use squall_sim::page::escaped;
 
 use super::{Report, counted, shell_line};
-use crate::finding::{Finding, Step};
+use crate::finding::{Example, Finding, Step};
 use crate::outcome::Status;
 
 const HEAD: &str = r#"<!doctype html>
@@ -59,20 +59,48 @@ impl Report<'_> {
     fn card(&self, number: usize, finding: &Finding) -> String {
         let class = if finding.is_accepted { "finding accepted" } else { "finding" };
         let mut card = format!(
-            "<article class=\"{class}\" id=\"finding-{number}\">\n<h2>{} <code>{}</code>: {}</h2>\n<ol class=\"steps\">\n",
+            "<article class=\"{class}\" id=\"finding-{number}\">\n<h2>{} <code>{}</code>: {}</h2>\n",
             badges(finding),
             escaped(&finding.cause.function),
             escaped(finding.title),
         );
-        for step in &finding.steps {
-            card += &self.step_item(step);
+        if finding.functions.is_empty() {
+            card += &self.example_part(&finding.example);
         }
-        card += "</ol>\n";
-        if !finding.wrong.is_empty() {
-            card += "<table class=\"wrong\">\n<tr><th>What</th><th>Is</th><th>Should be</th></tr>\n";
-            for wrong in &finding.wrong {
+        for (function, example) in &finding.functions {
+            let _ = write!(
+                card,
+                "<h3>In <code>{}</code></h3>\n{}",
+                escaped(function),
+                self.example_part(example)
+            );
+        }
+        let _ = writeln!(card, "<dl>\n<dt>severity</dt><dd>{}</dd>", finding.severity.name());
+        let _ = writeln!(card, "<dt>remedy</dt><dd>{}</dd>", with_code_spans(finding.remedy));
+        if !finding.example.test.is_empty() {
+            let _ =
+                writeln!(card, "<dt>seen in</dt><dd><code>{}</code></dd>", escaped(&finding.example.test));
+        }
+        let replay = escaped(&self.replay_command(finding));
+        let _ = writeln!(
+            card,
+            "<dt>replay</dt><dd><code class=\"replay\">{replay}</code></dd>\n</dl>\n</article>"
+        );
+        card
+    }
+
+    /// The steps, and the data that is wrong.
+    fn example_part(&self, example: &Example) -> String {
+        let mut part = String::from("<ol class=\"steps\">\n");
+        for step in &example.steps {
+            part += &self.step_item(step);
+        }
+        part += "</ol>\n";
+        if !example.wrong.is_empty() {
+            part += "<table class=\"wrong\">\n<tr><th>What</th><th>Is</th><th>Should be</th></tr>\n";
+            for wrong in &example.wrong {
                 let _ = writeln!(
-                    card,
+                    part,
                     "<tr><td><code>{}</code></td><td class=\"failed\"><code>{}</code></td>\
                      <td><code class=\"passed\">{}</code> <span class=\"soft\">{}</span></td></tr>",
                     escaped(&wrong.mismatch.place),
@@ -81,23 +109,9 @@ impl Report<'_> {
                     wrong.reference.to_lowercase(),
                 );
             }
-            card += "</table>\n";
+            part += "</table>\n";
         }
-        let _ = writeln!(card, "<dl>\n<dt>remedy</dt><dd>{}</dd>", with_code_spans(finding.remedy));
-        if !finding.functions.is_empty() {
-            let functions: Vec<&str> = finding.functions.iter().map(String::as_str).collect();
-            let _ =
-                writeln!(card, "<dt>affects</dt><dd><code>{}</code></dd>", escaped(&functions.join(", ")));
-        }
-        if !finding.test.is_empty() {
-            let _ = writeln!(card, "<dt>seen in</dt><dd><code>{}</code></dd>", escaped(&finding.test));
-        }
-        let replay = escaped(&self.replay_command(finding));
-        let _ = writeln!(
-            card,
-            "<dt>replay</dt><dd><code class=\"replay\">{replay}</code></dd>\n</dl>\n</article>"
-        );
-        card
+        part
     }
 
     fn step_item(&self, step: &Step) -> String {

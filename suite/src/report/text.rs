@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use super::{Report, some_of};
-use crate::finding::{Finding, Step};
+use super::Report;
+use crate::finding::{Example, Finding, Step};
 use crate::mask::one_line;
 use crate::outcome::Status;
 
@@ -45,29 +45,37 @@ impl Report<'_> {
 
     /// All lines of a finding below its headline.
     pub(super) fn details(&self, finding: &Finding) -> String {
-        let source_of = |step: &Step| match step {
-            Step::Request { source: Some(source), .. } => one_line(&source.to_string(), 200) + "  ",
-            _ => String::new(),
-        };
-        let width = finding.steps.iter().map(|step| source_of(step).chars().count()).max().unwrap_or(0);
         let mut text = String::new();
-        for step in &finding.steps {
-            let (Step::Request { text: what, .. } | Step::Event(what)) = step;
-            let _ = writeln!(text, "  {:width$}{what}", source_of(step));
+        if finding.functions.is_empty() {
+            text += &example_lines(&finding.example, "  ");
         }
-        for wrong in &finding.wrong {
-            let _ = writeln!(text, "  {wrong}");
-        }
-        if !finding.functions.is_empty() {
-            text += &wrapped("  affects: ", &some_of(&finding.functions.iter().cloned().collect::<Vec<_>>()));
-        }
-        if !finding.test.is_empty() {
-            let _ = writeln!(text, "  seen in {}", one_line(&finding.test, 300));
+        for (function, example) in &finding.functions {
+            let _ = write!(text, "  in {}:\n{}", one_line(function, 200), example_lines(example, "    "));
         }
         text += &wrapped("  remedy: ", finding.remedy);
         let _ = writeln!(text, "  replay: {}", self.replay_command(finding));
         text
     }
+}
+
+fn example_lines(example: &Example, indent: &str) -> String {
+    let source_of = |step: &Step| match step {
+        Step::Request { source: Some(source), .. } => one_line(&source.to_string(), 200) + "  ",
+        _ => String::new(),
+    };
+    let width = example.steps.iter().map(|step| source_of(step).chars().count()).max().unwrap_or(0);
+    let mut text = String::new();
+    for step in &example.steps {
+        let (Step::Request { text: what, .. } | Step::Event(what)) = step;
+        let _ = writeln!(text, "{indent}{:width$}{what}", source_of(step));
+    }
+    for wrong in &example.wrong {
+        let _ = writeln!(text, "{indent}{wrong}");
+    }
+    if !example.test.is_empty() {
+        let _ = writeln!(text, "{indent}seen in {}", one_line(&example.test, 300));
+    }
+    text
 }
 
 /// The text behind a prefix, with further lines indented as far. Only its first line is wrapped: the others quote output.

@@ -3,34 +3,41 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use squall_clock::Nanos;
 
+use super::comparing::{ONLY_A_COUNTER, Told};
 use super::evidence::{
     Harm, answered, culprit, ending, event, operation_frame, operation_name, sent, wrong_data,
 };
 use super::{Abort, Judged, NOT_REACHED, Trial, Verdict};
-use crate::data::{Data, Entry, Key};
+use crate::command::Access;
+use crate::compare::{Difference, Noise};
+use crate::data::{Data, Entry, Key, Shape, changes};
 use crate::fault::Fault;
-use crate::finding::{Rule, Step};
+use crate::finding::{Rule, Severity, Step};
 use crate::patterns::{cache_fills, id_counters, leases};
 use crate::plan::Kind;
-use crate::recording::{End, Frame, Recording, Request, TestStatus};
+use crate::recording::{End, Frame, Recording, Request, TestStatus, command_names, key_family};
 
 const WITHOUT_FAULT: &str = "Without the fault";
 
 const RETRY: Harm = Harm {
     rule: Rule::DoubledWrite,
+    severity: Severity::High,
     title: "a retry after a lost connection writes twice",
     remedy: "Give the write an ID, and check and record that ID in the same script as the write. Or retry only what is \
              safe to repeat.",
 };
 const SWALLOWED: Harm = Harm {
     rule: Rule::SilentFailure,
+    severity: Severity::High,
     title: "an error is swallowed, and the caller cannot tell",
     remedy: "Let the error reach the caller, or return a result that says what was not done.",
 };
 const HANG: Harm = Harm {
     rule: Rule::Stall,
+    severity: Severity::High,
     title: "it hangs after a connection is lost",
     remedy: "Give each command a timeout, and make sure that a lost connection fails the commands that wait on it.",
 };
@@ -63,6 +70,10 @@ impl Trial<'_> {
         let run = self.inject(fault).await?;
         let operation = run.operation(&once.operation.id);
         match operation.map(|operation| &operation.end) {
+            // A worker that has reconnected waits for its next job, which no test may ever send.
+            Some(End::Hung) if self.request().origin.background => {
+                Err(Abort::NotJudged("background work was still waiting a minute after the fault"))
+            }
             Some(End::Hung) => Ok(self.hang(operation_name(self.request()))),
             // The caller has been told. What a half-done operation leaves behind is judged by the crashes.
             Some(End::Raised) => Ok(Verdict::Passed),
@@ -86,32 +97,97 @@ impl Trial<'_> {
     }
 
     fn judge_return(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> Result<Verdict, Abort> {
-        let harmless = self.harmless_keys(once, found);
+        let hit = run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?;
+        let mut harmless = self.harmless_keys(once, found);
+        harmless.extend(self.statistics_of(&[(self.base, once.operation), (run, found.operation)]));
         let ignores = |key: &Key, _: &Entry| harmless.contains(&self.noise.key_name(key));
-        let difference = self.noise.compare(found.after, once.after, ignores);
+        let difference = self.difference(found, once, ignores);
+        // After a reset, a retry of the code's own may repeat earlier writes too. A library repeats only what was lost.
+        let has_lost_reply = self.point.kind == Kind::LostReply;
+        let resent = self.repetition(once, run, hit).filter(|it| has_lost_reply || !it.origin.resent);
+        let Some(resent) = resent else {
+            let difference =
+                if difference.is_empty() { self.lost_writes(once, found, ignores) } else { difference };
+            return self.judge_swallowed_error(once, run, found, &difference);
+        };
         if difference.is_empty() {
+            self.check_derived_values(run, found, once)?;
             return Ok(Verdict::Passed);
         }
-        let hit = run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?;
-        let resent = self.repetition(once, run, hit);
-        // The operation has stopped on its way, and its result says so.
-        if !self.have_same_result(once.operation, found.operation)
+        // The operation has stopped on its way, and has said so.
+        if self.was_told(once.operation, found.operation) == Told::Yes
             && self.stages(once).any(|stage| self.noise.compare(found.after, &stage, ignores).is_empty())
         {
             return Ok(Verdict::Passed);
         }
-        let mut steps = self.cut_steps();
-        let wrong = wrong_data(&difference, WITHOUT_FAULT);
-        let name = operation_name(self.request());
-        // After a reset, a retry of the code's own may repeat earlier writes too. A library repeats only what was lost.
-        let has_lost_reply = self.point.kind == Kind::LostReply;
-        let Some(resent) = resent.filter(|it| has_lost_reply || !it.origin.resent) else {
-            steps.push(event(format!("{name} {}", ending(found.operation))));
-            // The function that sends the request may well report the error, to callers of which only some ignore it.
-            let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| culprit(self.request()));
-            return Ok(self.alarm(&SWALLOWED, blamed, steps, wrong));
+        self.judge_retry(once, resent, &difference)
+    }
+
+    /// The keys that the operation has left as they were, although it changes them without the fault. Their old and new
+    /// values are compared as they are: under masks, an old token would pass for the new one.
+    fn lost_writes(
+        &self,
+        once: Judged<'_>,
+        found: Judged<'_>,
+        ignores: impl Fn(&Key, &Entry) -> bool,
+    ) -> Difference {
+        let changed: BTreeSet<Key> =
+            changes(found.before, found.after).into_iter().map(|it| it.key).collect();
+        let is_lost = |key: &Key| {
+            self.request().change_of(key).is_some() && found.after.contains_key(key) && !changed.contains(key)
         };
-        if has_lost_reply && self.is_watched(once) && !resent.origin.resent {
+        Noise::none().compare(found.after, once.after, |key, entry| !is_lost(key) || ignores(key, entry))
+    }
+
+    /// The request has not been sent again, and the operation has returned.
+    fn judge_swallowed_error(
+        &self,
+        once: Judged<'_>,
+        run: &Recording,
+        found: Judged<'_>,
+        difference: &Difference,
+    ) -> Result<Verdict, Abort> {
+        // Background work has no caller to tell. What it leaves half done is judged by the crashes.
+        if difference.is_empty() || self.request().origin.background {
+            return Ok(Verdict::Passed);
+        }
+        match self.was_told(once.operation, found.operation) {
+            Told::Yes => return Ok(Verdict::Passed),
+            Told::Perhaps => {
+                return Err(Abort::NotJudged(
+                    "an error is caught, and it is unclear whether the caller can tell",
+                ));
+            }
+            Told::No => {}
+        }
+        // The test can only have learnt of the error from the project, in a way that the plugin has not seen.
+        let last = found.operation.requests.last().copied().unwrap_or(0);
+        let looks_at_data =
+            |request: &Request| request.is_during_body && request.data_commands().next().is_some();
+        if matches!(run.status, TestStatus::Failed(_))
+            && self.base.deliveries.is_empty()
+            && !run.requests[last + 1..].iter().any(looks_at_data)
+        {
+            return Err(Abort::NotJudged("an error is caught, but the test notices it without asking Redis"));
+        }
+        if self.is_of_unread_counters(difference, once.operation) {
+            return Err(Abort::NotJudged(ONLY_A_COUNTER));
+        }
+        let mut steps = self.cut_steps();
+        steps.push(event(format!("{} {}", operation_name(self.request()), ending(found.operation))));
+        // The function that sends the request may well report the error, to callers of which only some ignore it.
+        let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| culprit(self.request()));
+        Ok(self.alarm(&SWALLOWED, blamed, steps, wrong_data(difference, WITHOUT_FAULT)))
+    }
+
+    /// The request has been sent again, and the data is not *once*.
+    fn judge_retry(
+        &self,
+        once: Judged<'_>,
+        resent: &Request,
+        difference: &Difference,
+    ) -> Result<Verdict, Abort> {
+        if self.point.kind == Kind::LostReply && self.is_watched(once) && !resent.origin.resent {
             return Ok(Verdict::Remark(format!(
                 "{} repeats its WATCH transaction if the reply to EXEC is lost, and so applies it twice. A client \
                  cannot tell that from a conflict; an ID for each change would.",
@@ -124,17 +200,40 @@ impl Trial<'_> {
         {
             return Ok(Verdict::Passed);
         }
+        // A script that knows the request by its ID has refused it, and has only noted that, as in a count of duplicates.
+        let is_untouched_without_fault = |(key, field): &(&Key, &Bytes)| {
+            let value_in = |data: &Data| data.get(key).and_then(|entry| entry.value_of(field).cloned());
+            let has_members = once.after.get(key).is_some_and(|entry| entry.shape == Shape::Members);
+            let is_unchanged = self.base.requests_of(once.operation).all(|it| it.change_of(key).is_none());
+            // A key with a new ID in its name is in no recording, but is the very write that has been doubled.
+            let is_new_id =
+                !self.request().keys().any(|own| own == *key) && self.noise.key_name(key) != key.name;
+            !is_new_id && (is_unchanged || !has_members && value_in(once.before) == value_in(once.after))
+        };
+        if resent.has(Access::Script) && difference.wrong_fields().iter().all(is_untouched_without_fault) {
+            return Ok(Verdict::Passed);
+        }
+        if self.is_of_unread_counters(difference, once.operation) {
+            return Err(Abort::NotJudged(ONLY_A_COUNTER));
+        }
+
+        let mut steps = self.cut_steps();
+        let wrong = wrong_data(difference, WITHOUT_FAULT);
         if !resent.origin.resent {
             steps.extend([event("the code sends it again"), answered(resent)]);
             return Ok(self.alarm(&RETRY, culprit(self.request()), steps, wrong));
         }
         let client = &resent.origin.client;
         steps.extend([event(format!("{client} reconnects, and sends it again")), answered(resent)]);
-        let harm =
-            Harm { title: "the client's own retry writes twice", remedy: retry_setting(client), ..RETRY };
+        let harm = Harm {
+            title: "the client's own retry writes twice",
+            remedy: retry_setting(client),
+            severity: Severity::Medium,
+            ..RETRY
+        };
         let library = Frame { function: client.clone(), file: String::new(), line: 0 };
         let mut finding = self.finding(&harm, library, steps, wrong);
-        finding.functions.insert(culprit(self.request()).function);
+        finding.functions.insert(culprit(self.request()).function, finding.example.clone());
         Ok(Verdict::Alarm(Box::new(finding)))
     }
 
@@ -153,27 +252,28 @@ impl Trial<'_> {
         keys.iter().map(|key| self.noise.key_name(key)).collect()
     }
 
-    /// The request with which the operation has repeated the one that was hit. In a loop, the next round comes from the
-    /// same line, so there has to be one more than in the recording, or one with the same words.
+    /// The request with which the operation has repeated the one that was hit.
+    ///
+    /// A retry may come from another line, and may have a new ID in its key or value, so any request counts that has the
+    /// same commands for the same family of keys. The next round of a loop has those too, so there has to be one more such
+    /// request than in the recording, or one with the same words.
     fn repetition<'r>(&self, once: Judged<'_>, run: &'r Recording, hit: usize) -> Option<&'r Request> {
         let lost = &run.requests[hit];
-        let is_of_line = |request: &&Request| {
-            request.label.operation == lost.label.operation && request.label.signature == lost.label.signature
+        let is_alike = |request: &&Request| {
+            request.label.operation == lost.label.operation
+                && command_names(request.data_commands()) == command_names(lost.data_commands())
+                && (request.label.signature == lost.label.signature
+                    || key_family(&request.commands) == key_family(&lost.commands))
         };
         let has_same_words = |request: &&Request| {
-            let arguments = |it: &'r Request| it.data_commands().map(|command| command.words.last());
-            request.label.operation == lost.label.operation
-                && request.keys().eq(lost.keys())
-                && request
-                    .data_commands()
-                    .map(|it| it.stable_name())
-                    .eq(lost.data_commands().map(|it| it.stable_name()))
-                && request.data_commands().map(|command| command.words.last()).eq(arguments(lost))
+            let last_words = |it: &'r Request| it.data_commands().map(|command| command.words.last());
+            request.keys().eq(lost.keys())
+                && request.data_commands().map(|it| it.words.last()).eq(last_words(lost))
         };
-        let later = || run.requests[hit + 1..].iter();
-        let has_one_more = run.requests.iter().filter(is_of_line).count()
-            > self.base.requests_of(once.operation).filter(is_of_line).count();
-        later().find(has_same_words).or_else(|| later().find(is_of_line).filter(|_| has_one_more))
+        let later = || run.requests[hit + 1..].iter().filter(is_alike);
+        let has_one_more = run.requests.iter().filter(is_alike).count()
+            > self.base.requests_of(once.operation).filter(is_alike).count();
+        later().find(has_same_words).or_else(|| later().next().filter(|_| has_one_more))
     }
 
     /// Whether the request is the transaction of an optimistic lock.

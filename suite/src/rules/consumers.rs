@@ -6,18 +6,20 @@ use super::evidence::{Harm, culprit, event, sent, wrong};
 use super::{Abort, NOT_REACHED, Trial, Verdict};
 use crate::command::{Access, masked_leaves};
 use crate::fault::{Consumer, Fault};
-use crate::finding::Rule;
+use crate::finding::{Rule, Severity};
 use crate::mask::masked;
 use crate::recording::{ConsumerFate, TestStatus};
 
 const DEAD: Harm = Harm {
     rule: Rule::Stall,
+    severity: Severity::High,
     title: "a consumer stops when its connection is lost",
     remedy: "Catch connection errors around the loop, wait a moment, and subscribe or read again. In Node.js, the \
              client also needs a listener for `error`.",
 };
 const SKIPS: Harm = Harm {
     rule: Rule::Stall,
+    severity: Severity::High,
     title: "a consumer skips what was written while it reconnected",
     remedy: "Go on from the ID of the last entry that was handled, not from `$`, or use a consumer group.",
 };

@@ -1,11 +1,11 @@
 //! Puts a finding into words: its function, its steps, and the data that is wrong.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::{Trial, Verdict};
 use crate::command::{Command, reply_text};
-use crate::compare::{Difference, Mismatch};
-use crate::finding::{Cause, Finding, Rule, SourceLine, Step, WrongData};
+use crate::compare::{Difference, contrasted};
+use crate::finding::{Cause, Example, Finding, Rule, Severity, SourceLine, Step, WrongData};
 use crate::mask::{one_line, shown};
 use crate::plan::common_depth;
 use crate::recording::{End, Frame, Operation, Request, key_family};
@@ -18,6 +18,7 @@ const MISMATCHES_SHOWN_MAX: usize = 4;
 /// What a rule says about one kind of harm.
 pub(super) struct Harm {
     pub(super) rule: Rule,
+    pub(super) severity: Severity,
     pub(super) title: &'static str,
     pub(super) remedy: &'static str,
 }
@@ -77,7 +78,7 @@ pub(super) fn operation_name(request: &Request) -> &str {
 /// How an operation has ended, as the rest of a sentence about it.
 pub(super) fn ending(operation: &Operation) -> String {
     match &operation.end {
-        End::Returned(result) => format!("returns {}", shown(result.as_bytes())),
+        End::Returned(answer) => format!("returns {}", shown(answer.result.as_bytes())),
         End::Raised => "raises an error".to_owned(),
         End::Hung | End::Open => "never ends".to_owned(),
     }
@@ -89,10 +90,7 @@ pub(super) fn wrong_data(difference: &Difference, reference: &'static str) -> Ve
 }
 
 pub(super) fn wrong(place: String, found: &str, reference: &'static str, expected: &str) -> WrongData {
-    WrongData {
-        mismatch: Mismatch { place, found: found.to_owned(), expected: expected.to_owned() },
-        reference,
-    }
+    WrongData { mismatch: contrasted(place, found, expected), reference }
 }
 
 impl Trial<'_> {
@@ -105,12 +103,11 @@ impl Trial<'_> {
     ) -> Finding {
         Finding {
             cause: Cause { rule: harm.rule, function: one_line(&culprit.function, 200), file: culprit.file },
+            severity: harm.severity,
             title: harm.title,
-            steps,
-            wrong,
             remedy: harm.remedy,
-            test: self.base.test.id.clone(),
-            functions: BTreeSet::new(),
+            example: Example { steps, wrong, test: self.base.test.id.clone() },
+            functions: BTreeMap::new(),
             alarms: 1,
             is_accepted: false,
         }

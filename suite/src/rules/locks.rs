@@ -3,10 +3,11 @@
 use super::evidence::{Harm, answered, culprit, event, wrong};
 use super::{Abort, NOT_REACHED, Trial, Verdict};
 use crate::fault::Fault;
-use crate::finding::Rule;
+use crate::finding::{Rule, Severity};
 
 const FOREIGN_UNLOCK: Harm = Harm {
     rule: Rule::ForeignUnlock,
+    severity: Severity::Medium,
     title: "a slow holder removes the lock of the next one",
     remedy: "Give each holder a random token, and release the lock with a script that deletes it only if it still has \
              that token.",

@@ -1,25 +1,32 @@
 //! Judges one point: injects its fault, and applies the rules to what follows.
 //!
-//! *Once* is the data after the operation without a fault. *Twice* is the data after a replay of it, and then the real
-//! operation. Whether the test fails under the fault plays no part.
+//! A *trial* is the judging of one point in one recording, which may take several runs of the test. *Once* is the data after
+//! the operation without a fault. *Twice* is the data after a replay of it, and then the real operation. A test that fails
+//! under the fault is no finding, since correct code raises errors too.
 
+mod baseline;
+mod comparing;
 mod connections;
 mod consumers;
 mod crashes;
 mod evidence;
+mod expiry;
 mod locks;
 mod races;
 
 use std::sync::Arc;
 
+pub(crate) use baseline::SecondTake;
+
 use crate::compare::Noise;
 use crate::data::Data;
 use crate::fault::{Fault, Replay};
 use crate::finding::Finding;
-use crate::mask::masked;
+use crate::patterns::statistics;
 use crate::plan::{Candidate, Kind, Point};
-use crate::recording::{End, Injection, Operation, Recording, Request, TestStatus};
+use crate::recording::{DISTURBED, Injection, Operation, Recording, Request, TestStatus};
 use crate::session::{Interruption, Session};
+use baseline::Control;
 
 const UNSTABLE: &str = "two runs without faults leave different data";
 const NOT_REACHED: &str = "the test took another path before the fault";
@@ -33,12 +40,9 @@ pub(crate) enum Verdict {
     Remark(String),
     /// With the reason.
     NotJudged(&'static str),
-}
-
-/// The second recording of a test, and what it tells about the first.
-pub(crate) struct SecondTake {
-    recording: Recording,
-    noise: Noise,
+    /// The second client, which is another call than the first, cannot run at this point. That is reported with its reason,
+    /// but casts no doubt on the source line, where the call has raced with itself.
+    Unsuitable(&'static str),
 }
 
 /// One point in one recording.
@@ -47,7 +51,11 @@ struct Trial<'a> {
     base: &'a Recording,
     /// The other recording of the test.
     other: &'a Recording,
-    noise: &'a Noise,
+    /// What differs between those two.
+    noise_of_takes: &'a Noise,
+    /// What comparisons mask: the same, or less if there is a control.
+    noise: Arc<Noise>,
+    control: Option<Arc<Control>>,
     point: &'a Point,
     /// The application's clean-up follows each crash.
     repairs: bool,
@@ -67,23 +75,6 @@ enum Abort {
     Interrupted(Interruption),
 }
 
-impl SecondTake {
-    pub(crate) async fn record(
-        session: &mut Session,
-        first: &Recording,
-    ) -> Result<Arc<SecondTake>, Interruption> {
-        let recording = session.record(&first.test, 1).await?;
-        let mut noise = Noise::default();
-        for operation in &first.operations {
-            let again = recording.operation(&operation.id).and_then(|it| it.after.as_ref());
-            if let (Some(one), Some(other)) = (&operation.after, again) {
-                noise.learn(one, other);
-            }
-        }
-        Ok(Arc::new(SecondTake { recording, noise }))
-    }
-}
-
 /// An alarm counts only if the second recording gives it too. That has other entropy, other times, and the repair.
 pub(crate) async fn judge(
     session: &mut Session,
@@ -94,9 +85,7 @@ pub(crate) async fn judge(
     if second.recording.status != TestStatus::Passed {
         return Ok(Verdict::NotJudged("its test passed only one of two runs without faults"));
     }
-    let noise = &second.noise;
-    let trial = Trial { session, base: first, other: &second.recording, noise, point, repairs: false };
-    let finding = match trial.run().await? {
+    let finding = match Trial::new(session, first, &second.recording, second, point).run(second).await? {
         Verdict::Alarm(finding) => finding,
         verdict => return Ok(verdict),
     };
@@ -104,8 +93,8 @@ pub(crate) async fn judge(
         return Ok(Verdict::NotJudged(UNSTABLE));
     };
     let repairs = session.can_repair();
-    let trial = Trial { session, base: &second.recording, other: first, noise, point: &point, repairs };
-    Ok(match trial.run().await? {
+    let trial = Trial { repairs, ..Trial::new(session, &second.recording, first, second, &point) };
+    Ok(match trial.run(second).await? {
         Verdict::Alarm(again) if again.cause == finding.cause => Verdict::Alarm(finding),
         Verdict::Passed if repairs && matches!(point.kind, Kind::Crash | Kind::MissingTtl) => Verdict::Passed,
         _ => Verdict::NotJudged("an alarm did not come again in a second run"),
@@ -115,9 +104,7 @@ pub(crate) async fn judge(
 impl<'a> Judged<'a> {
     fn of(operation: Option<&'a Operation>) -> Result<Judged<'a>, Abort> {
         match operation {
-            Some(Operation { is_disturbed: true, .. }) => {
-                Err(Abort::NotJudged("another thread, task or program changed data meanwhile"))
-            }
+            Some(Operation { is_disturbed: true, .. }) => Err(Abort::NotJudged(DISTURBED)),
             Some(operation @ Operation { before: Some(before), after: Some(after), .. }) => {
                 Ok(Judged { operation, before, after })
             }
@@ -127,21 +114,47 @@ impl<'a> Judged<'a> {
 }
 
 impl<'a> Trial<'a> {
-    async fn run(mut self) -> Result<Verdict, Interruption> {
-        let verdict = match self.point.kind {
+    fn new(
+        session: &'a mut Session,
+        base: &'a Recording,
+        other: &'a Recording,
+        second: &'a SecondTake,
+        point: &'a Point,
+    ) -> Trial<'a> {
+        let noise = Arc::clone(&second.noise);
+        Trial {
+            session,
+            base,
+            other,
+            noise_of_takes: &second.noise,
+            noise,
+            control: None,
+            point,
+            repairs: false,
+        }
+    }
+
+    async fn run(mut self, second: &SecondTake) -> Result<Verdict, Interruption> {
+        match self.apply_rules(second).await {
+            Ok(verdict) => Ok(verdict),
+            Err(Abort::NotJudged(reason)) => Ok(Verdict::NotJudged(reason)),
+            Err(Abort::Interrupted(interruption)) => Err(interruption),
+        }
+    }
+
+    async fn apply_rules(&mut self, second: &SecondTake) -> Result<Verdict, Abort> {
+        self.narrow_noise(second).await?;
+        match self.point.kind {
             Kind::Reset | Kind::LostReply => self.cut_connection().await,
             Kind::MissingTtl => self.missing_ttl().await,
             Kind::Crash => self.crash().await,
             Kind::Race | Kind::Pause => self.race_with_itself().await,
             Kind::RaceWithNext => self.race_with_next().await,
+            Kind::RaceWithOther => self.race_with_other().await,
+            Kind::Expiry => self.expire_between().await,
             Kind::StaleFill => self.stale_fill().await,
             Kind::Unlock => self.unlock().await,
             Kind::Consumer => self.disconnect_consumer().await,
-        };
-        match verdict {
-            Ok(verdict) => Ok(verdict),
-            Err(Abort::NotJudged(reason)) => Ok(Verdict::NotJudged(reason)),
-            Err(Abort::Interrupted(interruption)) => Err(interruption),
         }
     }
 
@@ -153,22 +166,23 @@ impl<'a> Trial<'a> {
         &self.base.requests[self.point.neighbour]
     }
 
-    /// The operation of the request at this position, without a fault. Its data has to be the same in both recordings, or
-    /// a difference under a fault would prove nothing.
+    /// The operation of the request at this position, without a fault. Another run without faults has to leave the same
+    /// data, or a difference under a fault would prove nothing.
     fn once(&self, position: usize) -> Result<Judged<'a>, Abort> {
         let once = Judged::of(self.base.operation_of(position))?;
-        let again = self.other.operation(&once.operation.id).and_then(|operation| operation.after.as_ref());
-        match again {
-            Some(again) if self.noise.compare(again, once.after, |_, _| false).is_empty() => Ok(once),
-            _ => Err(Abort::NotJudged(UNSTABLE)),
-        }
+        let is_stable = self.is_repeated_under(self.noise_of_takes, self.other, once.operation)
+            || self
+                .control
+                .iter()
+                .any(|it| self.is_repeated_under(&self.noise, &it.recording, once.operation));
+        if is_stable { Ok(once) } else { Err(Abort::NotJudged(UNSTABLE)) }
     }
 
     /// Those requests of an operation whose position passes the filter.
     fn replay(&self, operation: &Operation, filter: impl Fn(usize) -> bool) -> Replay {
         let positions = operation.requests.iter().filter(|position| filter(**position));
         let requests = positions.map(|position| self.base.requests[*position].clone()).collect();
-        Replay { requests, ignores_deletions: false }
+        Replay { requests, ignores_deletions: false, statistics: statistics(self.base, operation) }
     }
 
     /// Runs the test with a fault, whatever becomes of that.
@@ -179,18 +193,6 @@ impl<'a> Trial<'a> {
     /// Runs the test with a fault, which has to take place.
     async fn inject(&mut self, fault: Fault) -> Result<Recording, Abort> {
         injected(self.attempt(fault).await?)
-    }
-
-    /// Whether two calls of the operation have told their caller the same. A result that differs between the recordings
-    /// can only be compared by its beginning, which tells a value from `None` or `false`.
-    fn have_same_result(&self, one: &Operation, other: &Operation) -> bool {
-        let text = |operation: &Operation| operation.result().map(|result| masked(result.as_bytes()));
-        let is_stable = self.base.operation(&one.id).map(text) == self.other.operation(&one.id).map(text);
-        match (text(one), text(other)) {
-            (Some(one), Some(other)) if is_stable => one == other,
-            (Some(one), Some(other)) => one.first() == other.first(),
-            _ => one.end == End::Raised && other.end == End::Raised,
-        }
     }
 }
 

@@ -1,96 +1,279 @@
 //! A second client gets between a read and a write. The outcome has to be that of one client after the other.
+//!
+//! The operation that really runs is *held* before a request, while the second client is replayed from a recording. The
+//! *serial* run, with which the outcome is compared, has the replay first and the real operation after it.
 
+use std::collections::BTreeSet;
+
+use super::comparing::Told;
 use super::evidence::{Harm, answered, common_culprit, event, operation_name, sent, wrong, wrong_data};
-use super::{Abort, Judged, NOT_REACHED, Trial, Verdict, injected};
+use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict, injected};
+use crate::compare::{Concealed, Difference};
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
-use crate::finding::{Rule, Step, WrongData};
-use crate::mask::{shown, tokens};
-use crate::patterns::{cache_fills, leases, transients};
+use crate::finding::{Rule, Severity, Step, WrongData};
+use crate::mask::{one_line, tokens};
+use crate::patterns::{cache_fills, counters, leases, transients};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
 const SERIAL: &str = "With one client after the other";
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
 
-const LOST_UPDATE: Harm =
-    Harm { rule: Rule::Race, title: "two clients at once lose an update", remedy: ATOMIC };
-const BOTH_PASS: Harm =
-    Harm { rule: Rule::Race, title: "two clients at once both pass a check", remedy: ATOMIC };
+const LOST_UPDATE: Harm = Harm {
+    rule: Rule::Race,
+    severity: Severity::High,
+    title: "two clients at once lose an update",
+    remedy: ATOMIC,
+};
+const BOTH_PASS: Harm = Harm {
+    rule: Rule::Race,
+    severity: Severity::Medium,
+    title: "two clients at once both pass a check",
+    remedy: ATOMIC,
+};
+const OVERWRITES: Harm = Harm {
+    rule: Rule::Race,
+    severity: Severity::Medium,
+    title: "it acts on a value that another client has changed meanwhile",
+    remedy: ATOMIC,
+};
 const AFTER_LEASE: Harm = Harm {
     rule: Rule::Race,
+    severity: Severity::Medium,
     title: "a holder that was paused past its lease still writes",
     remedy: "Check in the same script as the write that the lock still has this holder's token, or use a fencing token.",
 };
 const STALE_CACHE: Harm = Harm {
     rule: Rule::Race,
+    severity: Severity::Medium,
     title: "a slow reader caches a value from before the last change",
     remedy: "Fill the cache only if its source is unchanged: WATCH the source, or compare a version in a script.",
 };
+
+/// A run, and in it the operation that is being judged.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    run: &'a Recording,
+    judged: Judged<'a>,
+}
+
+impl<'a> Call<'a> {
+    fn of(run: &'a Recording, id: &str) -> Result<Call<'a>, Abort> {
+        Ok(Call { run, judged: Judged::of(run.operation(id))? })
+    }
+
+    fn requests(self) -> impl Iterator<Item = &'a Request> {
+        self.run.requests_of(self.judged.operation)
+    }
+
+    /// The requests from the one that was held. If none was, all of them.
+    fn after_hold(self) -> impl Iterator<Item = &'a Request> {
+        // A held request that lacked its script is not in the recording, but the one that repeats it has its label.
+        let first = self.run.hit().unwrap_or(0);
+        let positions = self.judged.operation.requests.iter().filter(move |position| **position >= first);
+        positions.map(|position| &self.run.requests[*position])
+    }
+
+    /// The keys that it has read before the hold, and has changed after it without reading them again.
+    fn stale_writes(self) -> BTreeSet<&'a Key> {
+        let held = self.run.hit().unwrap_or(0);
+        let earlier = self.judged.operation.requests.iter().filter(|position| **position < held);
+        let mut stale: BTreeSet<&Key> =
+            earlier.flat_map(|position| self.run.requests[*position].keys_read()).collect();
+        let mut written = BTreeSet::new();
+        for request in self.after_hold() {
+            written
+                .extend(request.changes.iter().map(|change| &change.key).filter(|key| stale.contains(key)));
+            for key in request.keys_read() {
+                stale.remove(key);
+            }
+        }
+        written
+    }
+
+    fn has_changes(self) -> bool {
+        self.requests().any(|request| !request.changes.is_empty())
+    }
+}
 
 impl Trial<'_> {
     /// The second client makes the same call.
     pub(super) async fn race_with_itself(&mut self) -> Result<Verdict, Abort> {
         let once = self.once(self.point.request)?;
         let id = &once.operation.id;
-        let whole = self.replay(once.operation, |_| true);
-        let locks = transients(self.base, once.operation);
-        let earlier = self.replay(once.operation, |position| position < self.point.request);
-        // After an earlier write of the real operation, such as drawing an ID, the replay would get other replies. So the
-        // two swap their parts: the replay is the one that is interrupted. That fails with a lock, which it would hold.
-        let swaps = locks.is_empty() && earlier.requests.iter().any(|request| !request.changes.is_empty());
-        let write = if swaps { self.point.partner.unwrap_or(self.point.request) } else { self.point.request };
-        let fault = if swaps {
-            let head = self.replay(once.operation, |position| position < write);
-            let tail = self.replay(once.operation, |position| position >= write);
-            Fault::Around { operation: id.clone(), head, tail }
-        } else {
-            let hold = self.request().label.clone();
-            Fault::Race { hold, replay: whole.clone(), lease: self.point.key.clone(), rewind_to: None }
+        let write = self.interrupted_write(once);
+        let attempt = match write {
+            Some(write) => self.interrupt_replay(once, write).await?,
+            None => self.hold_operation(once).await?,
         };
-        let run = self.attempt(fault).await?;
-        if let Injection::Diverged(position) = run.injection {
-            // The lock has kept the second client out, or WATCH has failed its transaction.
-            let is_at_lock =
-                |request: &Request| request.keys().any(|key| locks.iter().any(|lock| lock.key == *key));
-            let is_optimistic =
-                whole.requests.iter().flat_map(|it| &it.commands).any(|it| it.name == "watch");
-            let is_excluded =
-                if swaps { is_optimistic } else { whole.requests.get(position).is_some_and(is_at_lock) };
-            if is_excluded {
-                return Ok(Verdict::Passed);
-            }
-        }
-        let run = injected(run)?;
-        let found = Judged::of(run.operation(id))?;
-        if self.gives_way(once, &run, found) {
+        let Some(run) = attempt else { return Ok(Verdict::Passed) };
+        let found = Call::of(&run, id)?;
+        if self.gives_way(once, found) {
             return Ok(Verdict::Passed);
         }
-        let serial = self
-            .inject(Fault::Around { operation: id.clone(), head: whole, tail: Replay::default() })
-            .await?;
-        let expected = Judged::of(serial.operation(id))?;
-        let leases = leases(self.base, once.operation);
-        let difference = self.noise.compare(found.after, expected.after, |key, _| leases.contains(key));
+
+        let serial_run = self.run_serially(id, self.replay(once.operation, |_| true)).await?;
+        let serial = Call::of(&serial_run, id)?;
+        let difference = self.race_difference(once, found, serial);
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
-            wrong_things.extend(self.wrong_result(once, found.operation, expected.operation));
+            wrong_things.extend(self.wrong_result(once, found.judged.operation, serial.judged.operation));
         }
         if wrong_things.is_empty() {
+            // An interrupted replay has had its recorded replies, so it has not noticed the other client.
+            let stale =
+                if write.is_some() { self.raced_key().into_iter().collect() } else { found.stale_writes() };
+            // Two clients that fill a cache may well store different tokens or times, and either is right.
+            if !self.returns_its_fill(once) {
+                self.check_masks(found.judged, serial.judged, stale, Concealed::Token)?;
+            }
             return Ok(Verdict::Passed);
         }
+
         let other = format!("another client runs {} to its end", operation_name(self.request()));
-        let is_refused = !has_changes(serial.requests_of(expected.operation));
         let (harm, interruption) = match &self.point.key {
             Some(lease) => {
                 (AFTER_LEASE, format!("the process pauses, its lease on {} ends, and {other}", lease.shown()))
             }
-            None if is_refused => (BOTH_PASS, other),
-            None => (LOST_UPDATE, other),
+            None if serial.has_changes() => (LOST_UPDATE, other),
+            None => (BOTH_PASS, other),
         };
-        let write = &self.base.requests[write];
+        let harm = if difference.is_empty() { Harm { severity: Severity::Low, ..harm } } else { harm };
+        let write = &self.base.requests[write.unwrap_or(self.point.request)];
         let steps = vec![answered(self.neighbour()), event(interruption), sent(write)];
         Ok(self.alarm(&harm, common_culprit(self.neighbour(), write), steps, wrong_things))
+    }
+
+    /// After an earlier write of the real operation, such as drawing an ID, a replay would get other replies. Then the two
+    /// swap their parts, and the replay is interrupted before the write at the position that this returns. That does not
+    /// work with a lock, which the replay would hold.
+    fn interrupted_write(&self, once: Judged<'_>) -> Option<usize> {
+        let earlier = self.replay(once.operation, |position| position < self.point.request);
+        let has_written = earlier.requests.iter().any(|request| !request.changes.is_empty());
+        let has_lock = !transients(self.base, once.operation).is_empty();
+        (has_written && !has_lock).then(|| self.point.partner.unwrap_or(self.point.request))
+    }
+
+    /// Holds the real operation, and replays it whole. Returns `None` if the operation's lock has kept the replay out.
+    async fn hold_operation(&mut self, once: Judged<'_>) -> Result<Option<Recording>, Abort> {
+        let replay = self.replay(once.operation, |_| true);
+        let hold = self.request().label.clone();
+        let fault =
+            Fault::Race { hold, replay: replay.clone(), lease: self.point.key.clone(), rewind_to: None };
+        let run = self.attempt(fault).await?;
+        if self.is_locked_out(once, &run, &replay) { Ok(None) } else { injected(run).map(Some) }
+    }
+
+    /// Runs the real operation inside the replay. Returns `None` if WATCH has failed the replay's transaction.
+    async fn interrupt_replay(&mut self, once: Judged<'_>, write: usize) -> Result<Option<Recording>, Abort> {
+        let head = self.replay(once.operation, |position| position < write);
+        let tail = self.replay(once.operation, |position| position >= write);
+        let is_optimistic = head.requests.iter().flat_map(|it| &it.commands).any(|it| it.name == "watch");
+        let run = self.attempt(Fault::Around { operation: once.operation.id.clone(), head, tail }).await?;
+        let is_refused = is_optimistic && matches!(run.injection, Injection::Diverged(_));
+        if is_refused { Ok(None) } else { injected(run).map(Some) }
+    }
+
+    /// Whether the replay has stopped at a lock that the real operation holds.
+    fn is_locked_out(&self, once: Judged<'_>, run: &Recording, replay: &Replay) -> bool {
+        let Injection::Diverged(position) = run.injection else { return false };
+        let locks = transients(self.base, once.operation);
+        let mut keys = replay.requests.get(position).into_iter().flat_map(Request::keys);
+        keys.any(|key| locks.iter().any(|lock| lock.key == *key))
+    }
+
+    async fn run_serially(&mut self, id: &str, first: Replay) -> Result<Recording, Abort> {
+        self.inject(Fault::Around { operation: id.to_owned(), head: first, tail: Replay::default() }).await
+    }
+
+    /// The key that the operation reads and then writes.
+    fn raced_key(&self) -> Option<&Key> {
+        self.point.raced_change(self.base).map(|change| &change.key)
+    }
+
+    /// How the data after a race differs from that after a serial run, apart from what does no harm.
+    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> Difference {
+        let calls = [
+            (self.base, once.operation),
+            (found.run, found.judged.operation),
+            (serial.run, serial.judged.operation),
+        ];
+        let mut harmless = self.statistics_of(&calls);
+        harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
+        // Two clients that have both missed a cache rightly count two misses. And a client that has noticed the other and
+        // has tried again rightly counts two attempts.
+        let has_tried_again = found.run.hit().is_some()
+            && found.stale_writes().is_empty()
+            && found.requests().count() > once.operation.requests.len();
+        if has_tried_again || self.returns_its_fill(once) {
+            let keys = calls.iter().flat_map(|(run, operation)| counters(run, operation));
+            harmless.extend(keys.map(|change| self.noise.key_name(&change.key)));
+        }
+        self.difference(found.judged, serial.judged, |key, _| harmless.contains(&self.noise.key_name(key)))
+    }
+
+    /// The second client is a call from anywhere in the suite that writes the same key.
+    pub(super) async fn race_with_other(&mut self) -> Result<Verdict, Abort> {
+        let (Some(rival), Some(key)) =
+            (&self.point.rival, self.point.raced_change(self.base).map(|it| &it.key))
+        else {
+            return Ok(Verdict::Passed);
+        };
+        let once = self.once(self.point.request)?;
+        let id = &once.operation.id;
+        let replay = rival.replay_on(key);
+        let hold = self.request().label.clone();
+        let run =
+            self.attempt(Fault::Race { hold, replay: replay.clone(), lease: None, rewind_to: None }).await?;
+        if self.is_locked_out(once, &run, &replay) {
+            return Ok(Verdict::Passed);
+        }
+        if matches!(run.injection, Injection::Diverged(_)) {
+            return Ok(Verdict::Unsuitable(DIVERGED));
+        }
+        let run = injected(run)?;
+        let found = Call::of(&run, id)?;
+        // Unless it writes what it has read before the other client came, it has simply come second.
+        if found.judged.operation.result().is_none() || !found.stale_writes().contains(key) {
+            return Ok(Verdict::Passed);
+        }
+
+        // Only this key is compared. The rival comes from another test, whose other keys mean nothing here.
+        let is_other = |other: &Key, _: &Entry| other != key;
+        let second_run = self.run_serially(id, replay.clone()).await?;
+        let as_second = Call::of(&second_run, id)?;
+        let difference = self.difference(found.judged, as_second.judged, is_other);
+        if difference.is_empty() {
+            self.check_masks(found.judged, as_second.judged, [key], Concealed::Token)?;
+            return Ok(Verdict::Passed);
+        }
+        // If the rival gets other replies after the operation, the race cannot stand for that order either.
+        let in_opposite_order =
+            Fault::Around { operation: id.clone(), head: Replay::default(), tail: replay.clone() };
+        let first_run = self.attempt(in_opposite_order).await?;
+        if first_run.injection == Injection::Done
+            && self.difference(found.judged, Call::of(&first_run, id)?.judged, is_other).is_empty()
+        {
+            return Ok(Verdict::Passed);
+        }
+
+        let (read, write) = around_hold(found, key)?;
+        let rival_write = &replay.requests[rival.write_position()];
+        let steps = vec![
+            answered(read),
+            event(format!(
+                "another client runs {} to its end, as in {}:",
+                operation_name(rival_write),
+                one_line(&rival.test, 200)
+            )),
+            sent(rival_write),
+            event("the first client goes on:"),
+            sent(write),
+        ];
+        let is_same_line = rival_write.label.signature == write.label.signature;
+        let harm = if is_same_line && as_second.has_changes() { LOST_UPDATE } else { OVERWRITES };
+        Ok(self.alarm(&harm, common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
     }
 
     /// The later operation begins before the earlier one. Only the earlier one can be replayed, since only it was recorded
@@ -116,20 +299,28 @@ impl Trial<'_> {
         if run.injection == Injection::NotReached || has_lock && run.injection != Injection::Done {
             return Ok(Verdict::Passed);
         }
-        let run = injected(run)?;
-        let found = Judged::of(run.operation(&later.operation.id))?;
+        // The race of the earlier call with itself is judged at the same lines.
+        if matches!(run.injection, Injection::Diverged(_)) {
+            return Ok(Verdict::Unsuitable(DIVERGED));
+        }
+        let found = Call::of(&run, &later.operation.id)?;
         // Unless it writes what it has read, the outcome may be that of the opposite order, which no run shows.
-        let overwrites = after_hold(&run, found.operation).any(|request| request.change_of(key).is_some());
-        let leases = leases(self.base, later.operation);
-        let difference = self.noise.compare(found.after, later.after, |key, _| leases.contains(key));
-        if found.operation.result().is_none() || !overwrites || difference.is_empty() {
+        let overwrites = found.after_hold().any(|request| request.change_of(key).is_some());
+        if found.judged.operation.result().is_none() || !overwrites {
+            return Ok(Verdict::Passed);
+        }
+        let difference = self.race_difference(earlier, found, Call { run: self.base, judged: later });
+        if difference.is_empty() {
+            if !self.returns_its_fill(earlier) {
+                self.check_masks(found.judged, later, found.stale_writes(), Concealed::Token)?;
+            }
             return Ok(Verdict::Passed);
         }
         let other = format!(
             "another client runs {} to its end, as the test did before",
             operation_name(self.request())
         );
-        let (read, write) = around_hold(&run, found.operation, key)?;
+        let (read, write) = around_hold(found, key)?;
         let harm = if own_write.is_some() { LOST_UPDATE } else { BOTH_PASS };
         let steps = vec![answered(read), event(other), sent(write)];
         Ok(self.alarm(&harm, common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
@@ -149,14 +340,16 @@ impl Trial<'_> {
             self.inject(Fault::Race { hold, replay: replay.clone(), lease: None, rewind_to: None }).await?;
         let found = Judged::of(run.operation(id))?;
         let is_other = |key: &Key, _: &Entry| key != entry;
-        if self.noise.compare(found.after, writer.after, is_other).is_empty() {
+        // The entry is as if the writer had come after the reader.
+        if self.difference(found, writer, is_other).is_empty() {
             return Ok(Verdict::Passed);
         }
-        let serial = self
-            .inject(Fault::Around { operation: id.clone(), head: replay, tail: Replay::default() })
-            .await?;
-        let difference = self.noise.compare(found.after, Judged::of(serial.operation(id))?.after, is_other);
+        let serial_run = self.run_serially(id, replay).await?;
+        let serial = Judged::of(serial_run.operation(id))?;
+        let difference = self.difference(found, serial, is_other);
+        // The entry is as if the reader had come after the writer.
         if difference.is_empty() {
+            self.check_masks(found, serial, [entry], Concealed::Content)?;
             return Ok(Verdict::Passed);
         }
         let invalidation = &self.base.requests[invalidation];
@@ -180,57 +373,44 @@ impl Trial<'_> {
         if only_deletes || self.have_same_result(found, serial) || self.returns_its_fill(once) {
             return None;
         }
-        let text = |operation: &Operation| {
-            operation.result().map_or("an error".to_owned(), |it| shown(it.as_bytes()))
-        };
-        Some(wrong("the second client's result".to_owned(), &text(found), SERIAL, &text(serial)))
+        let [found, serial] = [found, serial].map(|operation| operation.result().unwrap_or("an error"));
+        Some(wrong("the second client's result".to_owned(), found, SERIAL, serial))
     }
 
     /// The operation has noticed the other client, and has told its caller that it did nothing.
-    fn gives_way(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> bool {
+    fn gives_way(&self, once: Judged<'_>, found: Call<'_>) -> bool {
+        let operation = found.judged.operation;
         let locks = transients(self.base, once.operation);
-        let mut changes = after_hold(run, found.operation).flat_map(|request| &request.changes);
-        let has_written = changes.any(|change| locks.iter().all(|lock| lock.key != change.key));
-        found.operation.result().is_none()
-            || !has_written && !self.have_same_result(once.operation, found.operation)
+        let statistics = self.statistics_of(&[(found.run, operation)]);
+        let is_real_work = |key: &Key| {
+            locks.iter().all(|lock| lock.key != *key) && !statistics.contains(&self.noise.key_name(key))
+        };
+        let mut changes = found.after_hold().flat_map(|request| &request.changes);
+        let has_written = changes.any(|change| is_real_work(&change.key));
+        operation.result().is_none() || !has_written && self.was_told(once.operation, operation) == Told::Yes
     }
 
     /// Two clients that fill a cache at once both report a miss, and return the same value. That is no harm.
     fn returns_its_fill(&self, once: Judged<'_>) -> bool {
         let result = once.operation.result().unwrap_or_default().to_lowercase();
-        cache_fills(self.base, once.operation).iter().filter_map(|key| once.after.get(key)).any(|entry| {
-            let values =
-                entry.elements.iter().map(|(_, value)| value.to_ascii_lowercase()).collect::<Vec<_>>();
-            // A result such as `True` says that the call has won, and has nothing of an entry.
-            let is_flag = ["true", "false", "1", "0"].contains(&result.as_str());
-            let mut wanted = values.iter().flat_map(|value| tokens(value));
-            !is_flag && wanted.all(|wanted| tokens(result.as_bytes()).any(|token| token == wanted))
-        })
+        // A result such as `True` says that the call has won, and has nothing of an entry.
+        let is_flag = ["true", "false", "1", "0"].contains(&result.as_str());
+        let is_returned = |word: &[u8]| tokens(result.as_bytes()).any(|token| token == word);
+        let is_in_result = |key: &Key| {
+            let Some(entry) = once.after.get(key) else { return false };
+            // What is stored beside the value, such as the time of the fill, need not be returned.
+            let texts = self.noise.stable_texts(key, entry);
+            let texts: Vec<Vec<u8>> = texts.iter().map(|text| text.to_ascii_lowercase()).collect();
+            let mut words = texts.iter().flat_map(|text| tokens(text)).peekable();
+            words.peek().is_some() && words.all(is_returned)
+        };
+        !is_flag && cache_fills(self.base, once.operation).iter().any(is_in_result)
     }
 }
 
-fn has_changes<'a>(mut requests: impl Iterator<Item = &'a Request>) -> bool {
-    requests.any(|request| !request.changes.is_empty())
-}
-
-/// The requests of the operation from the one that was held. If none was, all of them.
-fn after_hold<'a>(run: &'a Recording, operation: &'a Operation) -> impl Iterator<Item = &'a Request> {
-    // A held request that lacked its script is not in the recording, but the one that repeats it has its label.
-    let first = run.hit().unwrap_or(0);
-    operation
-        .requests
-        .iter()
-        .filter(move |position| **position >= first)
-        .map(|position| &run.requests[*position])
-}
-
-/// The last read of the key before the hold, and its first change after it.
-fn around_hold<'a>(
-    run: &'a Recording,
-    operation: &'a Operation,
-    key: &Key,
-) -> Result<(&'a Request, &'a Request), Abort> {
-    let read = run.requests_of(operation).find(|request| request.keys_read().any(|read| read == key));
-    let write = after_hold(run, operation).find(|request| request.change_of(key).is_some());
+/// The operation's first read of the key, and its first change of it after the hold.
+fn around_hold<'a>(call: Call<'a>, key: &Key) -> Result<(&'a Request, &'a Request), Abort> {
+    let read = call.requests().find(|request| request.keys_read().any(|read| read == key));
+    let write = call.after_hold().find(|request| request.change_of(key).is_some());
     read.zip(write).ok_or(Abort::NotJudged(NOT_REACHED))
 }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::plugins::{Event, TestOutcome};
 use super::run::Run;
 use super::shared::{POLL_INTERVAL, Shared};
-use crate::recording::{End, TestStatus};
+use crate::recording::{Answer, End, TestStatus};
 
 /// The longest message is the list of all tests.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
@@ -17,13 +17,15 @@ const NOTHING: &str = "{}";
 
 pub(super) async fn serve(shared: Rc<Shared>, stream: SimStream) {
     let mut stream = BufReader::new(stream);
-    // The run whose test has started on this connection.
+    // The run whose test has started on this connection, or has forked its process.
     let mut own_run: Option<Rc<Run>> = None;
+    let mut has_joined = false;
     loop {
         let mut line = Vec::new();
         let read = (&mut stream).take(MESSAGE_BYTES_MAX).read_until(b'\n', &mut line).await;
         let Some(event) = read.ok().and_then(|_| serde_json::from_slice(&line).ok()) else { break };
-        if matches!(event, Event::Start) {
+        if matches!(event, Event::Start | Event::Join) {
+            has_joined = matches!(event, Event::Join);
             own_run = shared.current_run();
         }
         let Some(answer) = answer(&shared, own_run.as_deref(), event).await else { break };
@@ -31,7 +33,7 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: SimStream) {
             break;
         }
     }
-    if let Some(run) = own_run {
+    if let Some(run) = own_run.filter(|_| !has_joined) {
         run.finish(TestStatus::Failed("its process has ended".to_owned()));
     }
 }
@@ -52,19 +54,29 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
                 shared.stage.host.world().sleep(POLL_INTERVAL).await;
             }
         }
-        (_, None) => {}
+        (Event::Problem { message }, _) => {
+            shared.problem.borrow_mut().get_or_insert(message);
+        }
+        (Event::Join, _) | (_, None) => {}
+        (Event::Body { running }, Some(run)) => run.note_body(running),
         (Event::Start, Some(run)) => run.start().await,
         (Event::Begin, Some(run)) => run.begin_target().await,
-        (Event::End { operation, result }, Some(run)) => {
-            run.end_operation(&operation, result.map_or(End::Raised, End::Returned)).await;
+        (Event::End { operation, result, is_opaque, effects }, Some(run)) => {
+            let end =
+                result.map_or(End::Raised, |result| End::Returned(Answer { result, is_opaque, effects }));
+            run.end_operation(&operation, end).await;
         }
         (Event::Uncaught, Some(run)) => run.note_uncaught().await,
         (Event::Linger, Some(run)) => return Some(format!("{{\"wait\":{}}}", run.lingers())),
-        (Event::Done { outcome, message }, Some(run)) => run.finish(match outcome {
-            TestOutcome::Passed => TestStatus::Passed,
-            TestOutcome::Skipped => TestStatus::Skipped,
-            TestOutcome::Failed => TestStatus::Failed(message),
-        }),
+        (Event::Done { outcome, message, redirected, unjudged }, Some(run)) => {
+            run.recording.borrow_mut().is_redirected = redirected;
+            run.recording.borrow_mut().unseen.extend(unjudged);
+            run.finish(match outcome {
+                TestOutcome::Passed => TestStatus::Passed,
+                TestOutcome::Skipped => TestStatus::Skipped,
+                TestOutcome::Failed => TestStatus::Failed(message),
+            });
+        }
     }
     Some(NOTHING.to_owned())
 }

@@ -14,8 +14,6 @@ use crate::data::Key;
 use crate::fault::{Fault, Replay};
 use crate::recording::{End, Injection, Label, Request};
 
-/// So much time passes between a crash and the restart. It outlasts the usual leases and visibility timeouts.
-const DOWNTIME: Nanos = Nanos::from_secs(601);
 /// A replay and the real operation begin this far apart, so that their timestamps differ.
 const HEAD_START: Nanos = Nanos::from_millis(3);
 /// The streams of entropy from this one on are for operations that run beside a replay. Recordings have the first ones.
@@ -77,8 +75,8 @@ impl Run {
         self.is_watching.set(true);
         let mut inspector = self.shared.inspector.lock().await;
         match fault {
-            Fault::Crash { replay, leases, repairs, .. } => {
-                self.crash(replay, leases, &mut inspector).await;
+            Fault::Crash { replay, downtime, leases, repairs, .. } => {
+                self.crash(replay, *downtime, leases, &mut inspector).await;
                 if *repairs && self.recording.borrow().injection == Injection::Done {
                     drop(inspector);
                     self.repair().await;
@@ -108,7 +106,7 @@ impl Run {
 
     /// Only what the dead process has left behind expires. The keys of the test get more time, or the restart would find
     /// another world than the recording did.
-    async fn crash(&self, replay: &Replay, leases: &[Key], inspector: &mut Inspector) {
+    async fn crash(&self, replay: &Replay, downtime: Nanos, leases: &[Key], inspector: &mut Inspector) {
         let Some(before) = self.watch(inspector).await else { return };
         if !self.replay(&mut self.replayer(), replay, inspector).await {
             return;
@@ -120,13 +118,13 @@ impl Run {
             let Some(left) = entry.expires.map(|at| at.since(now)) else { continue };
             if leases.contains(key) {
                 commands.push((key.database, words(&[b"DEL", &key.name])));
-            } else if before.contains_key(key) || left > DOWNTIME {
-                let millis = (left + DOWNTIME).as_millis().to_string();
+            } else if before.contains_key(key) || left > downtime {
+                let millis = (left + downtime).as_millis().to_string();
                 commands.push((key.database, words(&[b"PEXPIRE", &key.name, millis.as_bytes()])));
             }
         }
         self.shared.checked(inspector.write(&commands).await);
-        self.shared.move_clocks(DOWNTIME.as_micros().cast_signed());
+        self.shared.move_clocks(downtime.as_micros().cast_signed());
     }
 
     async fn repair(&self) {
@@ -192,6 +190,11 @@ impl Run {
                         .checked(inspector.write(&[(lease.database, words(&[b"DEL", &lease.name]))]).await);
                 }
                 self.replay(&mut self.replayer(), replay, &mut inspector).await;
+            }
+            Fault::Expiry { key, .. } => {
+                let mut inspector = self.shared.inspector.lock().await;
+                self.shared.checked(inspector.write(&[(key.database, words(&[b"DEL", &key.name]))]).await);
+                self.note_injection();
             }
             Fault::NextHolder { lock, .. } => self.hand_over(lock).await,
             Fault::Disconnect { consumer, .. } => self.disconnect(consumer).await,

@@ -25,10 +25,11 @@ use squall_net::{Address, Endpoint, Host, Listener};
 use squall_sim::{SimStream, World};
 
 pub(crate) use plugins::Listing;
-pub use stage::{Additions, CONTROL_PORT, Machine, PROXY_PORT, Stage, Variable};
+pub use stage::{Additions, CONTROL_PORT, Machine, OtherConnections, PROXY_PORT, Stage};
 
 use crate::fault::Fault;
 use crate::mask::one_line;
+use crate::outcome::port_hint;
 use crate::recording::{Injection, Recording, Test, TestStatus};
 use injection::HANGS_AFTER;
 use inspector::{Checkpoint, words};
@@ -60,7 +61,6 @@ pub(crate) struct Session {
     shared: Rc<Shared>,
     sources: Vec<String>,
     stop: Arc<AtomicBool>,
-    date_micros: u64,
     /// The data before the command was started, and after it has loaded its tests.
     initial_data: Checkpoint,
     loaded_data: Checkpoint,
@@ -74,6 +74,8 @@ pub(crate) enum Discovery {
         listing: Listing,
         /// What the command does after this runner, if that could hide a failure.
         sequel: Option<String>,
+        /// How many commands were sent while the command started and loaded the tests.
+        loading_commands: usize,
     },
     /// It has ended without loading a plugin.
     Plain,
@@ -85,15 +87,12 @@ impl Session {
         sources: Vec<String>,
         stop: Arc<AtomicBool>,
     ) -> Result<Session, Interruption> {
-        // However long the services took to start, each world begins its tests at the same date.
-        let date_micros =
-            (stage.host.now().unix_us + 1).next_multiple_of(Nanos::from_secs(3_600).as_micros());
         let shared = Rc::new(Shared::new(stage));
         listen(&shared, PROXY_PORT, proxy::serve).await?;
         listen(&shared, CONTROL_PORT, control::serve).await?;
         let initial_data = shared.inspector.lock().await.checkpoint().await.map_err(unreadable)?;
         let loaded_data = Checkpoint::default();
-        Ok(Session { shared, sources, stop, date_micros, initial_data, loaded_data, runs: 0 })
+        Ok(Session { shared, sources, stop, initial_data, loaded_data, runs: 0 })
     }
 
     fn world(&self) -> &World {
@@ -111,16 +110,24 @@ impl Session {
     }
 
     pub(crate) async fn discover(&mut self) -> Result<Discovery, Interruption> {
-        if !self.launch().await? {
+        let has_plugin = self.launch().await;
+        self.check_plugin()?;
+        if !has_plugin? {
             return Ok(Discovery::Plain);
         }
         self.order(&json!({ "order": "list" }));
         let has_listed = self.await_runner(COMMAND_TIME_MAX).await?;
+        self.check_plugin()?;
         let name = self.shared.runner.borrow().as_ref().map(|runner| runner.name.clone()).unwrap_or_default();
-        match self.shared.listing.take().filter(|_| has_listed) {
-            Some(listing) => Ok(Discovery::Runner { sequel: self.sequel(&name).await?, name, listing }),
-            None => Err(self.command_failure("has ended before it listed its tests")),
-        }
+        let Some(listing) = self.shared.listing.take().filter(|_| has_listed) else {
+            return Err(self.command_failure("has ended before it listed its tests"));
+        };
+        let loading_commands = self.shared.commands_outside_of_runs.get();
+        Ok(Discovery::Runner { sequel: self.sequel(&name).await?, name, listing, loading_commands })
+    }
+
+    fn check_plugin(&self) -> Result<(), Interruption> {
+        self.shared.problem.take().map_or(Ok(()), |problem| Err(Interruption::Failed(problem)))
     }
 
     /// Lets the runner end as if its tests had passed. Only its tests get faults, so a second runner or a failure behind it
@@ -173,7 +180,9 @@ impl Session {
             "order": "run",
             "test": blank.test.id,
             "file": blank.test.file,
-            "with_predecessors": blank.test.needs_predecessors,
+            "companions": blank.test.companions,
+            "redirects": !blank.test.needs_own_servers,
+            "loops": blank.test.loops,
             "take": blank.take,
             "target": fault.as_ref().filter(|fault| fault.has_replay()).and_then(Fault::operation),
             "lingers": matches!(fault, Some(Fault::Disconnect { .. })),
@@ -184,7 +193,9 @@ impl Session {
         } else {
             self.reset_server(&self.initial_data).await?;
         }
-        let date = self.date_micros + LOADING_TIME.as_micros() + blank.take * TIME_BETWEEN_TAKES.as_micros();
+        let date = self.shared.stage.date_micros
+            + LOADING_TIME.as_micros()
+            + blank.take * TIME_BETWEEN_TAKES.as_micros();
         let first_connection = self.shared.connections_opened.get();
         let run = Rc::new(Run::new(&self.shared, blank, fault, date));
         self.shared.run.replace(Some(Rc::clone(&run)));
@@ -200,6 +211,7 @@ impl Session {
         self.shared.run.take();
         self.clean_up(&run, first_connection).await;
         supervised?;
+        self.check_plugin()?;
         match self.shared.failure.take() {
             Some(error) => Err(unreadable(error)),
             None => Ok(run.take_recording()),
@@ -274,7 +286,7 @@ impl Session {
     }
 
     async fn reset_server(&self, data: &Checkpoint) -> Result<(), Interruption> {
-        self.shared.set_clocks(self.date_micros);
+        self.shared.set_clocks(self.shared.stage.date_micros);
         let mut inspector = self.shared.inspector.lock().await;
         let flushed = inspector.write(&[(0, words(&[b"SCRIPT", b"FLUSH"]))]).await;
         flushed.and(inspector.restore(data).await).map_err(unreadable)
@@ -329,10 +341,15 @@ impl Session {
 
     fn command_failure(&self, what: &str) -> Interruption {
         let output = self.last_output();
+        let refused_ports = self.shared.stage.suite.take_other_connections().refused_ports;
         let hint = if output.contains("squall_pytest") {
-            "\npytest finds its plugin through PYTHONPATH, which the command replaces. Set that variable before `squall`."
+            "\npytest finds its plugin through PYTHONPATH, which Python ignores with the options -E and -I."
+                .to_owned()
+        } else if output.contains("pip install") {
+            "\nThere is no network. Install the dependencies first, for example with `tox --notest`."
+                .to_owned()
         } else {
-            ""
+            port_hint(&refused_ports).map(|hint| format!("\n{hint}")).unwrap_or_default()
         };
         Interruption::Failed(format!("the command {what}{output}{hint}"))
     }

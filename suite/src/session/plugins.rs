@@ -1,21 +1,47 @@
-//! The plugins for pytest and jest, and the protocol in which they talk to a session.
+//! The plugins for the test runners, and the protocol in which they talk to a session.
 //!
 //! Each message is a line of JSON, and gets one line as its answer. The runner says `hello`, and from then on each of its
-//! messages `tests` and `ready` is answered with the next order. While a test runs, it reports the other events.
+//! messages `tests` and `ready` is answered with the next order: `list`, `run` or `quit`. While a test runs, it reports the
+//! other events. The order `run` has these fields:
+//!
+//! | field | meaning |
+//! | --- | --- |
+//! | `test`, `file`, `companions` | The test, and the other tests of its file that run with it. |
+//! | `take` | The number of the recording, on which the entropy depends. |
+//! | `target` | The operation that has to announce its beginning. |
+//! | `redirects` | Whether the known clients are led to the proxy, whatever server they are aimed at. |
+//! | `loops` | The functions that begin no operation. |
+//! | `lingers`, `timeout_seconds` | Whether the clean-up may have to wait for a consumer, and how long the test may take. |
+
+use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::json;
-use squall_guest::OWN_FOLDER;
+use squall_guest::{OWN_FOLDER, Variable};
 
-use super::stage::{Additions, CONTROL_PORT, Stage, Variable};
-use crate::recording::Test;
+use super::stage::{Additions, CONTROL_PORT, PROXY_PORT, Stage};
+use crate::recording::{Test, Unseen};
 
-const FILES: [(&str, &str); 5] = [
-    ("squall_pytest.py", include_str!("../../plugins/squall_pytest.py")),
-    ("squall_operations.py", include_str!("../../plugins/squall_operations.py")),
-    ("squall_jest.cjs", include_str!("../../plugins/squall_jest.cjs")),
-    ("squall_operations.cjs", include_str!("../../plugins/squall_operations.cjs")),
-    ("squall_sources.cjs", include_str!("../../plugins/squall_sources.cjs")),
+/// The names of files in `plugins/`, each with its text.
+macro_rules! plugin_files {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../../plugins/", $name)))),*]
+    };
+}
+
+const FILES: &[(&str, &str)] = plugin_files![
+    "sitecustomize.py",
+    "squall_answers.py",
+    "squall_clients.py",
+    "squall_imports.py",
+    "squall_operations.py",
+    "squall_pytest.py",
+    "squall_session.py",
+    "squall_sources.py",
+    "squall_unittest.py",
+    "squall_jest.cjs",
+    "squall_operations.cjs",
+    "squall_sources.cjs",
 ];
 
 /// A test runner with a plugin.
@@ -43,6 +69,12 @@ pub(crate) struct Listing {
     pub(crate) tests: Vec<Test>,
     /// The files that could not be loaded, each with its error.
     pub(crate) errors: Vec<(String, String)>,
+    /// What the user should know, such as why each run is slow.
+    #[serde(default)]
+    pub(crate) notes: Vec<String>,
+    /// It is a Python before 3.11, for which Squall 0.3 named methods without their class.
+    #[serde(default)]
+    pub(crate) had_bare_names: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -51,16 +83,30 @@ pub(super) enum Event {
     Hello(Runner),
     Tests(Listing),
     Ready,
+    /// The plugin cannot do its work, so nothing can be judged.
+    Problem {
+        message: String,
+    },
     /// The runner has forked the process for a run. The answer comes when that process may be killed.
     Forked,
     /// The test's modules are loaded, and its fixtures are about to run.
     Start,
+    /// The test has forked this process, which has operations of its own.
+    Join,
+    /// The test's own function begins, or has ended.
+    Body {
+        running: bool,
+    },
     /// The operation that the order has named is about to begin.
     Begin,
     /// An operation that has sent a request has ended. It has no result if it has raised an exception.
     End {
         operation: String,
         result: Option<String>,
+        #[serde(default)]
+        is_opaque: bool,
+        #[serde(default)]
+        effects: BTreeMap<String, String>,
     },
     /// An exception has reached the event loop. Outside of a test runner, it would have ended the process.
     Uncaught,
@@ -69,6 +115,10 @@ pub(super) enum Event {
     Done {
         outcome: TestOutcome,
         message: String,
+        #[serde(default)]
+        redirected: bool,
+        #[serde(default)]
+        unjudged: Vec<Unseen>,
     },
 }
 
@@ -80,19 +130,28 @@ pub(super) enum TestOutcome {
     Failed,
 }
 
-/// What makes pytest and jest load their plugin. `sources` are the folders that count as the project's code although they
-/// lie among installed packages.
+/// What makes a test runner load its plugin. `sources` are the folders that count as the project's code although they lie
+/// among installed packages.
 pub(super) fn additions(stage: &Stage, sources: &[String]) -> Additions {
-    let address = stage.host.world().address(stage.host.machine()).to_string();
-    let settings = json!({ "host": address, "port": CONTROL_PORT, "redis_ports": stage.redis_ports, "sources": sources });
+    let settings = json!({
+        "host": stage.host.world().address(stage.host.machine()).to_string(),
+        "port": CONTROL_PORT,
+        "redis_port": PROXY_PORT,
+        "redis_ports": stage.redis_ports,
+        "sources": sources,
+    });
     let appended = |name, separator, value| Variable { name, separator: Some(separator), value };
+    let files = FILES.iter().map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec())).collect();
     Additions {
-        files: FILES.iter().map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec())).collect(),
+        files,
         variables: vec![
+            // The runner that takes the session empties this one, so that a runner which a test starts is left alone.
             Variable { name: "SQUALL_PLUGIN", separator: None, value: settings.to_string() },
-            appended("PYTHONPATH", ':', OWN_FOLDER.to_owned()),
-            appended("PYTEST_PLUGINS", ',', "squall_pytest".to_owned()),
-            appended("NODE_OPTIONS", ' ', format!("--require {OWN_FOLDER}/squall_jest.cjs")),
+            appended("PYTHONPATH", b':', OWN_FOLDER.to_owned()),
+            appended("PYTEST_PLUGINS", b',', "squall_pytest".to_owned()),
+            appended("NODE_OPTIONS", b' ', format!("--require {OWN_FOLDER}/squall_node.cjs")),
+            // tox would install the project again, which needs the network. The plugin notices a copy that is out of date.
+            Variable { name: "TOX_SKIP_PKG_INSTALL", separator: None, value: "true".to_owned() },
         ],
     }
 }

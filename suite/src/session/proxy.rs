@@ -158,6 +158,7 @@ impl Connection {
             sent: world.now(),
             answered: None,
             label: Label::default(),
+            is_during_body: false,
             is_hit: false,
         };
         self.note_modes(&request);

@@ -14,7 +14,7 @@ use squall_sim::{Client, SimHost};
 use super::inspector::{Words, call, words};
 use crate::command::{Access, Command, assign_replies, leaves, masked_leaves};
 use crate::fault::Replay;
-use crate::mask::masked;
+use crate::mask::{is_time, masked};
 use crate::recording::Request;
 
 /// A blocking command that got data in the recording waits this long for it.
@@ -55,7 +55,10 @@ impl Replayer {
             let recorded: Vec<Command> = request.commands.iter().filter(is_needed).cloned().collect();
             let replayed = self.send(request, &recorded).await.ok_or(position)?;
             for (recorded, replayed) in recorded.iter().zip(&replayed) {
-                let is_ignored = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink");
+                let is_ignored = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink")
+                    || recorded.name.contains("incr")
+                        && recorded.keys.iter().any(|key| replay.statistics.contains(key))
+                    || notes_a_time(recorded);
                 if !is_ignored && !self.accept_reply(recorded, replayed) {
                     return Err(position);
                 }
@@ -99,4 +102,9 @@ impl Replayer {
         }
         true
     }
+}
+
+/// The reply to such an HSET says whether the field is new, which nobody asks about a time of last use.
+fn notes_a_time(command: &Command) -> bool {
+    command.name == "hset" && command.words.len() == 4 && is_time(&command.words[3])
 }

@@ -1,7 +1,7 @@
 //! One run of one test, while it lasts: records its requests and operations. `injection.rs` adds the fault.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ use super::injection::Progress;
 use super::inspector::Inspector;
 use super::shared::Shared;
 use crate::command::{Access, leaves};
-use crate::data::{Change, Data, changes};
+use crate::data::{Change, Data, Key, changes};
 use crate::fault::Fault;
-use crate::recording::{Delivery, End, Label, Operation, Recording, Request, TestStatus};
+use crate::recording::{Delivery, End, Label, Operation, Recording, Request, TestStatus, Unseen};
 
 /// The limits of a recording. Beyond them its test goes on, but is no longer judged.
 const REQUESTS_MAX: usize = 20_000;
@@ -38,6 +38,8 @@ pub(super) struct Run {
     pub(super) progress: Progress,
     /// Whether the data is read after each request. With a fault, that begins shortly before it.
     pub(super) is_watching: Cell<bool>,
+    /// The body of the test is running, and not only its fixtures.
+    pub(super) is_in_body: Cell<bool>,
     pub(super) is_over: Cell<bool>,
     pub(super) started: Cell<Mono>,
     /// Counts all requests, also those beyond the limits.
@@ -76,6 +78,7 @@ impl Run {
         Run {
             shared: Rc::clone(shared),
             is_watching: Cell::new(fault.is_none()),
+            is_in_body: Cell::new(!recording.has_plugin),
             fault,
             date_micros,
             recording: RefCell::new(recording),
@@ -111,13 +114,32 @@ impl Run {
         world.sleep_until(Mono(world.now().0.next_multiple_of(GRID.0))).await;
         self.shared.set_clocks(self.date_micros);
         self.shared.stage.suite.reseed(self.recording.borrow().take);
+        self.shared.stage.suite.take_other_connections();
         self.started.set(world.now());
         self.shared.inspector.lock().await.forget();
+    }
+
+    /// Notes that the body of the test begins or ends. Connections to other servers count only while it runs.
+    pub(super) fn note_body(&self, is_running: bool) {
+        let elsewhere = self.shared.stage.suite.take_other_connections();
+        let mut recording = self.recording.borrow_mut();
+        recording.refused_ports.extend(elsewhere.refused_ports);
+        // The plugin names the commands of such a test itself, with their source lines.
+        if self.is_in_body.replace(is_running) && !recording.test.needs_own_servers {
+            for (port, commands) in elsewhere.commands_by_port {
+                let reason =
+                    format!("a client that no plugin knows sends them to another server. Try --port {port}");
+                let file = Some(recording.test.id.clone()).filter(|id| !id.is_empty());
+                let file = file.unwrap_or_else(|| format!("port {port}"));
+                recording.unseen.push(Unseen { file, line: 0, reason, commands });
+            }
+        }
     }
 
     /// The first status counts.
     pub(super) fn finish(&self, status: TestStatus) {
         if !self.is_over.replace(true) {
+            self.note_body(false);
             let mut recording = self.recording.borrow_mut();
             recording.status = status;
             recording.duration = self.world().now().since(self.started.get());
@@ -135,6 +157,7 @@ impl Run {
             occurrences.insert(key, occurrence + 1);
         }
         request.label = Label { operation, signature, occurrence };
+        request.is_during_body = self.is_in_body.get();
     }
 
     fn is_full(&self) -> bool {
@@ -179,6 +202,7 @@ impl Run {
             ended: None,
             after: None,
             end: End::Open,
+            foreign_keys: BTreeSet::new(),
             is_disturbed: false,
         });
     }
@@ -240,11 +264,13 @@ impl Run {
 
     fn note_disturbance(&self, request: &Request) {
         let has_popped = request.blocks() && request.may_write() && request.found_something();
-        if !request.changes.is_empty() || has_popped {
-            for (id, position) in self.open_operations.borrow().iter() {
-                if request.label.operation.as_ref() != Some(id) {
-                    self.recording.borrow_mut().operations[*position].is_disturbed = true;
-                }
+        let changed = request.changes.iter().map(|change| &change.key);
+        let keys: Vec<&Key> = changed.chain(request.keys().filter(|_| has_popped)).collect();
+        for (id, position) in self.open_operations.borrow().iter() {
+            if request.label.operation.as_ref() != Some(id) {
+                self.recording.borrow_mut().operations[*position]
+                    .foreign_keys
+                    .extend(keys.iter().copied().cloned());
             }
         }
     }
@@ -271,7 +297,7 @@ impl Run {
             let mut recording = self.recording.borrow_mut();
             let operation = &mut recording.operations[position];
             if let (Some(known), Some(after)) = (&known, &after) {
-                operation.is_disturbed |= !changes(known, after).is_empty();
+                operation.foreign_keys.extend(changes(known, after).into_iter().map(|change| change.key));
             }
             operation.ended = Some(self.world().now());
             operation.after = after;
@@ -296,6 +322,8 @@ impl Run {
             let outlasts = operation.ended.is_some_and(|end| last_moment.is_none_or(|at| at > end));
             if request.is_hit || !outlasts && !request.has(Access::Subscribe) {
                 operation.requests.push(position);
+                let mut own_keys = request.keys().chain(request.changes.iter().map(|change| &change.key));
+                operation.is_disturbed |= own_keys.any(|key| operation.foreign_keys.contains(key));
             }
         }
         recording

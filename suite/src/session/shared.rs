@@ -31,6 +31,10 @@ pub(super) struct Shared {
     /// What the plugin has said since the command was started.
     pub(super) runner: RefCell<Option<Runner>>,
     pub(super) listing: RefCell<Option<Listing>>,
+    /// Why the plugin cannot do its work.
+    pub(super) problem: RefCell<Option<String>>,
+    /// The commands that came while no test was running.
+    pub(super) commands_outside_of_runs: Cell<usize>,
     /// Present while the runner waits for an order.
     pub(super) next_order: RefCell<Option<oneshot::Sender<String>>>,
     /// The commands with which the project has loaded scripts and created indexes while it was imported. Each run needs
@@ -50,6 +54,8 @@ impl Shared {
             connections_opened: Cell::new(0),
             runner: RefCell::default(),
             listing: RefCell::default(),
+            problem: RefCell::default(),
+            commands_outside_of_runs: Cell::new(0),
             next_order: RefCell::default(),
             definitions: RefCell::default(),
             failure: RefCell::default(),
@@ -89,6 +95,7 @@ impl Shared {
     }
 
     pub(super) fn note_outside_of_runs(&self, request: &Request) {
+        self.commands_outside_of_runs.update(|count| count + request.data_commands().count());
         let mut definitions = self.definitions.borrow_mut();
         for command in request.commands.iter().filter(|it| matches!(it.name, "script|load" | "ft.create")) {
             let definition = (request.database, command.words.clone());

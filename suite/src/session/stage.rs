@@ -1,8 +1,10 @@
 //! What a session needs from the simulated world around it. The scenarios provide it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
 use std::rc::Rc;
 
+use squall_guest::Variable;
 use squall_net::Address;
 use squall_sim::SimHost;
 
@@ -18,8 +20,10 @@ pub struct Stage {
     /// The machine of the session and its proxy.
     pub host: SimHost,
     pub node: Address,
-    /// The ports at which the suite looks for Redis. A plugin leaves connections to other ports alone.
+    /// The local ports that lead to the proxy. A plugin also leads the clients that it knows there from any other address.
     pub redis_ports: Vec<u16>,
+    /// The date at which the command starts, in microseconds since 1970. It is the same in each world.
+    pub date_micros: u64,
     /// Other programs reach the node directly, so its data can change unseen.
     pub has_services: bool,
     pub define: Define,
@@ -44,6 +48,17 @@ pub trait Machine {
 
     /// The last lines that it has printed since its last start.
     fn output(&self) -> Vec<String>;
+
+    /// What its connections that do not lead to the proxy have done since the last call.
+    fn take_other_connections(&self) -> OtherConnections;
+}
+
+#[derive(Debug, Default)]
+pub struct OtherConnections {
+    /// How many Redis commands each port has been sent.
+    pub commands_by_port: BTreeMap<u16, usize>,
+    /// The local ports at which nobody was listening.
+    pub refused_ports: BTreeSet<u16>,
 }
 
 /// What a command gets besides the user's environment.
@@ -52,13 +67,4 @@ pub struct Additions {
     /// Files for [`squall_guest::OWN_FOLDER`].
     pub files: Vec<(String, Vec<u8>)>,
     pub variables: Vec<Variable>,
-}
-
-/// A value that is appended to an environment variable.
-#[derive(Clone, Debug)]
-pub struct Variable {
-    pub name: &'static str,
-    /// What stands between the user's value and this one. Without it, the user's value is replaced.
-    pub separator: Option<char>,
-    pub value: String,
 }

@@ -1,9 +1,9 @@
 //! The reports of an outcome, and the file of accepted findings.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use squall_suite::accepted::Accepted;
-use squall_suite::finding::{Cause, Finding, Rule, Step};
+use squall_suite::finding::{Cause, Example, Finding, Rule, Severity, Step};
 use squall_suite::outcome::{Coverage, Outcome, Status};
 use squall_suite::report::Report;
 
@@ -13,11 +13,14 @@ fn finding(function: &str) -> Finding {
     Finding {
         cause: Cause { file: "app.py".to_owned(), function: function.to_owned(), rule: Rule::Race },
         title: "two clients at once lose an update",
-        steps: vec![Step::Request { source: None, text: format!("GET {AWKWARD}") }],
-        wrong: Vec::new(),
+        severity: Severity::High,
         remedy: "Use INCRBY.",
-        test: format!("test_app.py::test[{AWKWARD}]"),
-        functions: BTreeSet::new(),
+        example: Example {
+            steps: vec![Step::Request { source: None, text: format!("GET {AWKWARD}") }],
+            wrong: Vec::new(),
+            test: format!("test_app.py::test[{AWKWARD}]"),
+        },
+        functions: BTreeMap::new(),
         alarms: 1,
         is_accepted: false,
     }
@@ -35,7 +38,7 @@ fn the_users_text_stays_text_in_commands_and_markup() {
     let report = report(&outcome, &command);
     let words = shlex::split(&report.replay_command(&outcome.findings[0])).expect("a shell can read it");
     let only = format!("race:{AWKWARD}");
-    let test = &outcome.findings[0].test;
+    let test = &outcome.findings[0].example.test;
     assert_eq!(words, ["squall", "test", "--only", &only, "--test", test, "--", "pytest", "-k", AWKWARD]);
     for markup in [report.to_page(), report.to_junit()] {
         assert!(markup.contains("&lt;i&gt;&amp;") && !markup.contains("<i>"), "{markup}");
@@ -58,7 +61,7 @@ fn an_accepted_finding_is_known_by_its_rule_function_and_file() {
     let mut elsewhere = finding(AWKWARD);
     elsewhere.cause.file = "other.py".to_owned();
     let mut findings = [finding(AWKWARD), elsewhere, finding("other")];
-    let unused: Vec<String> = accepted.mark(&mut findings).iter().map(ToString::to_string).collect();
+    let unused: Vec<String> = accepted.mark(&mut findings, false).iter().map(ToString::to_string).collect();
     assert_eq!(findings.map(|finding| finding.is_accepted), [true, false, false]);
     assert_eq!(unused, ["race:gone"]);
 }
@@ -69,4 +72,15 @@ fn a_file_of_accepted_findings_may_come_from_windows_but_needs_known_rules() {
     let error =
         Accepted::parse("[[finding]]\nrule = \"races\"\nfunction = \"f\"\n").expect_err("no such rule");
     assert!(error.contains("`races` is no rule"), "{error}");
+}
+
+#[test]
+fn a_method_that_an_old_python_has_named_without_its_class_stays_accepted() {
+    let accepted =
+        Accepted::parse(&Accepted::default().with([finding("__enter__")].iter())).expect("it can be read");
+    for had_bare_names in [true, false] {
+        let mut findings = [finding("Lock.__enter__")];
+        accepted.mark(&mut findings, had_bare_names);
+        assert_eq!(findings[0].is_accepted, had_bare_names);
+    }
 }

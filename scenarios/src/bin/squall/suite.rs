@@ -24,6 +24,7 @@ use crate::progress::StatusLine;
 use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
 
 const DEFAULT_SEED: u64 = 1;
+const DEFAULT_MIN_JUDGED_PERCENT: u8 = 90;
 const BAR_WIDTH: usize = 24;
 /// Without a terminal, as in CI, a line is printed this often in place of the bar.
 const LOG_EVERY: Duration = Duration::from_secs(30);
@@ -33,27 +34,28 @@ const RULES_AND_EXAMPLES: &str = "Rules:
   silent-failure     an error is swallowed, and the caller cannot tell
   partial-operation  a crash leaves the work half done, and a restart does not mend it
   missing-ttl        a crash leaves a key that never expires
-  race               two clients at once do what one after the other would not
+  race               a second client, or the end of a TTL, gets between two requests
   foreign-unlock     a slow holder removes the lock of the next one
   stall              a call hangs, or a consumer stops, after a connection is lost
-pytest (redis-py) and jest (ioredis, node-redis) get all seven. Any other command gets
-missing-ttl, foreign-unlock and stall.
+pytest, unittest and Django (redis-py), and jest, vitest, mocha and node:test (ioredis, node-redis) get
+all seven, also below tox, poetry or npm. Any other command can get missing-ttl, foreign-unlock and
+stall, if --only asks for them.
 
 Examples:
   squall test -- pytest
-  squall test -- npx jest
+  squall test -- npm test
   squall test --jobs 4 --for 10m --junit squall.xml --report squall.html -- pytest tests/
   squall test --only race:add_points -- pytest     # replays one finding, or checks its fix
   squall test --accept -- pytest                   # tolerates today's findings
   squall test --scenario services.toml -- pytest   # with PostgreSQL beside Redis
 
 Exit status: 0 no new findings, 1 new findings, 2 invalid options or files, 7 inconclusive (the suite
-fails without faults, or sends no command); 4 to 6 as for `squall run`.";
+fails without faults, or too little of it could be judged); 4 to 6 as for `squall run`.";
 
 #[derive(Args)]
 #[command(after_help = RULES_AND_EXAMPLES)]
 pub struct TestArguments {
-    /// The command that runs your tests. It finds Redis at REDIS_URL and at localhost:6379.
+    /// The command that runs your tests. Its clients reach a server of the testbed, whatever address they have.
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
     /// Apply only this rule, or this rule in one function, such as race:add_points; may be repeated.
@@ -65,6 +67,10 @@ pub struct TestArguments {
     /// Stop after this time, such as 10m. Each source line gets one fault before any gets a second.
     #[arg(long = "for", value_name = "TIME")]
     budget: Option<Span>,
+    /// The run is inconclusive if a smaller share of the source lines is judged, or of the tests is run.
+    #[arg(long, value_name = "PERCENT", default_value_t = DEFAULT_MIN_JUDGED_PERCENT)]
+    #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
+    min_judged: u8,
     /// Number of tests at the same time. The findings do not depend on it.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: u16,
@@ -85,6 +91,10 @@ pub struct TestArguments {
     /// Use this binary as the server, such as redis-server.
     #[arg(long, value_name = "BINARY", help_heading = "Surroundings")]
     server: Option<String>,
+    /// Serve Redis at this local port too, for clients that no plugin knows; may be repeated.
+    #[arg(long = "port", value_name = "PORT", help_heading = "Surroundings")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    ports: Vec<u16>,
     /// A scenario file with other services, such as PostgreSQL, or with settings of the server.
     #[arg(long, value_name = "FILE", help_heading = "Surroundings")]
     scenario: Option<String>,
@@ -161,8 +171,14 @@ impl TestArguments {
         };
         let scenario = self.scenario.as_deref().map(read_scenario).transpose()?;
         let server = self.server.clone();
-        let request =
-            SuiteRequest { command, repair: self.repair.clone(), scenario, server, seed: self.seed };
+        let request = SuiteRequest {
+            command,
+            repair: self.repair.clone(),
+            scenario,
+            server,
+            ports: self.ports.clone(),
+            seed: self.seed,
+        };
         SuiteWorlds::new(request)
             .map_err(|error| format!("{}: {error}", self.scenario.as_deref().unwrap_or_default()))
     }
@@ -177,6 +193,7 @@ impl TestArguments {
             only: self.only.clone(),
             tests: self.tests.clone(),
             sources: self.sources.clone(),
+            min_judged_percent: self.min_judged,
             ..Options::default()
         };
         // The first ^C reports what has been found so far, and the second ends the program at once.
@@ -199,6 +216,8 @@ impl TestArguments {
         ];
         let sources: Vec<Option<String>> = self.sources.iter().cloned().map(Some).collect();
         options.extend(sources.iter().map(|source| ("--source", source)));
+        let ports: Vec<Option<String>> = self.ports.iter().map(|port| Some(port.to_string())).collect();
+        options.extend(ports.iter().map(|port| ("--port", port)));
         options
             .into_iter()
             .filter_map(|(name, value)| Some([name.to_owned(), value.clone()?]))
@@ -209,16 +228,25 @@ impl TestArguments {
     /// Marks the findings that the file lists, after adding the new ones to it if that was asked for.
     fn apply_accepted(&self, accepted: &Accepted, outcome: &mut Outcome) -> Result<(), String> {
         let file = self.accepted.display();
-        let unused = accepted.mark(&mut outcome.findings);
+        let unused = accepted.mark(&mut outcome.findings, outcome.had_bare_names);
         let is_whole = self.only.is_empty() && self.tests.is_empty() && self.budget.is_none();
         if is_whole && outcome.inconclusive.is_none() {
             outcome
                 .notes
                 .extend(unused.iter().map(|cause| format!("{file} lists {cause}, which was not found")));
         }
-        let added = outcome.new_findings().count();
-        if self.accept && added > 0 {
-            write(&self.accepted, &accepted.with(outcome.new_findings()))?;
+        let unlisted = || outcome.findings.iter().filter(|it| !it.is_accepted || accepted.is_open_ended(it));
+        let added = unlisted().count();
+        if !self.accept {
+            for finding in unlisted().filter(|finding| finding.is_accepted) {
+                outcome.notes.insert(format!(
+                    "{file} accepts the retries of {} in all code, also in code that is added later. Run with --accept \
+                     to limit that to today's functions.",
+                    finding.cause.function
+                ));
+            }
+        } else if added > 0 {
+            write(&self.accepted, &accepted.with(unlisted()))?;
             outcome.findings.iter_mut().for_each(|finding| finding.is_accepted = true);
             outcome
                 .notes

@@ -1,0 +1,326 @@
+//! The verdicts of `squall test` on Python: what it must find behind ordinary code, what it must not accuse, and what it must
+//! name because it cannot judge it. Each project has several functions, since starting the runner is most of a test's time.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
+
+use serde_json::Value;
+
+use crate::guests::{has, text};
+use crate::test_suites::{PYTEST, finding, ids, project, result, squall_test, write};
+
+/// A function with this name that loses an update of the key with the same name.
+fn lost_update(name: &str) -> String {
+    format!("def {name}(n=5):\n    total = int(db.get('{name}') or 0) + n\n    db.set('{name}', total)\n")
+}
+
+/// The place, the value that was found, and the one that was expected.
+fn first_wrong<'a>(result: &'a Value, id: &str) -> [&'a str; 3] {
+    let wrong = &finding(result, id)["wrong"][0];
+    ["place", "found", "expected"].map(|field| wrong[field].as_str().unwrap_or_default())
+}
+
+/// The places that are not judged for a reason with these words.
+fn not_judged<'a>(result: &'a Value, words: &str) -> Vec<&'a str> {
+    let omissions = result["not_judged"].as_array().expect("a list of omissions");
+    let meant =
+        omissions.iter().filter(|it| it["reason"].as_str().is_some_and(|reason| reason.contains(words)));
+    meant
+        .flat_map(|it| it["places"].as_array().expect("a list of places"))
+        .filter_map(Value::as_str)
+        .collect()
+}
+
+#[test]
+fn a_lost_update_is_found_beside_tokens_times_and_random_test_data() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import datetime, json, pickle, secrets, zlib
+raw = redis.Redis.from_url('redis://localhost')
+def tagged(item):
+    cart = json.loads(db.get('tagged') or '{"items": []}')
+    db.set('tagged', json.dumps({'items': cart['items'] + [item], 'tag': secrets.token_urlsafe(8)}))
+def pickled(item):
+    stored = raw.get('pickled')
+    items = pickle.loads(zlib.decompress(stored))['items'] if stored else []
+    raw.set('pickled', zlib.compress(pickle.dumps({'items': items + [item], 'at': datetime.datetime.now()})))
+"#;
+    let tests = "import random\n\
+                 def test_tagged():\n    app.tagged('book')\n\
+                 def test_pickled():\n    app.pickled('book')\n\
+                 def test_large():\n    app.db.set('large', 1_800_000_000)\n    app.large()\n\
+                 def test_drawn():\n    app.drawn(random.randint(1, 10**6))\n";
+    let app = [app, &lost_update("large"), &lost_update("drawn")].concat();
+    let result = result(project(&app, tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), ["race:drawn", "race:large", "race:pickled", "race:tagged"]);
+    assert_eq!(first_wrong(&result, "race:large"), ["large", "1800000005", "1800000010"]);
+    assert_eq!(first_wrong(&result, "race:pickled"), ["pickled[items]", "[book]", "[book, book]"]);
+}
+
+#[test]
+fn a_value_that_is_random_as_a_whole_is_not_judged_unless_the_floor_is_lowered() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import secrets
+def add(n):
+    pad, _, sealed = (db.get('sealed') or '0x0').partition('x')
+    total = int(sealed, 16) ^ int(pad, 16)
+    pad = secrets.randbits(256)
+    db.set('sealed', f'{pad:064x}x{pad ^ (total + n):064x}')
+def rename(name):
+    db.set('name', name)
+"#;
+    let folder = project(app, "def test_add():\n    app.add(5)\ndef test_rename():\n    app.rename('ada')\n");
+    let strict = result(&folder, &[], "pytest");
+    assert_eq!(strict["status"], "inconclusive", "{strict:#}");
+    assert!(strict["inconclusive"].to_string().contains("--min-judged 33"), "{strict:#}");
+    assert_eq!(not_judged(&strict, "random as a whole"), ["app.py:9"]);
+    let lenient = squall_test(&folder, &["--min-judged", "33"], "pytest");
+    assert!(
+        lenient.status.success() && text(&lenient).contains("in the part that was judged"),
+        "{}",
+        text(&lenient)
+    );
+}
+
+#[test]
+fn operations_are_found_in_threads_and_workers_and_at_any_address() {
+    if !has(PYTEST) {
+        return;
+    }
+    let worker = "import threading\ndef work():\n    while db.blpop('jobs', 5):\n        in_worker()\n\
+                  def start():\n    threading.Thread(target=work, daemon=True).start()\n";
+    let names = ["in_database", "in_pool", "in_worker", "on_port", "on_socket"];
+    let app: String = names.iter().map(|name| lost_update(name)).chain([worker.to_owned()]).collect();
+    let tests = r#"
+import concurrent.futures, random, redis, time
+def test_pool():
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(app.in_pool).result()
+def test_worker():
+    app.start()
+    app.db.rpush('jobs', 'j')
+    time.sleep(1)
+def test_port():
+    app.db = redis.Redis.from_url('redis://:secret@cache.example:21379')
+    app.on_port()
+def test_socket():
+    app.db = redis.Redis.from_url('unix:///tmp/redis.sock')
+    app.on_socket()
+def test_database():
+    app.db = redis.Redis.from_url(f'redis://localhost/{random.randint(1, 15)}')
+    app.in_database()
+"#;
+    let result = result(project(&app, tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), names.map(|name| format!("race:{name}")), "{result:#}");
+}
+
+#[test]
+fn unittest_and_django_are_judged_also_below_a_wrapper_that_drops_variables() {
+    if !has("python3 -c 'import django, pytest, redis'") {
+        return;
+    }
+    let tests = "import unittest\nclass Sums(unittest.TestCase):\n    def setUp(self):\n        app.reset()\n    \
+                 def test_add(self):\n        app.add()\n";
+    let folder = project(&format!("{}def reset():\n    db.delete('add')\n", lost_update("add")), tests);
+    write(&folder, "settings.py", "SECRET_KEY = 'k'\n");
+    write(&folder, "launch.py", "import sys, pytest\nsys.exit(pytest.main([]))\n");
+    for (line, runner) in [
+        ("python3 -m unittest", "unittest"),
+        ("python3 -m django test --settings settings --parallel 2", "Django"),
+        ("env -u PYTEST_PLUGINS -u SQUALL_PLUGIN PYTHONPATH=. python3 launch.py", "pytest"),
+    ] {
+        let result = result(&folder, &["--only", "race"], line);
+        assert_eq!(ids(&result), ["race:add"], "{result:#}");
+        assert_eq!(result["runner"], runner);
+        assert_eq!(not_judged(&result, "fixtures send them"), ["app.py"]);
+    }
+}
+
+#[test]
+fn a_retry_is_seen_in_a_package_and_with_a_new_id() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import again, uuid
+@again.on_error
+def charge():
+    db.decrby('balance', 5)
+def order():
+    try:
+        db.rpush('orders', str(uuid.uuid4()))
+    except redis.ConnectionError:
+        db.rpush('orders', str(uuid.uuid4()))
+"#;
+    let folder = project(app, "def test_charge():\n    app.charge()\ndef test_order():\n    app.order()\n");
+    std::fs::create_dir(folder.path().join("site-packages")).expect("a folder");
+    let package = "def on_error(function):\n    def call():\n        try:\n            return function()\n        \
+                   except Exception:\n            return function()\n    return call\n";
+    write(&folder, "site-packages/again.py", package);
+    let result = result(&folder, &[], "PYTHONPATH=site-packages pytest");
+    assert_eq!(ids(&result), ["doubled-write:charge", "doubled-write:order"], "{result:#}");
+    assert_eq!(first_wrong(&result, "doubled-write:order")[1..], ["2", "1"]);
+}
+
+#[test]
+fn correct_code_in_other_styles_is_not_accused() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import json
+retrying = redis.Redis()
+class Outcome:
+    def __init__(self, saved):
+        self.saved = saved
+def with_result():
+    try:
+        db.set('a', 1)
+    except redis.RedisError:
+        return Outcome(False)
+    return Outcome(True)
+def with_callback(on_error):
+    try:
+        db.set('b', 1)
+    except redis.RedisError as error:
+        on_error(error)
+def cached_page(name):
+    page = db.get(f'page:{name}')
+    db.incr('found' if page else 'not-found')
+    if not page:
+        db.set(f'page:{name}', name.upper(), ex=60)
+    return name.upper()
+def postpone():
+    retrying.eval("local t = cjson.decode(redis.call('GET', KEYS[1])) t.due = 7 "
+                  "redis.call('SET', KEYS[1], cjson.encode(t))", 1, 'task')
+def pay_once():
+    retrying.eval("if redis.call('SADD', KEYS[1], 'p1') == 1 then redis.call('INCRBY', KEYS[2], 5) "
+                  "else redis.call('INCR', KEYS[3]) end", 3, 'paid', 'total', 'refused')
+def allow():
+    count = db.incr('window')
+    if db.ttl('window') < 0:
+        db.expire('window', 60)
+    return count <= 5
+def deposit():
+    db.incr('stats:deposits')
+    db.incrby('balance', 5)
+"#;
+    let tests = r#"
+import json
+def test_errors():
+    app.with_result()
+    app.with_callback([].append)
+    app.with_callback(lambda error: None)
+def test_page():
+    app.cached_page('a')
+    app.cached_page('a')
+def test_scripts():
+    app.db.set('task', json.dumps({'id': 't', 'queue': 'q', 'tries': 1, 'owner': 'o', 'due': 1}))
+    app.postpone()
+    app.pay_once()
+def test_counters():
+    app.allow()
+    app.deposit()
+"#;
+    let result = result(project(app, tests), &["--min-judged", "0"], "pytest");
+    assert_eq!(result["status"], "passed", "{result:#}");
+    assert!(result["notes"].to_string().contains("notices and mends"), "{result:#}");
+}
+
+#[test]
+fn a_call_of_another_test_or_the_end_of_a_ttl_gets_between_two_requests() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import json
+def add_item(user, item):
+    items = set(json.loads(db.get(f'cart:{user}') or '[]')) | {item}
+    db.set(f'cart:{user}', json.dumps(sorted(items)))
+def bump():
+    if not db.exists('visits'):
+        raise KeyError('visits')
+    db.incr('visits')
+def reply(token):
+    db.set('token', token)
+    db.expire('token', 60)
+"#;
+    let tests = "def test_book():\n    app.add_item('ada', 'book')\ndef test_lamp():\n    app.add_item('bob', 'lamp')\n\
+                 def test_bump():\n    app.db.set('visits', 1, ex=60)\n    app.bump()\n\
+                 def test_reply():\n    app.reply('t')\n";
+    let result = result(project(app, tests), &[], "pytest");
+    // The gravest come first, whatever their names.
+    assert_eq!(ids(&result), ["race:add_item", "race:bump", "missing-ttl:reply"], "{result:#}");
+    assert_eq!(first_wrong(&result, "race:add_item"), ["cart:ada", "[book]", "[book, lamp]"]);
+    assert!(finding(&result, "race:bump")["title"].to_string().contains("comes back without a TTL"));
+}
+
+#[test]
+fn commands_that_get_no_fault_are_named_and_are_no_pass() {
+    if !has(&format!("{PYTEST} && command -v redis-cli && command -v redis-server")) {
+        return;
+    }
+    let app = "import subprocess\ndef open_shop():\n    db.set('open', 1)\n\
+               def by_process(port):\n    subprocess.run(['redis-cli', '-p', port, 'SET', 'by:process', '1'], check=True)\n";
+    let tests = r#"
+import pytest, redis, subprocess, time
+@pytest.fixture
+def own_server():
+    subprocess.Popen(['redis-server', '--port', '21390', '--save', ''])
+    time.sleep(1)
+def test_open():
+    app.open_shop()
+    app.by_process('6379')
+def test_unknown_client(own_server):
+    app.by_process('21390')
+def test_two_servers(own_server):
+    usual, app.db = app.db, redis.Redis(port=21390)
+    app.open_shop()
+    assert not usual.exists('open')
+"#;
+    let result = result(project(app, tests), &[], "pytest");
+    assert_eq!(result["status"], "inconclusive", "{result:#}");
+    assert_eq!(not_judged(&result, "no plugin knows their client"), ["set by:*"]);
+    assert_eq!(not_judged(&result, "Try --port 21390"), ["test_app.py::test_unknown_client"]);
+    assert_eq!(not_judged(&result, "its own server at port 21390"), ["app.py:5"]);
+}
+
+#[test]
+fn a_first_test_whose_clean_up_needs_a_later_one_runs_with_its_file() {
+    if has(PYTEST) {
+        let tests = "import pytest\nopened = []\n@pytest.fixture(scope='module', autouse=True)\n\
+                     def close():\n    yield\n    opened.pop()\n\
+                     def test_first():\n    app.add()\ndef test_second():\n    opened.append(1)\n";
+        let result = result(project(&lost_update("add"), tests), &["--only", "race"], "pytest");
+        assert_eq!(ids(&result), ["race:add"], "{result:#}");
+        assert!(result["inconclusive"].is_null(), "{result:#}");
+    }
+}
+
+#[test]
+fn an_accepted_retry_of_the_client_does_not_cover_later_functions() {
+    if !has(PYTEST) {
+        return;
+    }
+    let count = "db = redis.Redis()\ndef count():\n    db.incr('views')\n";
+    let folder = project(count, "def test_all():\n    app.count()\n    getattr(app, 'charge', int)()\n");
+    let run = |options: &[&str]| result(&folder, &[&["--only", "doubled-write"], options].concat(), "pytest");
+    // An entry of Squall 0.3 stays valid, and --accept limits it to today's functions.
+    write(
+        &folder,
+        "squall-accepted.toml",
+        "[[finding]]\nrule = \"doubled-write\"\nfunction = \"redis-py\"\n",
+    );
+    assert!(run(&[])["notes"].to_string().contains("also in code that is added later"));
+    assert_eq!(run(&["--accept"])["status"], "passed");
+
+    write(&folder, "app.py", &format!("import redis\n{count}def charge():\n    db.decrby('balance', 5)\n"));
+    let later = run(&[]);
+    assert_eq!(later["status"], "failed");
+    assert_eq!(later["findings"][0]["affects"], serde_json::json!(["charge"]));
+    assert_eq!(first_wrong(&later, "doubled-write:redis-py"), ["balance", "-10", "-5"]);
+}

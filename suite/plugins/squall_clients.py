@@ -1,0 +1,168 @@
+"""Leads the connections of redis-py and its relatives to the proxy, and puts a marker before each request.
+
+A suite may expect Redis at any port, host or Unix socket, or may start a server of its own. All that gets faults only if it
+reaches the proxy. If a test then fails, the session runs it again with its connections left alone.
+"""
+
+from __future__ import annotations
+
+import gc
+import importlib
+import inspect
+import json
+import os
+import re
+import socket
+import sys
+from types import FrameType, ModuleType
+from typing import Any
+
+from squall_imports import CLIENTS, SETTINGS_TEXT
+from squall_operations import TRACKER
+
+SETTINGS: dict[str, Any] = json.loads(SETTINGS_TEXT or "{}")
+# The simulator leads these to the proxy by itself, at the ports that the settings name.
+LOCAL_HOSTS = {"localhost", "127.0.0.1", "redis", "valkey", os.environ.get("REDIS_HOST")}
+CONNECTION_CLASSES = ("Connection", "SSLConnection", "UnixDomainSocketConnection")
+COMMAND_NAME = re.compile(rb"(?:^|\r\n)\*\d+\r\n\$\d+\r\n(\w+)\r\n")
+GREETINGS = {b"HELLO", b"AUTH", b"CLIENT", b"SELECT", b"PING"}
+# An attribute of each real connection: how its socket reaches the proxy, or else why its commands are not judged.
+ROUTE = "_squall_route"
+SERVED = "served"
+REDIRECTED = "redirected"
+FAKE = "they go to a fake, and not to a server"
+
+
+class Routes:
+    """How the connections of the current run are led."""
+
+    redirects = True
+    has_redirected = False
+
+
+def patch_connections(module: ModuleType) -> None:
+    """`module` is `redis.connection`, or one like it."""
+    classes = vars(module)
+    if "Connection" not in classes:
+        return
+    TRACKER.install()
+    client = CLIENTS[module.__name__.partition(".")[0]]
+    base = classes.get("AbstractConnection") or classes["Connection"]
+    is_async = inspect.iscoroutinefunction(base.send_packed_command)
+    (mark_async_requests if is_async else mark_requests)(base, client)
+    for connection_class in filter(None, map(classes.get, CONNECTION_CLASSES)):
+        if "_connect" in vars(connection_class):
+            (lead_async_connections if is_async else lead_connections)(connection_class)
+
+
+def choose_route(connection: Any) -> str:
+    path = getattr(connection, "path", None)
+    has_tls = any(base.__name__ == "SSLConnection" for base in type(connection).__mro__)
+    is_at_port = not path and not has_tls and int(connection.port) in SETTINGS["redis_ports"]
+    may_redirect = Routes.redirects and not getattr(connection, "_squall_is_direct", False)
+    if is_at_port and (connection.host in LOCAL_HOSTS or not may_redirect):
+        route = SERVED
+    elif may_redirect:
+        route = REDIRECTED
+        Routes.has_redirected = True
+        # A server without a password refuses `AUTH password`, but takes any password for its default user.
+        if getattr(connection, "password", None) and not getattr(connection, "username", None):
+            connection.username = "default"
+    else:
+        route = "their test needs its own server at " + ("a Unix socket" if path else f"port {connection.port}")
+    setattr(connection, ROUTE, route)
+    return route
+
+
+def lead_connections(connection_class: Any) -> None:
+    original = connection_class._connect
+
+    def _connect(connection: Any) -> Any:
+        if choose_route(connection) != REDIRECTED:
+            return original(connection)
+        own = socket.create_connection((SETTINGS["host"], SETTINGS["redis_port"]))
+        own.settimeout(connection.socket_timeout)
+        return own
+
+    connection_class._connect = _connect
+
+
+def lead_async_connections(connection_class: Any) -> None:
+    original = connection_class._connect
+
+    async def _connect(connection: Any) -> None:
+        if choose_route(connection) != REDIRECTED:
+            await original(connection)
+            return
+        streams = await importlib.import_module("asyncio").open_connection(SETTINGS["host"], SETTINGS["redis_port"])
+        connection._reader, connection._writer = streams
+
+    connection_class._connect = _connect
+
+
+def mark_requests(connection_class: Any, client: str) -> None:
+    original = connection_class.send_packed_command
+
+    def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
+        payload = joined(command)
+        if not connection._sock:
+            connection.connect()
+        if turns_to_own_server(connection, payload):
+            connection.disconnect()
+            connection.connect()
+        return original(connection, marked(connection, client, payload, sys._getframe(1)), *arguments, **options)
+
+    connection_class.send_packed_command = send_packed_command
+
+
+def mark_async_requests(connection_class: Any, client: str) -> None:
+    original = connection_class.send_packed_command
+
+    async def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
+        payload = joined(command)
+        if not connection.is_connected:
+            await connection.connect()
+        if turns_to_own_server(connection, payload):
+            await connection.disconnect()
+            await connection.connect()
+        return await original(connection, marked(connection, client, payload, sys._getframe(1)), *arguments, **options)
+
+    connection_class.send_packed_command = send_packed_command
+
+
+def turns_to_own_server(connection: Any, payload: bytes) -> bool:
+    """A fixture that shuts its own server down waits for that process to end. The session still needs its server."""
+    name = COMMAND_NAME.match(payload)
+    is_shutdown = name is not None and name[1].upper() == b"SHUTDOWN" and getattr(connection, ROUTE, None) == REDIRECTED
+    if is_shutdown:
+        connection._squall_is_direct = True
+    return is_shutdown
+
+
+def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> list[bytes]:
+    """The request as it is sent. Only the proxy understands the marker."""
+    # A fake replaces the method that would have chosen a route.
+    route = getattr(connection, ROUTE, FAKE)
+    if route not in (SERVED, REDIRECTED):
+        commands = sum(name.upper() not in GREETINGS for name in COMMAND_NAME.findall(payload))
+        TRACKER.note_unseen(sender, route, commands)
+        return [payload]
+    text = json.dumps(TRACKER.origin(client, sender, payload)).encode()
+    return [b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n%b" % (len(text), text, payload)]
+
+
+def joined(command: Any) -> bytes:
+    parts = [command] if isinstance(command, (str, bytes)) else command
+    return b"".join(part.encode() if isinstance(part, str) else part for part in parts)
+
+
+def close_connections() -> None:
+    """All forks would share the sockets that the project has opened on import. The clients open them again."""
+    for package in CLIENTS:
+        classes = vars(sys.modules.get(f"{package}.connection", sys))
+        connection_class = classes.get("AbstractConnection") or classes.get("Connection")
+        if connection_class is None or inspect.iscoroutinefunction(connection_class.disconnect):
+            continue
+        for candidate in gc.get_objects():
+            if connection_class in type(candidate).__mro__:
+                candidate.disconnect()

@@ -1,0 +1,236 @@
+"""Serves the orders of `squall test` for any test runner in Python. `src/session/plugins.rs` describes the messages.
+
+Starting a runner takes ten times as long as a fork, so each run is a fork of the process that has collected the tests.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import gc
+import json
+import os
+import random
+import signal
+import socket
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn
+
+from squall_clients import SETTINGS, Routes, close_connections
+from squall_operations import TRACKER
+from squall_sources import Sources
+
+LINGER_POLL_SECONDS = 0.1
+# Compiling so many modules takes seconds.
+UNCOMPILED_MODULES_NOTED = 300
+# Tests may replace these to travel in time.
+real_sleep = time.sleep
+real_seed = random.seed
+
+
+@dataclasses.dataclass
+class Test:
+    id: str
+    file: str
+    # The runner's own object for it.
+    item: Any
+
+
+class Control:
+    """The connection of one process to the session. Its threads take turns."""
+
+    def __init__(self) -> None:
+        # Without `create_connection`, a plugin that forbids the network to tests finds nothing to forbid.
+        self.socket = socket.socket()
+        self.socket.settimeout(None)
+        self.socket.connect((SETTINGS["host"], SETTINGS["port"]))
+        self.answers = self.socket.makefile("rb")
+        self.lock = threading.RLock()
+        self.process = os.getpid()
+
+    def ask(self, event: str, **details: Any) -> dict[str, Any]:
+        # JSON could carry a lone surrogate, but no UTF-8 can.
+        message = json.dumps({"event": event, **details}, ensure_ascii=False).encode(errors="replace")
+        with self.lock:
+            self.socket.sendall(message + b"\n")
+            answer: dict[str, Any] = json.loads(self.answers.readline())
+        return answer
+
+
+class Run:
+    """One run of one test."""
+
+    def __init__(self, order: dict[str, Any], test_files: set[str]) -> None:
+        self.control = Control()
+        self.order = order
+        self.outcome = "passed"
+        self.message = ""
+        self.has_fixed_seed = False
+        Routes.redirects = order["redirects"]
+        TRACKER.target = order["target"]
+        TRACKER.loops = set(order["loops"])
+        TRACKER.report = self.report
+        TRACKER.sources = Sources(SETTINGS["sources"], test_files, lambda text: self.report("problem", message=text))
+
+    def perform(self, run_tests: Callable[[], None]) -> None:
+        process = os.getpid()
+        self.report("start")
+        real_seed()
+        random.seed = self.seed
+        try:
+            run_tests()
+        except BaseException as error:
+            self.conclude("failed", repr(error))
+        # A fork that the test has made may return to here as well.
+        if os.getpid() != process:
+            return
+        unjudged = [
+            {"file": file, "line": line, "reason": reason, "commands": commands}
+            for (file, line, reason), commands in TRACKER.unseen.items()
+        ]
+        self.report(
+            "done", outcome=self.outcome, message=self.message, redirected=Routes.has_redirected, unjudged=unjudged
+        )
+
+    def conclude(self, outcome: str, message: str) -> None:
+        """The first failure counts."""
+        if self.outcome != "failed":
+            self.outcome = outcome
+            self.message = message
+
+    def report(self, event: str, **details: Any) -> None:
+        if self.control.process != os.getpid():
+            # This is a fork that the test has made. On its parent's connection, the two would get each other's answers.
+            self.control = Control()
+            self.control.ask("join")
+        self.control.ask(event, **details)
+        # The session has changed the entropy. A test that has chosen its random numbers keeps them.
+        if event == "begin" and not self.has_fixed_seed:
+            real_seed()
+
+    def seed(self, a: Any = None, version: int = 2) -> None:
+        self.has_fixed_seed = a is not None
+        real_seed(a, version)
+
+    @contextlib.contextmanager
+    def body(self) -> Iterator[None]:
+        """Encloses the test's own function, without its fixtures."""
+        self.report("body", running=True)
+        TRACKER.start()
+        try:
+            yield
+        finally:
+            while self.order["lingers"] and self.control.ask("linger")["wait"]:
+                real_sleep(LINGER_POLL_SECONDS)
+            TRACKER.stop()
+            self.report("body", running=False)
+
+    def enclose_test_method(self, case: Any) -> bool:
+        """Takes the test method of a case of unittest for the body. Returns False if the case calls it in its own way."""
+        call_test_method = getattr(case, "_callTestMethod", None)
+        if call_test_method is None or not type(case).run.__module__.startswith("unittest."):
+            return False
+
+        def call_as_body(method: Any) -> None:
+            with self.body():
+                call_test_method(method)
+
+        case._callTestMethod = call_as_body
+        return True
+
+
+def claim_session() -> bool:
+    """Returns whether this runner is the one to serve the session. A runner that a test starts is no part of it."""
+    is_free = bool(os.environ.get("SQUALL_PLUGIN"))
+    if is_free:
+        os.environ["SQUALL_PLUGIN"] = ""
+    return is_free
+
+
+def serve(
+    runner: str,
+    tests: list[Test],
+    errors: list[tuple[str, str]],
+    run_tests: Callable[[Run, Test, list[Test]], None],
+) -> NoReturn:
+    """`errors` are the files that could not be loaded. `run_tests` gets the test to judge, and all that run with it."""
+    sys.settrace(None)
+    TRACKER.install()
+    # Otherwise each fork imports this again for its first connection.
+    "localhost".encode("idna")
+    # A fork would lose the threads that the project has started while it was imported.
+    forks = threading.active_count() == 1
+    if forks:
+        close_connections()
+        # The collector would touch all objects, and so each fork would copy all memory.
+        gc.freeze()
+    test_files = {test.file for test in tests}
+    control = Control()
+    order = control.ask("hello", name=runner, isolation="fork" if forks else "restart")
+    while order["order"] != "quit":
+        if order["order"] == "list":
+            listed = [{"id": test.id, "file": test.file} for test in tests]
+            is_old = sys.version_info < (3, 11)
+            order = control.ask("tests", tests=listed, errors=errors, notes=notes(forks), had_bare_names=is_old)
+            continue
+        child = os.fork() if forks else 0
+        if child == 0:
+            try:
+                perform(order, tests, test_files, run_tests)
+            finally:
+                os._exit(0)
+        control.ask("forked")
+        kill_descendants(child)
+        order = control.ask("ready")
+    os._exit(0)
+
+
+def perform(
+    order: dict[str, Any], tests: list[Test], test_files: set[str], run_tests: Callable[[Run, Test, list[Test]], None]
+) -> None:
+    run = Run(order, test_files)
+    position = next((number for number, test in enumerate(tests) if test.id == order["test"]), None)
+    if position is None:
+        run.perform(lambda: run.conclude("failed", "its name changes from one start of the runner to the next"))
+        return
+    test = tests[position]
+    candidates = {"none": [test], "earlier": tests[: position + 1], "file": tests}[order["companions"]]
+    run.perform(lambda: run_tests(run, test, [other for other in candidates if other.file == test.file]))
+
+
+def notes(forks: bool) -> list[str]:
+    """Says where the time goes, if much of it goes into starting the runner."""
+    texts = []
+    if not forks:
+        names = ", ".join(thread.name for thread in threading.enumerate() if thread is not threading.main_thread())
+        texts.append(
+            f"threads start while the tests are loaded ({names}), so each run starts Python again, which is slow."
+        )
+    uncompiled = sum(lacks_bytecode(module) for module in list(sys.modules.values()))
+    if uncompiled >= UNCOMPILED_MODULES_NOTED:
+        texts.append(
+            f"{uncompiled} modules have no bytecode, and are compiled at each start of the runner. To save that time, run "
+            "the tests once without squall, and without PYTHONDONTWRITEBYTECODE."
+        )
+    return texts
+
+
+def lacks_bytecode(module: Any) -> bool:
+    if type(module) is not type(sys):
+        return False
+    cached = vars(module).get("__cached__")
+    # What this start has written is newer than the plugins, and is thrown away.
+    return bool(cached) and (not os.path.exists(cached) or os.path.getmtime(cached) >= os.path.getmtime(__file__))
+
+
+def kill_descendants(child: int) -> None:
+    """The simulated machine has its own process IDs, so all from the child's on belong to this run."""
+    for name in os.listdir("/proc"):
+        if name.isdigit() and int(name) >= child:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(name), signal.SIGKILL)
+    with contextlib.suppress(ChildProcessError):
+        os.waitpid(child, 0)

@@ -1,0 +1,225 @@
+//! Accounts for every command of the suite.
+//!
+//! A command is one of three things. It belongs to a test or a fixture, because the plugin has seen that. Or its source line
+//! is *judged*: the line has had a fault, and each of its faults has led to a verdict. Or it is not judged, and is named with
+//! its line and the reason. The share of the judged lines decides whether the absence of findings means anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::finding::Selector;
+use crate::outcome::{Omission, TEST_TOO_LARGE};
+use crate::plan::Sites;
+use crate::recording::{Frame, Origin, Recording, Request, Sender};
+
+/// What an omission counts.
+pub(super) const TESTS: &str = "test";
+pub(super) const FAULTS: &str = "fault";
+pub(super) const COMMANDS: &str = "command";
+const OPERATIONS: &str = "operation";
+const FILES: &str = "file";
+
+const OF_TESTS: &str = "the tests themselves send them";
+pub(super) const OF_FIXTURES: &str = "fixtures send them";
+const UNMARKED: &str = "no plugin knows their client, or another process sends them";
+const OUTLASTING: &str = "they subscribe, or outlast the call that has led to them";
+const OF_A_LOOP: &str = "a loop sends them that runs as long as its thread or task";
+const OF_A_LIBRARY: &str = "a library sends them in the background";
+const ONLY_WAITING: &str = "they only wait for data that no test sends";
+
+/// Where commands come from.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    /// A request's signature and its caller. Which of its lines stands for it is known only from all recordings.
+    Path(Arc<str>, Option<Frame>),
+    /// A test, a file, or a source line.
+    Named(String),
+}
+
+/// What has happened to the commands of one place.
+#[derive(Clone, Default)]
+struct Account {
+    /// The commands of operations that could get faults.
+    commands: usize,
+    has_verdict: bool,
+    lacks_a_verdict: bool,
+    /// Some of its commands could get no fault.
+    has_obstacle: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// The places of the project's code, and those that may be.
+    accounts: BTreeMap<Place, Account>,
+    origins: BTreeMap<Place, Arc<Origin>>,
+    /// By unit and reason: the count, and the places.
+    omissions: BTreeMap<(&'static str, String), (usize, BTreeSet<Place>)>,
+}
+
+/// The accounts by source line.
+pub(super) struct Balance {
+    pub(super) lines: usize,
+    pub(super) lines_with_faults: usize,
+    pub(super) lines_judged: usize,
+    pub(super) omissions: Vec<Omission>,
+}
+
+impl Ledger {
+    pub(super) fn place_of(&mut self, request: &Request) -> Place {
+        let place = Place::Path(Arc::clone(&request.label.signature), request.origin.caller.clone());
+        self.origins.entry(place.clone()).or_insert_with(|| Arc::clone(&request.origin));
+        place
+    }
+
+    pub(super) fn omit(&mut self, count: usize, unit: &'static str, reason: &str, place: Option<Place>) {
+        if count > 0 {
+            let (total, places) = self.omissions.entry((unit, reason.to_owned())).or_default();
+            *total += count;
+            places.extend(place);
+        }
+    }
+
+    /// The same for something that counts against the share of the judged lines.
+    fn omit_from_project(&mut self, count: usize, unit: &'static str, reason: &str, place: Place) {
+        self.accounts.entry(place.clone()).or_default().has_obstacle = true;
+        self.omit(count, unit, reason, Some(place));
+    }
+
+    /// Takes the recording of a test that has passed.
+    pub(super) fn add_recording(&mut self, recording: &Recording) {
+        let mut is_of_operation = vec![!recording.has_plugin; recording.requests.len()];
+        let mut obstacles = vec![None; recording.requests.len()];
+        for operation in &recording.operations {
+            let obstacle = recording.obstacle(operation);
+            for &position in &operation.requests {
+                is_of_operation[position] = true;
+                obstacles[position] = obstacle;
+            }
+            if let Some((obstacle, first)) = obstacle.zip(recording.requests_of(operation).next()) {
+                let place = self.place_of(first);
+                self.omit(1, OPERATIONS, obstacle, Some(place));
+            }
+        }
+        for (position, request) in recording.requests.iter().enumerate() {
+            let commands = request.data_commands().count();
+            if commands == 0 {
+                continue;
+            }
+            if !is_of_operation[position] {
+                self.add_stray_request(request, commands);
+                continue;
+            }
+            let place = self.place_of(request);
+            let account = self.accounts.entry(place).or_default();
+            match obstacles[position] {
+                Some(_) => account.has_obstacle = true,
+                None => account.commands += commands,
+            }
+        }
+        for unseen in &recording.unseen {
+            let place = match unseen.line {
+                0 => Place::Named(unseen.file.clone()),
+                line => Place::Named(format!("{}:{line}", unseen.file)),
+            };
+            if unseen.commands > 0 {
+                self.omit_from_project(unseen.commands, COMMANDS, &unseen.reason, place);
+            } else if !self.accounts.contains_key(&place) {
+                self.omit_from_project(1, FILES, &unseen.reason, place);
+            }
+        }
+        if recording.commands_left_out > 0 {
+            let test = Place::Named(recording.test.id.clone());
+            self.omit_from_project(recording.commands_left_out, COMMANDS, TEST_TOO_LARGE, test);
+        }
+    }
+
+    /// A request that belongs to no operation.
+    fn add_stray_request(&mut self, request: &Request, commands: usize) {
+        let origin = &request.origin;
+        let sender = origin.sender.or((!request.is_during_body).then_some(Sender::Fixture));
+        if let Some(sender) = sender.filter(|_| origin.operation.is_none()) {
+            let reason = if sender == Sender::Test { OF_TESTS } else { OF_FIXTURES };
+            // The files show whether a module of the project has been taken for a test.
+            let file = origin.frames.last().or(origin.caller.as_ref()).map(|frame| frame.file.clone());
+            return self.omit(commands, COMMANDS, reason, file.map(Place::Named));
+        }
+        let reason = match &origin.doubt {
+            Some(doubt) => doubt,
+            None if origin.client.is_empty() => UNMARKED,
+            None if origin.operation.is_some() => OUTLASTING,
+            None if origin.frames.is_empty() => OF_A_LIBRARY,
+            None => OF_A_LOOP,
+        };
+        let place = self.place_of(request);
+        self.omit_from_project(commands, COMMANDS, reason, place);
+    }
+
+    pub(super) fn add_verdict(&mut self, request: &Request) {
+        let place = self.place_of(request);
+        self.accounts.entry(place).or_default().has_verdict = true;
+    }
+
+    /// A fault between the two requests has led to no verdict, so neither line counts as judged.
+    pub(super) fn add_missing_verdict(&mut self, requests: [&Request; 2], reason: &str) {
+        for request in requests {
+            let place = self.place_of(request);
+            self.accounts.entry(place).or_default().lacks_a_verdict = true;
+        }
+        let place = self.place_of(requests[0]);
+        self.omit(1, FAULTS, reason, Some(place));
+    }
+
+    pub(super) fn has_omission(&self, is_meant: impl Fn(&str, &str) -> bool) -> bool {
+        self.omissions.keys().any(|(unit, reason)| is_meant(unit, reason))
+    }
+
+    pub(super) fn balance(mut self, sites: &Sites, only: &[Selector]) -> Balance {
+        let mut lines: BTreeMap<String, Account> = BTreeMap::new();
+        for (place, account) in &self.accounts {
+            if only.is_empty() || self.is_selected(place, account, only) {
+                let line = lines.entry(self.name_of(place, sites)).or_default();
+                line.commands += account.commands;
+                line.has_verdict |= account.has_verdict;
+                line.lacks_a_verdict |= account.lacks_a_verdict;
+                line.has_obstacle |= account.has_obstacle;
+            }
+        }
+        for (line, account) in &lines {
+            if !account.has_verdict && !account.lacks_a_verdict && !account.has_obstacle {
+                self.omit(account.commands, COMMANDS, ONLY_WAITING, Some(Place::Named(line.clone())));
+            }
+        }
+        let omissions = self.omissions.iter().map(|((unit, reason), (count, places))| {
+            let names: BTreeSet<String> = places.iter().map(|place| self.name_of(place, sites)).collect();
+            let places = names.into_iter().filter(|name| !name.is_empty()).collect();
+            Omission { count: *count, unit, reason: reason.clone(), places }
+        });
+        Balance {
+            lines: lines.len(),
+            lines_with_faults: lines.values().filter(|it| it.has_verdict).count(),
+            lines_judged: lines.values().filter(|it| it.has_verdict && !it.lacks_a_verdict).count(),
+            omissions: omissions.collect(),
+        }
+    }
+
+    /// With `--only`, a line counts if it has had a fault, or if it might have had one but for an obstacle.
+    fn is_selected(&self, place: &Place, account: &Account, only: &[Selector]) -> bool {
+        let frames = self.origins.get(place).map(|origin| &origin.frames[..]).unwrap_or_default();
+        let may_be_meant = |selector: &Selector| {
+            selector.function.as_ref().is_none_or(|name| frames.iter().any(|frame| frame.function == *name))
+        };
+        account.has_verdict
+            || account.lacks_a_verdict
+            || account.has_obstacle && only.iter().any(may_be_meant)
+    }
+
+    fn name_of(&self, place: &Place, sites: &Sites) -> String {
+        match place {
+            Place::Named(name) => name.clone(),
+            // Without source lines, the commands and keys have to stand for one.
+            Place::Path(signature, _) => {
+                sites.line_of(&self.origins[place]).unwrap_or_else(|| signature.to_string())
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Finds the way in which a test has to run, so that it passes without faults and its work falls into operations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::plan::common_depth;
+use crate::recording::{Companions, End, Operation, Recording, Test, TestStatus};
+use crate::session::{Interruption, Session};
+
+/// A later test has most of its file as companions anyway, and running the whole file for each would take quadratic time.
+const TESTS_TRIED_WITH_THEIR_FILE: usize = 3;
+/// Loops within loops are followed this deep.
+const LOOP_SEARCHES_MAX: usize = 3;
+/// An operation that sends the same request this often may be polling.
+const POLLS_MIN: usize = 3;
+
+/// `position_in_file` counts from zero.
+pub(super) async fn record(
+    session: &mut Session,
+    test: Test,
+    position_in_file: usize,
+) -> Result<Recording, Interruption> {
+    let mut recording = record_until_it_passes(session, test, position_in_file).await?;
+    for _ in 0..LOOP_SEARCHES_MAX {
+        let loops = find_loops(&recording);
+        if recording.status != TestStatus::Passed || loops.is_subset(&recording.test.loops) {
+            break;
+        }
+        let test = Test { loops: &recording.test.loops | &loops, ..recording.test.clone() };
+        let again = session.record(&test, 0).await?;
+        if again.status != TestStatus::Passed {
+            break;
+        }
+        recording = again;
+    }
+    Ok(recording)
+}
+
+/// Many tests rely on what others leave behind, and some need a server of their own, or a port at which there is none.
+async fn record_until_it_passes(
+    session: &mut Session,
+    test: Test,
+    position_in_file: usize,
+) -> Result<Recording, Interruption> {
+    let mut first_failure = None;
+    for companions in [Companions::None, Companions::Earlier, Companions::File] {
+        let is_worth_trying = match companions {
+            Companions::None => true,
+            Companions::Earlier => position_in_file > 0,
+            Companions::File => position_in_file < TESTS_TRIED_WITH_THEIR_FILE && !test.id.is_empty(),
+        };
+        if !is_worth_trying {
+            continue;
+        }
+        let recording = session.record(&Test { companions, ..test.clone() }, 0).await?;
+        if matches!(recording.status, TestStatus::Passed | TestStatus::Skipped) {
+            return Ok(recording);
+        }
+        if recording.is_redirected {
+            let direct =
+                session.record(&Test { companions, needs_own_servers: true, ..test.clone() }, 0).await?;
+            if direct.status == TestStatus::Passed {
+                return Ok(direct);
+            }
+        }
+        // No companion makes a test end, and each try would cost the whole time limit.
+        if recording.status == TestStatus::Unfinished {
+            return Ok(recording);
+        }
+        first_failure.get_or_insert(recording);
+    }
+    Ok(first_failure.expect("the test has been run alone"))
+}
+
+/// The functions in which a worker stays for as long as it runs. As an operation, such a call never ends, or overlaps all
+/// that the test does. The calls that it makes, such as one for each job, can be judged.
+fn find_loops(recording: &Recording) -> BTreeSet<String> {
+    let mut loops = BTreeSet::new();
+    for operation in recording.operations.iter().filter(|operation| is_loop(recording, operation)) {
+        let chains = || recording.requests_of(operation).map(|request| &request.origin.frames);
+        let Some(first) = chains().max_by_key(|frames| frames.len()) else { continue };
+        let common = chains().filter_map(|frames| common_depth(first, frames)).min().unwrap_or(0);
+        // The function that sends the requests has no calls below it that could be operations.
+        let outer = first.iter().take((common + 1).min(first.len().saturating_sub(1)));
+        loops.extend(outer.map(|frame| frame.function.clone()));
+    }
+    loops
+}
+
+/// Two ordinary calls that a test makes at once disturb each other too. Cut into their parts, they would look judged,
+/// although no race between those parts is tried. So a disturbed call has to wait or poll as well.
+fn is_loop(recording: &Recording, operation: &Operation) -> bool {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut waits = false;
+    for request in recording.requests_of(operation) {
+        let count = counts.entry(&request.label.signature).or_default();
+        *count += usize::from(!request.found_something());
+        waits |= request.blocks() || *count >= POLLS_MIN;
+    }
+    operation.end == End::Open || operation.is_disturbed && waits
+}

@@ -1,0 +1,172 @@
+//! Remembers which calls of the whole suite write which keys, so that any of them can be the second client of a race.
+//!
+//! Two calls with the same arguments often do no harm together, as when both add the same item to a stored set. The call
+//! with another item, or the one that deletes the set, is usually in another test.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::sites::lines_and_names;
+use crate::data::{Change, Entry, Key};
+use crate::fault::Replay;
+use crate::mask::family;
+use crate::patterns::{statistics, transients};
+use crate::recording::{Operation, Recording, Request};
+
+/// Of the calls that write one family of keys at one source line, so many with different commands are kept.
+const WRITERS_PER_LINE_MAX: usize = 4;
+/// A longer call would hardly get its recorded replies in another test.
+const REQUESTS_MAX: usize = 20;
+
+/// A call that has changed a key.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    pub(crate) test: String,
+    /// The position of that test in the suite, and of the write in its recording.
+    rank: (usize, usize),
+    requests: Vec<Request>,
+    /// The position among those of the last request that changes the key.
+    write: usize,
+    key: Key,
+    /// The key's value before and after the call.
+    before: Option<Arc<Entry>>,
+    after: Option<Arc<Entry>>,
+    statistics: Vec<Key>,
+}
+
+/// By source line, by family of keys, and by whether the key existed before.
+#[derive(Default)]
+pub(super) struct Writers(BTreeMap<(String, Vec<u8>, bool), Vec<Arc<Writer>>>);
+
+impl Writers {
+    /// What is kept does not depend on the order in which the tests are added.
+    pub(super) fn add(&mut self, test: usize, recording: &Recording) {
+        for operation in &recording.operations {
+            let is_usable = recording.obstacle(operation).is_none() && operation.result().is_some();
+            if !is_usable || operation.requests.len() > REQUESTS_MAX {
+                continue;
+            }
+            let mut last_writes: BTreeMap<&Key, usize> = BTreeMap::new();
+            for (position, request) in recording.requests_of(operation).enumerate() {
+                // A command that does not name the key, such as FLUSHDB, is a clean-up and no part of normal work.
+                let named = request.keys().filter(|key| request.change_of(key).is_some());
+                last_writes.extend(named.take(REQUESTS_MAX).map(|key| (key, position)));
+            }
+            for lock in transients(recording, operation) {
+                last_writes.remove(&lock.key);
+            }
+            for (key, write) in last_writes {
+                self.keep(test, recording, operation, key, write);
+            }
+        }
+    }
+
+    fn keep(&mut self, test: usize, recording: &Recording, operation: &Operation, key: &Key, write: usize) {
+        let request = &recording.requests[operation.requests[write]];
+        let value_in = |data: &Option<crate::data::Data>| data.as_ref()?.get(key).cloned();
+        let before = value_in(&operation.before);
+        let rank = (test, operation.requests[write]);
+        let kept = self.0.entry((line_of(request), family(&key.name), before.is_some())).or_default();
+        let has_same_words = |other: &Writer| words_of(other.write()).eq(words_of(request));
+        let better = || kept.iter().filter(|other| other.rank < rank);
+        if better().count() >= WRITERS_PER_LINE_MAX || better().any(|other| has_same_words(other)) {
+            return;
+        }
+        kept.retain(|other| !has_same_words(other));
+        kept.push(Arc::new(Writer {
+            test: recording.test.id.clone(),
+            rank,
+            requests: recording.requests_of(operation).cloned().collect(),
+            write,
+            key: key.clone(),
+            before,
+            after: value_in(&operation.after),
+            statistics: statistics(recording, operation),
+        }));
+        kept.sort_by_key(|writer| writer.rank);
+        kept.truncate(WRITERS_PER_LINE_MAX);
+    }
+
+    /// The writers that can run inside `operation`, which reads a key and then makes `change` with `write`. They are by
+    /// source line.
+    pub(super) fn rivals(
+        &self,
+        recording: &Recording,
+        operation: &Operation,
+        write: &Request,
+        change: &Change,
+    ) -> BTreeMap<&str, Vec<Arc<Writer>>> {
+        let own_line = line_of(write);
+        let own_family = family(&change.key.name);
+        let mut rivals: BTreeMap<&str, Vec<Arc<Writer>>> = BTreeMap::new();
+        for ((line, family, _), writers) in &self.0 {
+            // Tests often give their keys different names. The same line writes the same kind of key all the same.
+            if *line == own_line || *family == own_family {
+                for writer in writers.iter().filter(|writer| writer.fits(recording, operation, change)) {
+                    rivals.entry(line).or_default().push(Arc::clone(writer));
+                }
+            }
+        }
+        rivals
+    }
+}
+
+impl Writer {
+    pub(crate) fn write(&self) -> &Request {
+        &self.requests[self.write]
+    }
+
+    fn fits(&self, recording: &Recording, operation: &Operation, change: &Change) -> bool {
+        let is_same = |one: Option<&Arc<Entry>>, other: Option<&Arc<Entry>>| match (one, other) {
+            (Some(one), Some(other)) => one.is_like(other),
+            (one, other) => one.is_none() && other.is_none(),
+        };
+        let present = operation.before.as_ref().and_then(|data| data.get(&change.key));
+        // Tests use a name such as `foo` for values of any type, which no application does.
+        let mut shapes = [&self.before, &self.after, &change.before, &change.after].into_iter().flatten();
+        let first_shape = shapes.next().map(|entry| entry.shape);
+        let has_same_type = shapes.all(|entry| Some(entry.shape) == first_shape);
+        // A writer that reads the key can only be replayed on the value that it has read.
+        let reads_key = self.requests.iter().flat_map(Request::keys_read).any(|key| *key == self.key);
+        let finds_its_value = !reads_key || is_same(self.before.as_ref(), present);
+        // A writer that is moved to another key would still take the lock of its own, and so would not be kept out.
+        let is_shared = |key: &Key| {
+            *key == self.key || recording.requests_of(operation).flat_map(Request::keys).any(|own| own == key)
+        };
+        let can_be_moved =
+            self.key == change.key || self.requests.iter().flat_map(Request::keys).all(is_shared);
+        has_same_type
+            && finds_its_value
+            && can_be_moved
+            && !is_same(self.after.as_ref(), change.after.as_ref())
+    }
+
+    /// The call, as it would be for this key.
+    pub(crate) fn replay_on(&self, key: &Key) -> Replay {
+        let mut requests = self.requests.clone();
+        for request in &mut requests {
+            if request.database == self.key.database {
+                request.database = key.database;
+            }
+            for command in request.commands.iter_mut().filter(|command| command.keys.contains(&self.key)) {
+                for word in command.words.iter_mut().skip(1).filter(|word| **word == self.key.name) {
+                    *word = key.name.clone();
+                }
+            }
+        }
+        Replay { requests, ignores_deletions: false, statistics: self.statistics.clone() }
+    }
+
+    /// The position of the write in the replay.
+    pub(crate) fn write_position(&self) -> usize {
+        self.write
+    }
+}
+
+fn line_of(request: &Request) -> String {
+    lines_and_names(request, &request.origin.frames, 2)
+}
+
+fn words_of(request: &Request) -> impl Iterator<Item = &bytes::Bytes> {
+    request.data_commands().flat_map(|command| &command.words)
+}
