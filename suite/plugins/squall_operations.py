@@ -174,7 +174,7 @@ class Tracker:
     def note_inner_call(self, sources: Sources, operation: Operation, frame: FrameType) -> None:
         code = frame.f_code
         kind = sources.kind_of(code)
-        if kind is Kind.TEST and is_test_function(sources, code) and not operation.has_sent:
+        if kind is Kind.TEST and is_test_function(sources, code) and is_at_start(frame) and not operation.has_sent:
             # It was a decorator or a base class of the test, which the project provides.
             operation.frame = None
             CURRENT.set(None)
@@ -184,7 +184,7 @@ class Tracker:
             # Below a library's wrapper, the receiver and the arguments are those of the project's function.
             if kind is Kind.PROJECT and not operation.arguments and not operation.is_web_request:
                 operation.arguments = arguments_of(frame)
-        elif kind is Kind.TEST or code.co_name == "_increment_mock_call":
+        elif (kind is Kind.TEST and is_at_start(frame)) or code.co_name == "_increment_mock_call":
             arguments = arguments_of(frame)
             name = code.co_name if kind is Kind.TEST else str(vars(arguments["self"]).get("_mock_name") or "mock")
             calls = operation.callbacks.setdefault(name, set()) if name not in LOGGER_METHODS else set()

@@ -26,7 +26,7 @@ class Observer:
     @pytest.hookimpl(hookwrapper=True, trylast=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, Any, None]:
         # For a case of unittest, this phase includes `setUp` and `tearDown`.
-        is_body = item is self.test.item and not self.run.enclose_test_method(getattr(item, "_testcase", None))
+        is_body = item is self.test.item and not self.run.enclose_test_method(getattr(item, "instance", None))
         with self.run.body() if is_body else contextlib.nullcontext():
             yield
 
