@@ -1,122 +1,13 @@
 'use strict';
-// The plugin of `squall test` for jest. NODE_OPTIONS loads it into each process of Node.js, but it acts only where jest
-// is about to run tests. There it replaces the run of all files with a loop that runs single tests on order.
-//
-// Node.js cannot fork. Jest loads all modules anew for each file, so a run only has to close what the last one left open.
-// `src/session/plugins.rs` describes the messages.
+// The plugin of `squall test` for jest. It replaces the run of all files with a session that runs single tests on order.
+// Jest loads all modules anew for each file, in a sandbox of its own.
 
-const asyncHooks = require('async_hooks');
-const crypto = require('crypto');
-const { once } = require('events');
 const fs = require('fs');
 const Module = require('module');
-const net = require('net');
-const path = require('path');
-const { setTimeout: sleep } = require('timers/promises');
 const vm = require('vm');
-const { Tracker, wellFormed } = require('./squall_operations.cjs');
-const { Sources } = require('./squall_sources.cjs');
+const { Session, refuse, takeSettings } = require('./squall_session.cjs');
 
-const LINGER_POLL_MILLISECONDS = 100;
-// The modules of the client libraries that are patched, and the method of the tracker for each.
-const PATCHES = [
-  [/\/(ioredis|iovalkey)\/built\/(Redis|redis\/index)\.js$/, 'patchIoredis'],
-  [/\/@redis\/client\/dist\/lib\/client\/commands-queue\.js$/, 'patchNodeRedisQueue'],
-  [/\/@redis\/client\/dist\/lib\/(client\/RESP2|RESP)\/encoder\.js$/, 'patchNodeRedisEncoder'],
-];
-
-/** The connection to the session. It blocks, so that nothing else happens while the session reads the data. */
-class Control {
-  async connect({ host, port }) {
-    this.socket = new net.Socket().pause();
-    await once(this.socket.connect(port, host), 'connect');
-    this.socket._handle.setBlocking(true);
-  }
-
-  ask(event, details) {
-    const { fd } = this.socket._handle;
-    const message = Buffer.from(`${JSON.stringify({ event, ...details })}\n`);
-    for (let written = 0; written < message.length; ) written += fs.writeSync(fd, message, written);
-    let answer = Buffer.alloc(0);
-    while (answer.at(-1) !== 10) {
-      const chunk = Buffer.alloc(4096);
-      const length = fs.readSync(fd, chunk);
-      if (length === 0) process.exit(1);
-      answer = Buffer.concat([answer, chunk.subarray(0, length)]);
-    }
-    return JSON.parse(answer);
-  }
-}
-
-/** V8 and OpenSSL keep their random state in memory, where the simulator cannot reseed it. This takes their place. */
-class Entropy {
-  constructor() {
-    this.base = crypto.randomBytes(16).toString('hex');
-    this.reseed('');
-    const fill = (buffer, offset = 0, size = buffer.byteLength - offset) => {
-      this.bytes(size).copy(new Uint8Array(buffer.buffer ?? buffer, (buffer.byteOffset ?? 0) + offset, size));
-      return buffer;
-    };
-    const randomUUID = () =>
-      this.bytes(16).toString('hex').replace(/(.{8})(.{4}).(.{3}).(.{3})(.{12})/, '$1-$2-4$3-8$4-$5');
-    const withCallback = (value, callback) => (callback ? process.nextTick(callback, null, value) : value);
-    crypto.randomBytes = (size, callback) => withCallback(this.bytes(size), callback);
-    crypto.randomFillSync = fill;
-    crypto.randomUUID = randomUUID;
-    crypto.randomInt = (...parameters) => {
-      const [max, min = 0] = parameters.filter((it) => typeof it === 'number').reverse();
-      const callback = parameters.find((it) => typeof it === 'function');
-      return withCallback(min + Math.floor(this.fraction() * (max - min)), callback);
-    };
-    Object.assign(crypto.webcrypto, { getRandomValues: (buffer) => fill(buffer), randomUUID });
-  }
-
-  reseed(name) {
-    const key = crypto.createHash('sha256').update(`${this.base} ${name}`).digest();
-    this.stream = crypto.createCipheriv('aes-256-ctr', key, Buffer.alloc(16));
-  }
-
-  bytes(size) {
-    return this.stream.update(Buffer.alloc(size));
-  }
-
-  fraction() {
-    return this.bytes(6).readUIntBE(0, 6) / 2 ** 48;
-  }
-}
-
-/** The sockets, servers and timers of a run. If they stayed, a listener of one run would take part in the next. */
-class Leftovers {
-  constructor(tracker) {
-    this.sockets = new Set();
-    this.servers = new Set();
-    this.timers = new Set();
-    const { sockets, servers, timers } = this;
-    const { connect } = net.Socket.prototype;
-    net.Socket.prototype.connect = function (...parameters) {
-      const [first] = parameters.flat();
-      sockets.add(this);
-      tracker.guard(this, this.encrypted ? undefined : (first?.port ?? first));
-      return connect.apply(this, parameters);
-    };
-    const { listen } = net.Server.prototype;
-    net.Server.prototype.listen = function (...parameters) {
-      servers.add(this.on('connection', (socket) => sockets.add(socket)));
-      return listen.apply(this, parameters);
-    };
-    const init = (_id, type, _trigger, resource) => type === 'Timeout' && timers.add(resource);
-    asyncHooks.createHook({ init }).enable();
-  }
-
-  async close() {
-    // A client that is not told of the end does not reconnect.
-    for (const socket of this.sockets) socket.removeAllListeners().on('error', () => {}).destroy();
-    for (const server of this.servers) server.close(() => {});
-    await sleep(1);
-    for (const timer of this.timers) clearTimeout(timer);
-    for (const all of [this.sockets, this.servers, this.timers]) all.clear();
-  }
-}
+const VERSION_MIN = 28;
 
 /** Reading and compiling the libraries again would be most of a run. A script, unlike a function, fits any sandbox. */
 function cacheLibraries() {
@@ -148,46 +39,23 @@ function cacheLibraries() {
   };
 }
 
-/** Serves the orders of `squall test`. */
-class Session {
-  constructor(settings, files, runFile) {
-    this.settings = settings;
-    // By path.
-    this.files = files;
+class Jest {
+  /** `runFile` has jest run one of the `tests`, as it calls its files. */
+  constructor(session, tests, runFile) {
+    this.name = 'jest';
+    this.session = session;
+    this.tests = new Map(tests.map((test) => [test.path, test]));
+    this.files = [...this.tests.keys()];
     this.runFile = runFile;
-    this.control = new Control();
-    this.sources = new Sources(settings.sources, new Set(files.keys()));
-    this.tracker = new Tracker(this.sources, settings.redis_ports, this.control);
-  }
-
-  async serve(runnerModule) {
-    await this.control.connect(this.settings);
-    await this.instrumentSources(runnerModule);
-    cacheLibraries();
-    this.entropy = new Entropy();
-    this.leftovers = new Leftovers(this.tracker);
-    // Between two runs, jest has no handlers for what the last one still throws.
-    process.on('uncaughtException', () => {}).on('unhandledRejection', () => {});
-    let order = this.control.ask('hello', { name: 'jest', isolation: 'reload' });
-    while (order.order !== 'quit') {
-      order = order.order === 'list' ? await this.list() : await this.run(order);
-    }
-    process.exit(0);
   }
 
   async instrumentSources(runnerModule) {
-    const from = (file, name) => Module.createRequire(file).resolve(name);
-    const transformPath = from(runnerModule, '@jest/transform');
-    const parser = require(from(from(transformPath, '@babel/core'), '@babel/parser'));
-    const change = (file, transformed) => {
-      const patch = PATCHES.find(([pattern]) => pattern.test(file));
-      if (patch) return { ...transformed, code: `${transformed.code}\n;globalThis.__squall?.${patch[1]}(exports);` };
-      // Jest also uses its transformers for code outside of the tests' sandbox, such as a custom environment.
-      if (!this.isInSandbox || !this.sources.isProject(file)) return transformed;
-      return { ...transformed, code: this.sources.instrument(file, transformed, parser) };
-    };
-    const [{ context }] = this.files.values();
-    const prototype = Object.getPrototypeOf(await require(transformPath).createScriptTransformer(context.config));
+    // Jest also uses its transformers for code outside of the tests' sandbox, such as a custom environment.
+    const change = (file, result) =>
+      this.isInSandbox ? { ...result, code: this.session.sources.change(file, result.code, result.sourceMapPath) } : result;
+    const [{ context }] = this.tests.values();
+    const { createScriptTransformer } = Module.createRequire(runnerModule)('@jest/transform');
+    const prototype = Object.getPrototypeOf(await createScriptTransformer(context.config));
     const { transform, transformAsync } = prototype;
     prototype.transform = function (file, ...rest) {
       return change(file, transform.call(this, file, ...rest));
@@ -197,135 +65,96 @@ class Session {
     };
   }
 
-  async list() {
-    const tests = [];
-    const errors = [];
-    for (const file of [...this.files.keys()].sort()) {
-      const { ids, error } = await this.load({ file, take: 0 });
-      tests.push(...ids.map((id) => ({ id, file })));
-      if (error) errors.push([path.relative(process.cwd(), file), error]);
-    }
-    return this.control.ask('tests', { tests, errors });
-  }
-
-  async run(order) {
-    const { outcome, error } = await this.load(order);
-    this.control.ask('done', { outcome: error ? 'failed' : outcome, message: error ?? '' });
-    return this.control.ask('ready');
-  }
-
-  /** Loads a file, and runs the test of the order, if it names one. */
-  async load(order) {
-    this.order = order;
-    this.result = { ids: [], outcome: 'skipped', error: undefined };
-    this.entropy.reseed(`loading ${order.take}`);
-    this.tracker.reset(order.target, () => {
-      this.control.ask('begin');
-      this.entropy.reseed(`target ${order.take}`);
-    });
-    const failure = await this.runFile(this.files.get(order.file));
+  async load(file, run) {
+    const failure = await this.runFile(this.tests.get(file));
     this.isInSandbox = false;
-    await this.leftovers.close();
-    return { ...this.result, error: this.result.error ?? (failure && firstWords(failure)) };
+    if (failure) run.fail(failure);
   }
 
   /** Jest has made the sandbox for a file. */
   enter(environment) {
+    const { run, tracker, entropy } = this.session;
     this.isInSandbox = true;
-    Object.defineProperty(environment.global, '__squall', { value: this.tracker });
-    environment.global.Math.random = () => this.entropy.fraction();
+    Object.defineProperty(environment.global, '__squall', { value: tracker });
+    environment.global.Math.random = () => entropy.fraction();
     const own = environment.handleTestEvent?.bind(environment);
     environment.handleTestEvent = async (event, state) => {
       // Jest does not wait for the handlers of some events, so this one comes first.
-      const handled = this.handle(event, state);
+      const handled = this.handle(run, event, state);
       await own?.(event, state);
       await handled;
     };
   }
 
-  async handle(event, state) {
+  async handle(run, event, state) {
     if (event.name === 'run_start') {
-      this.choose(state);
-    } else if (event.name === 'error' && this.tracker.isInTest) {
-      this.control.ask('uncaught');
-    } else if (event.test === undefined || event.test !== this.chosen) {
+      keepOnly(state.rootDescribeBlock, run.choose(enabledTests(state)));
+      if (run.chosen) watchBody(run, run.chosen);
+    } else if (event.name === 'error') {
+      this.session.noteUncaught();
+    } else if (event.name === 'hook_failure') {
+      run.fail(event.error);
+    } else if (event.test === undefined || event.test !== run.chosen) {
       return;
-    } else if (event.name === 'test_fn_start') {
-      this.tracker.isInTest = true;
     } else if (event.name === 'test_fn_success' || event.name === 'test_fn_failure') {
-      while (this.order.lingers && this.control.ask('linger').wait) await sleep(LINGER_POLL_MILLISECONDS);
-      this.tracker.isInTest = false;
+      await run.endBody();
     } else if (event.name === 'test_done') {
-      const [error] = event.test.errors.flat().filter(Boolean);
-      this.result.outcome = 'passed';
-      this.result.error = error && firstWords(error);
+      event.test.errors.flat().filter(Boolean).forEach((error) => run.fail(error));
+      run.finish('passed');
     }
-  }
-
-  /** Lists the tests of the file, and removes all but those of the order. */
-  choose(state) {
-    const { order } = this;
-    const tests = enabledTests(state, path.relative(process.cwd(), order.file));
-    const all = [...tests.values()];
-    this.result.ids = [...tests.keys()];
-    this.chosen = tests.get(order.test);
-    const position = all.indexOf(this.chosen);
-    keepOnly(state.rootDescribeBlock, all.slice(order.with_predecessors ? 0 : Math.max(position, 0), position + 1));
-    if (!this.chosen) return;
-    // A fault may delay the test, and only the session decides what counts as a hang.
-    if (order.timeout_seconds) this.chosen.timeout = order.timeout_seconds * 1000;
-    this.control.ask('start');
-    this.entropy.reseed(`test ${order.take}`);
   }
 }
 
-/** The tests that jest would run, by ID. */
-function enabledTests(state, file) {
-  const tests = new Map();
-  const visit = (block, names, isFocused) => {
-    for (const child of block.children) {
-      if (child.mode === 'skip' || child.mode === 'todo') continue;
-      const titles = [...names, child.name];
-      const isWanted = isFocused || child.mode === 'only';
-      if (child.children) {
-        visit(child, titles, isWanted);
-      } else if ((isWanted || !state.hasFocusedTests) && (state.testNamePattern?.test(titles.join(' ')) ?? true)) {
-        const name = wellFormed([file, ...titles].join(' > '));
-        let id = name;
-        for (let count = 2; tests.has(id); count++) id = `${name} (${count})`;
-        tests.set(id, child);
-      }
-    }
-  };
-  visit(state.rootDescribeBlock, [], false);
-  return tests;
+/** Jest 29 calls the function of a concurrent test long before the event that announces it. */
+function watchBody(run, test) {
+  test.timeout = run.timeoutMilliseconds ?? test.timeout;
+  test.fn = new Proxy(test.fn, {
+    apply(...call) {
+      if (!run.ending) run.beginBody();
+      return Reflect.apply(...call);
+    },
+  });
+}
+
+/** The tests that jest would run, with their titles. */
+function enabledTests(state, block = state.rootDescribeBlock, names = [], isFocused = false) {
+  return block.children.flatMap((child) => {
+    if (child.mode === 'skip' || child.mode === 'todo') return [];
+    const titles = [...names, child.name];
+    const isWanted = isFocused || child.mode === 'only';
+    if (child.children) return enabledTests(state, child, titles, isWanted);
+    const isEnabled = (isWanted || !state.hasFocusedTests) && (state.testNamePattern?.test(titles.join(' ')) ?? true);
+    return isEnabled ? [[titles, child]] : [];
+  });
 }
 
 /** Returns whether the block still has a test. One without any must not run its hooks. */
 function keepOnly(block, tests) {
-  block.children = block.children.filter((child) => (child.children ? keepOnly(child, tests) : tests.includes(child)));
+  block.children = block.children.filter((child) => (child.children ? keepOnly(child, tests) : tests.has(child)));
   if (block.children.length === 0) block.hooks = [];
   return block.children.length > 0;
 }
 
-function firstWords(error) {
-  const text = String(error.message ?? error).replace(/\u001b\[[\d;]*m/g, '');
-  return wellFormed(text.trim().split(/\s*\n\s*/, 3).join(' ')) || 'an error without a message';
-}
-
-let session;
+let jest;
 let framework;
 
 /** Replaces the method by which jest's runner runs all files. */
 function takeOver(Runner, runnerModule) {
   const { runTests } = Runner.prototype;
-  Runner.prototype.runTests = function (tests, watcher) {
-    const settings = JSON.parse(process.env.SQUALL_PLUGIN);
-    // A jest that a test starts is no part of the session.
-    delete process.env.SQUALL_PLUGIN;
-    const globalConfig = { ...this._globalConfig, collectCoverage: false, detectOpenHandles: false, silent: true };
+  Runner.prototype.runTests = async function (tests, watcher, ...rest) {
+    if (!process.env.SQUALL_PLUGIN) return runTests.call(this, tests, watcher, ...rest);
+    const settings = takeSettings();
+    const { version } = require(runnerModule.replace(/build\/\w+\.js$/, 'package.json'));
+    if (parseInt(version, 10) < VERSION_MIN) {
+      await refuse(settings, `this is jest ${version}, but the plugin needs jest ${VERSION_MIN} or later, with jest-circus`);
+    }
+    if (tests.some((test) => /jasmine/.test(test.context.config.testRunner))) {
+      await refuse(settings, 'jest runs its tests with jasmine2, but the plugin needs jest-circus. Remove the option testRunner');
+    }
+    // Concurrent companions take turns, or their calls would count as those of the chosen test.
+    const overrides = { collectCoverage: false, detectOpenHandles: false, silent: true, maxConcurrency: 1 };
     // Nobody listens to this runner, so nothing is reported.
-    const runner = new Runner(globalConfig, this._context);
+    const runner = new Runner({ ...this._globalConfig, ...overrides }, this._context);
     let failure;
     runner.on('test-file-failure', ([, error]) => void (failure = error));
     runner.on('test-file-success', ([, result]) => void (failure = result.testExecError));
@@ -338,29 +167,18 @@ function takeOver(Runner, runnerModule) {
       await runTests.call(runner, [{ ...test, context }], watcher, { serial: true });
       return failure;
     };
-    session = new Session(settings, new Map(tests.map((test) => [test.path, test])), runFile);
-    return session.serve(runnerModule).catch((error) => {
-      console.error(error);
-      process.exit(1);
-    });
-  };
-}
-
-if (process.env.SQUALL_PLUGIN) {
-  const load = Module._load;
-  Module._load = function (request, parent, ...rest) {
-    const exported = load.call(this, request, parent, ...rest);
-    if (/(^|\/)jest-runner(\/build\/index\.js)?$/.test(request) && exported.default) {
-      Module._load = load;
-      takeOver(exported.default, Module._resolveFilename(request, parent));
-    }
-    return exported;
+    const session = await Session.open(settings);
+    jest = new Jest(session, tests, runFile);
+    await jest.instrumentSources(runnerModule);
+    cacheLibraries();
+    return session.serve(jest);
   };
 }
 
 // Jest calls this as its test framework, with the sandbox of each file.
 module.exports = (globalConfig, config, environment, ...rest) => {
-  session.enter(environment);
+  jest.enter(environment);
   const exported = require(framework);
   return (exported.default ?? exported)(globalConfig, config, environment, ...rest);
 };
+module.exports.takeOver = takeOver;

@@ -1,227 +1,397 @@
 'use strict';
-// Finds the operations of a jest test, and tells the proxy of `squall test` where each request comes from.
+// Finds the operations of a test in Node.js, and tells `squall test` where each request comes from.
 //
-// An operation is an outermost call from a test into the project's code, up to the end of the promise that it returns,
-// or one request to an HTTP server in the same process.
+// An operation is an outermost call of the project's code while the test's body runs. It lasts until the call's promise
+// settles or its callback is called. One request to an HTTP server in the same process is an operation too.
 
 const { AsyncLocalStorage } = require('async_hooks');
+const EventEmitter = require('events');
 const http = require('http');
-const util = require('util');
 // Tests may replace the global timers with fakes.
 const { setTimeout: sleep } = require('timers/promises');
+const { types } = require('util');
+const { CLIENT_PACKAGE, Clients } = require('./squall_clients.cjs');
+const { Effects, describe, findMocks, isError, isMachinery, isOpaque, wellFormed } = require('./squall_results.cjs');
 
-const MARKER_START = '*2\r\n$6\r\nSQUALL\r\n';
-const RESULT_CHARACTERS_MAX = 4000;
 // An operation waits this long for the commands that it has sent without awaiting them.
 const SETTLING_MILLISECONDS_MAX = 50;
 // Deeper recursion adds nothing to a finding.
 const CHAIN_LENGTH_MAX = 50;
+// A context has the chain of the project's functions that has led to it, and perhaps an operation.
+const UNKNOWN = { chain: [] };
+const TEST = { chain: [], isTest: true };
+const RAISED = { hasRaised: true };
+
+class Operation {
+  constructor(isBackground, effects) {
+    // The call of a retry helper has no ID until it calls the project.
+    this.id = undefined;
+    this.isBackground = isBackground;
+    this.effects = effects;
+    this.isOpen = true;
+    this.hasSent = false;
+    this.pendingReplies = 0;
+    // Once its function has returned, it waits for a `promise`, a `thenable`, a `callback`, a `step` or its `replies`.
+    this.awaits = undefined;
+  }
+}
 
 class Tracker {
-  constructor(sources, redisPorts, control) {
+  constructor(settings, sources, control) {
     this.sources = sources;
-    this.redisPorts = redisPorts;
     this.control = control;
-    // What is running: the operation, and the chain of the project's functions that has led here.
+    this.clients = new Clients(settings, this);
     this.context = new AsyncLocalStorage();
-    this.pipelines = new WeakMap();
-    this.lastPipeline = 0;
-    this.reset(null, () => {});
+    this.open = new Set();
+    this.reset({}, () => {});
     this.trackWebRequests();
+    this.trackErrorEvents();
   }
 
-  /** Prepares for another run. `onTarget` is called when the operation `target` begins. */
-  reset(target, onTarget) {
-    this.target = target;
+  /** Prepares for another run. `onTarget` is called when the operation that the order names begins. */
+  reset(order, onTarget) {
+    for (const operation of this.open) operation.isOpen = false;
+    this.open.clear();
+    this.target = order.target;
     this.onTarget = onTarget;
-    this.calls = new Map();
-    this.isInTest = false;
+    this.loops = new Set(order.loops);
+    this.counts = new Map();
+    this.mocks = new Map();
+    this.unjudged = new Map();
+    this.isInBody = false;
+    this.clients.reset(order.redirects ?? false);
   }
 
-  /** Each function of the project calls this with its number, its body and its arguments. */
-  call(number, body, ...parameters) {
-    const outer = this.context.getStore();
-    const chain = outer?.chain ?? [];
-    const inner = { operation: outer?.operation, chain: chain.length < CHAIN_LENGTH_MAX ? [...chain, number] : chain };
-    if (outer || !this.isInTest) return this.context.run(inner, body, ...parameters);
+  current() {
+    const context = this.context.getStore() ?? UNKNOWN;
+    return [context, context.operation?.isOpen ? context.operation : undefined];
+  }
 
-    const operation = this.begin(this.sources.functions[number].name);
-    let result;
+  /** Each instrumented function calls this with its key, its `this`, its body and its arguments. */
+  call(key, receiver, body, ...parameters) {
+    const callee = this.sources.functionOf(key);
+    if (callee.role === 'test') return this.callTest(callee, body, parameters);
+    if (callee.role === 'fake') return this.callFake(callee, body, parameters);
+    const [outer, open] = this.current();
+    if (callee.role === 'retry') {
+      if (open || !this.isInBody) return body(...parameters);
+      // If each attempt were an operation, a write that the helper repeats would not be seen as doubled.
+      return this.perform(this.begin(outer), callee, body, parameters);
+    }
+
+    const subjects = outer.chain.length === 0 || !open?.id ? subjectsOf(receiver, parameters) : [];
+    if (outer.chain.length === 0) findMocks(subjects, this.mocks);
+    const isLoop = this.loops.has(callee.name);
+    if (open || isLoop || !this.isInBody) {
+      if (open && !open.id && !isLoop) this.identify(open, callee.name, subjects);
+      // A loop that calls itself again would otherwise give each round other frames.
+      const above = !open && isLoop ? this.loopsOf(outer).filter((it) => it !== callee) : outer.chain;
+      const chain = above.length < CHAIN_LENGTH_MAX ? [...above, callee] : above;
+      return this.context.run({ operation: open, chain }, body, ...parameters);
+    }
+    const context = this.begin(outer, callee);
+    this.identify(context.operation, callee.name, subjects);
+    return this.perform(context, callee, body, parameters);
+  }
+
+  callTest(callee, body, parameters) {
+    const [outer, open] = this.current();
+    if (open?.awaits === 'replies') {
+      // The function has returned long ago, so this is its way to report the end.
+      this.end(open, outcomeOfCallback(parameters));
+    } else if (open) {
+      const isFromProject = outer.chain.length > 0 && !this.isInClientEvent;
+      if (isFromProject) open.effects.noteCall(`${callee.file.record.name}:${callee.file.sourceLine(callee.start)}`, parameters);
+      return body(...parameters);
+    }
+    // Whoever has called the test's code, what it calls in turn is no background work.
+    return this.context.run(TEST, body, ...parameters);
+  }
+
+  /** The proxy sees nothing of a fake, and without this a test that uses one would count as judged. */
+  callFake(callee, body, parameters) {
+    const [outer] = this.current();
+    if (this.isInFake) return body(...parameters);
+    if (this.isInBody && outer.chain.length > 0 && !callee.isConstructor) {
+      const caller = this.sources.stack().find((call) => call.file !== callee.file.record.file);
+      if (caller?.role === 'project') {
+        const name = callee.file.record.file.split('/node_modules/').at(-1).split('/')[0];
+        this.noteUnjudged(this.sources.nameOf(caller.file), caller.line, `they go to a fake, ${name}`, 1);
+      }
+    }
+    this.isInFake = true;
     try {
-      result = this.context.run({ ...inner, operation }, body, ...parameters);
+      return body(...parameters);
+    } finally {
+      this.isInFake = false;
+    }
+  }
+
+  /** Each instrumented generator passes its steps through this. A step that the test asks for is an operation. */
+  steps(key, receiver, generator) {
+    if (this.sources.functionOf(key).role !== 'project') return generator;
+    let unfinished;
+    const step = (method) => (value) => {
+      const advance = () => {
+        const result = generator[method](value);
+        // A coroutine yields what it waits for. If that ended the operation, its read and its write could not race.
+        unfinished = !result.done && isThenable(result.value) ? this.context.getStore() : undefined;
+        if (unfinished?.operation) unfinished.operation.awaits = 'step';
+        return result;
+      };
+      if (unfinished?.operation?.isOpen) return this.perform(unfinished, {}, advance, []);
+      // Within an operation, the commands count as those of the function that drives the generator.
+      return this.current()[1]?.id ? generator[method](value) : this.call(key, receiver, advance);
+    };
+    const steps = { next: step('next'), throw: step('throw'), return: step('return') };
+    return { [Symbol.asyncIterator in generator ? Symbol.asyncIterator : Symbol.iterator]: () => steps };
+  }
+
+  loopsOf(context) {
+    return context.chain.filter((it) => this.loops.has(it.name));
+  }
+
+  /** Returns the context of a new operation. */
+  begin(outer, ...callees) {
+    const operation = new Operation(outer.chain.length > 0, new Effects(this.mocks));
+    this.open.add(operation);
+    return { operation, chain: [...this.loopsOf(outer), ...callees], isTest: outer.isTest && callees.length === 0 };
+  }
+
+  identify(operation, name, subjects) {
+    const count = (this.counts.get(name) ?? 0) + 1;
+    this.counts.set(name, count);
+    operation.id = `${name}#${count}`;
+    operation.effects.subjects = subjects;
+    if (operation.id === this.target) this.onTarget();
+  }
+
+  /** Runs the outermost function of an operation, and arranges for the end of the operation. */
+  perform(context, callee, body, parameters) {
+    const { operation } = context;
+    const callback = callee.takesCallback ? this.watchCallback(operation, parameters) : undefined;
+    let result;
+    operation.awaits = undefined;
+    try {
+      result = this.context.run(context, body, ...parameters);
     } catch (error) {
-      this.end(operation, null);
+      this.end(operation, RAISED);
       throw error;
     }
-    if (!util.types.isPromise(result)) {
-      this.end(operation, result instanceof Object || typeof result === 'object' ? '<object>' : resultText(result));
-      return result;
+    if (operation.awaits === 'step') return result;
+    if (types.isPromise(result)) return this.followPromise(operation, result);
+    operation.returned = { value: result };
+    if (isThenable(result)) {
+      this.followThenable(context, result);
+    } else if (callback && !callback.wasCalled) {
+      operation.awaits = 'callback';
+    } else {
+      operation.awaits = 'replies';
+      operation.settling = this.settle(operation, operation.returned);
     }
-    return result.then(
-      (value) => this.settle(operation, () => resultText(value)).then(() => value),
-      (error) => this.settle(operation, () => null).then(() => Promise.reject(error)),
+    return result;
+  }
+
+  /** Replaces the last function among the arguments with one that ends the operation. */
+  watchCallback(operation, parameters) {
+    const position = parameters.findLastIndex((it) => typeof it === 'function');
+    if (position < 0) return undefined;
+    const [caller] = this.current();
+    const state = { wasCalled: false };
+    const apply = (callback, receiver, values) => {
+      state.wasCalled = true;
+      // A function that returns a promise may call its argument for other reasons, such as work under a lock.
+      const isEnd = operation.awaits === 'callback' || (operation.awaits === 'promise' && values[0] === null);
+      if (isEnd) {
+        this.end(operation, outcomeOfCallback(values));
+        return this.context.run(caller, () => Reflect.apply(callback, receiver, values));
+      }
+      if (operation.isOpen) operation.effects.noteCall('callback', values);
+      return Reflect.apply(callback, receiver, values);
+    };
+    parameters[position] = new Proxy(parameters[position], { apply });
+    return state;
+  }
+
+  followPromise(operation, promise) {
+    operation.awaits = 'promise';
+    const followed = promise.then(
+      (value) => this.settle(operation, { value })?.then(() => value) ?? value,
+      (error) => this.settle(operation, RAISED)?.then(() => Promise.reject(error)) ?? Promise.reject(error),
     );
+    // The caller should wait until the operation has settled, but a promise that carries methods cannot be replaced.
+    if (Object.getOwnPropertyNames(promise).length === 0 && promise.constructor.name === 'Promise') return followed;
+    // The caller gets the rejection through the original.
+    followed.then(undefined, () => {});
+    return promise;
   }
 
-  begin(name) {
-    const count = (this.calls.get(name) ?? 0) + 1;
-    this.calls.set(name, count);
-    const operation = { id: `${name}#${count}`, isOpen: true, hasSent: false, pending: 0 };
-    if (operation.id === this.target) this.onTarget();
-    return operation;
+  /** A query builder starts its work at each call of `then`, so this has to wait for the caller's call. */
+  followThenable(context, thenable) {
+    const { operation } = context;
+    const { then } = thenable;
+    const own = Object.getOwnPropertyDescriptor(thenable, 'then');
+    const follow = (onValue, onError) => {
+      if (own) Object.defineProperty(thenable, 'then', own);
+      else delete thenable.then;
+      operation.awaits = 'promise';
+      const [caller] = this.current();
+      const ending = (outcome, handler) => (value) => {
+        this.end(operation, outcome ?? { value });
+        return this.context.run(caller, handler, value);
+      };
+      const rethrow = (error) => {
+        throw error;
+      };
+      const handlers = [ending(undefined, onValue ?? ((value) => value)), ending(RAISED, onError ?? rethrow)];
+      return this.context.run(context, () => then.apply(thenable, handlers));
+    };
+    operation.awaits = 'thenable';
+    Reflect.defineProperty(thenable, 'then', { value: follow, configurable: true, writable: true });
   }
 
-  async settle(operation, describe) {
-    for (let waited = 0; operation.pending > 0 && waited < SETTLING_MILLISECONDS_MAX; waited++) await sleep(1);
-    this.end(operation, operation.hasSent ? describe() : null);
+  /** Ends the operation when its commands have their replies. Returns a promise if that takes time. */
+  settle(operation, outcome, waited = 0) {
+    const isWaiting = operation.isOpen && operation.pendingReplies > 0 && waited < SETTLING_MILLISECONDS_MAX;
+    return isWaiting ? sleep(1).then(() => this.settle(operation, outcome, waited + 1)) : this.end(operation, outcome);
   }
 
-  /** A result of null stands for an error. */
-  end(operation, result) {
-    if (operation.isOpen && operation.hasSent) this.control.ask('end', { operation: operation.id, result });
+  end(operation, { hasRaised, value, text, isUnknown }) {
+    if (!operation.isOpen) return;
     operation.isOpen = false;
+    this.open.delete(operation);
+    if (!operation.hasSent) return;
+    this.control.ask('end', {
+      operation: operation.id,
+      result: hasRaised ? null : (text ?? describe(value)),
+      effects: operation.effects.summary(),
+      is_opaque: Boolean(isUnknown) || isOpaque(value),
+    });
+  }
+
+  /** Called when the test's body has ended. */
+  async endBody() {
+    await Promise.all([...this.open].map((operation) => operation.settling));
+    for (const operation of this.open) {
+      // Nobody has waited for it, and nothing is under way. If it stayed open, it would look like a call that hangs.
+      const isAbandoned = ['callback', 'thenable'].includes(operation.awaits) && operation.pendingReplies === 0;
+      if (isAbandoned) this.end(operation, { isUnknown: true });
+    }
   }
 
   /** Middleware returns before the handler has finished, so the whole request has to be the operation. */
   trackWebRequests() {
     const tracker = this;
-    const { emit } = http.Server.prototype;
     http.Server.prototype.emit = function (event, ...parameters) {
-      if (event !== 'request' || !tracker.isInTest || tracker.context.getStore()?.operation?.isOpen) {
-        return emit.call(this, event, ...parameters);
-      }
-      const operation = tracker.begin('web request');
+      const emit = () => EventEmitter.prototype.emit.call(this, event, ...parameters);
+      if (event !== 'request' || !tracker.isInBody || tracker.current()[1]?.id) return emit();
+      const context = tracker.begin(UNKNOWN);
+      tracker.identify(context.operation, 'web request', []);
       const response = parameters[1];
-      const { end } = response;
-      response.end = function (body, ...rest) {
-        const text = typeof body === 'string' || Buffer.isBuffer(body) ? String(body) : '';
-        tracker.end(operation, this.statusCode >= 500 ? null : wellFormed(`${this.statusCode} ${text}`.trim()));
-        return end.call(this, body, ...rest);
+      const { write, end } = response;
+      const textOf = (chunk) => (typeof chunk === 'string' || types.isUint8Array(chunk) ? String(Buffer.from(chunk)) : '');
+      let body = '';
+      response.write = function (chunk, ...rest) {
+        body = wellFormed(body + textOf(chunk));
+        return write.call(this, chunk, ...rest);
       };
-      return tracker.context.run({ operation, chain: [] }, () => emit.call(this, event, ...parameters));
+      response.end = function (chunk, ...rest) {
+        // Session middleware sets its cookie when the headers are written, which may be now.
+        const result = end.call(this, chunk, ...rest);
+        const headers = this._header?.match(/^(location|set-cookie):.*/gim) ?? [];
+        const text = wellFormed([this.statusCode, ...headers, body + textOf(chunk)].join(' ').trim());
+        tracker.end(context.operation, this.statusCode >= 500 ? RAISED : { text });
+        return result;
+      };
+      return tracker.context.run(context, emit);
     };
   }
 
-  /** Where a command comes from that is being queued. Commands with the same `pipeline` form one request. */
-  origin(client, pipeline) {
-    const { operation, chain = [] } = this.context.getStore() ?? {};
-    const origin = { client, frames: chain.length > 0 ? this.sources.frames(chain) : [] };
-    if (operation?.isOpen) {
-      operation.hasSent = true;
-      origin.operation = operation.id;
+  /** An error that the project emits has been reported. One that a client emits says nothing about a single call. */
+  trackErrorEvents() {
+    const tracker = this;
+    const { emit } = EventEmitter.prototype;
+    EventEmitter.prototype.emit = function (event, ...parameters) {
+      const [, open] = tracker.current();
+      if (!open) return emit.call(this, event, ...parameters);
+      const { isInClientEvent } = tracker;
+      tracker.isInClientEvent ||= isMachinery(this) && /error|close|end|connect|ready/.test(String(event));
+      const isHeard = EventEmitter.prototype.listenerCount.call(this, event) > 0;
+      if (isHeard && !tracker.isInClientEvent && /error|fail/i.test(String(event))) {
+        open.effects.noteCall(`event ${String(event)}`, parameters);
+      }
+      try {
+        return emit.call(this, event, ...parameters);
+      } finally {
+        tracker.isInClientEvent = isInClientEvent;
+      }
+    };
+  }
+
+  /** Where the command comes from that is being queued. */
+  origin() {
+    const [context, open] = this.current();
+    const origin = { frames: context.chain.length > 0 ? this.sources.frames(context.chain) : [] };
+    const calls = context.chain.length > 0 ? [] : this.sources.stack();
+    const caller = calls.find((it) => it.role === 'project') ?? calls.find((it) => it.role === 'test');
+    const shown = caller ?? calls.find((it) => !CLIENT_PACKAGE.test(it.file));
+    if (shown) origin.caller = this.sources.frameOf(shown);
+
+    if (open?.id) {
+      open.hasSent = true;
+      open.effects.noteRequest();
+      return { ...origin, operation: open.id, background: open.isBackground };
     }
-    if (pipeline) {
-      if (!this.pipelines.has(pipeline)) this.pipelines.set(pipeline, ++this.lastPipeline);
-      origin.pipeline = this.pipelines.get(pipeline);
+    if (!this.isInBody) return { ...origin, sender: 'fixture' };
+    if (context.chain.length > 0) {
+      const isInLoop = this.loops.has(context.chain.at(-1).name);
+      const doubt = isInLoop ? 'a long-running loop sends them itself' : 'they are sent after the call that has started them';
+      return { ...origin, doubt };
     }
-    return origin;
+    if (caller?.role === 'project') {
+      const doubt = caller.isInstrumented ? 'no tracked function sends them' : 'their file could not be instrumented';
+      return { ...origin, doubt };
+    }
+    return caller || context.isTest ? { ...origin, sender: 'test' } : origin;
   }
 
   /** Keeps the current operation open until the command has its reply. */
   awaitReply(promise) {
-    const operation = this.context.getStore()?.operation;
-    if (!operation?.isOpen) return;
-    operation.pending++;
-    const done = () => operation.pending--;
+    const [, operation] = this.current();
+    if (!operation) return;
+    operation.pendingReplies++;
+    const done = () => operation.pendingReplies--;
     promise.then(done, done);
   }
 
-  // Each run loads the client libraries anew, and their modules then call the following with their exports.
-
-  patchIoredis(exported) {
-    const tracker = this;
-    const { prototype } = exported.default;
-    const { sendCommand } = prototype;
-    prototype.sendCommand = function (command, stream, ...rest) {
-      const { port, tls, path } = this.options;
-      if (!command.squallOrigin && !tls && !path && tracker.redisPorts.includes(Number(port))) {
-        const origin = tracker.origin('ioredis', stream);
-        const { toWritable } = command;
-        command.squallOrigin = origin;
-        command.toWritable = function (...parameters) {
-          const bytes = toWritable.apply(this, parameters);
-          const text = marker(origin);
-          origin.resent = true;
-          return typeof bytes === 'string' ? text + bytes : Buffer.concat([Buffer.from(text), bytes]);
-        };
-        tracker.awaitReply(command.promise);
-      }
-      return sendCommand.call(this, command, stream, ...rest);
-    };
+  noteUnjudged(file, line, reason, commands) {
+    const key = `${file}:${line} ${reason}`;
+    if (!this.unjudged.has(key)) this.unjudged.set(key, { file, line, reason, commands: 0 });
+    this.unjudged.get(key).commands += commands;
   }
 
-  /** node-redis writes its commands in a later turn, when their caller is no longer on the stack. */
-  patchNodeRedisQueue(exported) {
-    const tracker = this;
-    const { prototype } = exported.default;
-    const { addCommand, addBatch, subscribe } = prototype;
-    const chains = new Map();
-    const withOrigin = (words, options) => {
-      // The ID of a chain is a symbol, which older versions of Node.js do not take as the key of a WeakMap.
-      if (options?.chainId && !chains.has(options.chainId)) chains.set(options.chainId, {});
-      const own = Object.assign([...words], words);
-      own.squallOrigin = tracker.origin('node-redis', chains.get(options?.chainId));
-      return own;
-    };
-    prototype.addCommand = function (words, options, ...rest) {
-      const reply = addCommand.call(this, withOrigin(words, options), options, ...rest);
-      tracker.awaitReply(reply);
-      return reply;
-    };
-    // Newer versions queue a pipeline or a transaction at once. Older ones never call this.
-    prototype.addBatch = function (commands, options, ...rest) {
-      const own = commands.map((command) => ({ ...command, args: withOrigin(command.args, options) }));
-      const replies = addBatch.call(this, own, options, ...rest);
-      replies.forEach((reply) => tracker.awaitReply(reply));
-      return replies;
-    };
-    prototype.subscribe = function (...parameters) {
-      tracker.lastSubscription = tracker.origin('node-redis');
-      return subscribe.apply(this, parameters);
-    };
-  }
-
-  patchNodeRedisEncoder(exported) {
-    const encode = exported.default;
-    exported.default = (words) => {
-      const isSubscription = /^[ps]?subscribe$/i.test(words[0]);
-      const origin = words.squallOrigin ?? (isSubscription ? this.lastSubscription : undefined);
-      return [marker(origin ?? {}), ...encode(words)];
-    };
-  }
-
-  /** The encoder of node-redis cannot know its socket. Any other server than the proxy must not get markers. */
-  guard(socket, port) {
-    if (this.redisPorts.includes(Number(port))) return;
-    const { write } = socket;
-    socket.write = function (chunk, ...rest) {
-      return (typeof chunk === 'string' && chunk.startsWith(MARKER_START)) || write.call(this, chunk, ...rest);
-    };
+  noteUninstrumented([file, error]) {
+    this.noteUnjudged(file, 0, wellFormed(`it could not be instrumented: ${error}`), 0);
   }
 }
 
-function marker(origin) {
-  const text = JSON.stringify(origin);
-  return `${MARKER_START}$${Buffer.byteLength(text)}\r\n${text}\r\n`;
+function subjectsOf(receiver, parameters) {
+  // A function of a sloppy script that is called without a receiver gets the global object.
+  const own = receiver && !types.isProxy(receiver) && Object.hasOwn(receiver, '__squall') ? undefined : receiver;
+  return [['this', own], ...parameters.map((value, position) => [`argument ${position + 1}`, value])];
 }
 
-/** What the caller has been told. It runs none of the project's code, which might send commands. */
-function resultText(value) {
-  const options = { depth: 3, sorted: true, customInspect: false, breakLength: Infinity, compact: true };
-  // An object with methods may hold a whole client, whose counters differ from run to run.
-  const isData = (it, depth) =>
-    typeof it !== 'function' &&
-    (it === null ||
-      typeof it !== 'object' ||
-      depth === 0 ||
-      (typeof it.on !== 'function' &&
-        Object.values(Object.getOwnPropertyDescriptors(it)).every((field) => isData(field.value, depth - 1))));
-  return isData(value, 3) ? wellFormed(util.inspect(value, options)) : '<object>';
+function isThenable(value) {
+  for (let it = value; typeof it === 'object' && it !== null && !types.isProxy(it); it = Object.getPrototypeOf(it)) {
+    if (Object.hasOwn(it, 'then')) return typeof Object.getOwnPropertyDescriptor(it, 'then').value === 'function';
+  }
+  return false;
 }
 
-/** JSON could carry a lone surrogate, but no UTF-8 can. */
-function wellFormed(text) {
-  return Buffer.from(text.slice(0, RESULT_CHARACTERS_MAX)).toString();
+/** By the convention of Node.js, the first argument of a callback is the error. */
+function outcomeOfCallback(values) {
+  if (isError(values[0])) return RAISED;
+  return { value: values[0] == null && values.length <= 2 ? values[1] : values };
 }
 
-module.exports = { Tracker, wellFormed };
+module.exports = { Tracker };

@@ -1,198 +1,201 @@
 'use strict';
-// Makes the project's functions report their calls, and finds source lines, for the jest plugin of `squall test`.
-//
-// JavaScript has no hook for calls, so the code is changed after jest has transformed it. The body of each function moves
-// into an arrow function, which keeps `this`, `arguments` and `super`:
-//
-//     function f(a) { BODY }   becomes   function f(a) { return __squall.call(7, (a) => { BODY }, a) }
+// Knows which files are the project's, has them instrumented, and finds their source lines, for `squall test`.
 
+const { createHash } = require('crypto');
 const fs = require('fs');
-const path = require('path');
 const { SourceMap } = require('module');
+const path = require('path');
+const { fileURLToPath } = require('url');
+const { receiveMessageOnPort } = require('worker_threads');
+const { patchClient } = require('./squall_clients.cjs');
+const { instrument } = require('./squall_instrumenter.cjs');
+
+// Tests may replace these with mocks.
+const { existsSync, readFileSync } = fs;
 
 const TEST_FOLDERS = new Set(['test', 'tests', '__tests__', '__mocks__', '__fixtures__']);
-const TEST_FILE = /[.-](test|spec|e2e-spec)\.[cm]?[jt]sx?$|^jest[.-]/;
-const FUNCTIONS = new Set([
-  'FunctionDeclaration',
-  'FunctionExpression',
-  'ArrowFunctionExpression',
-  'ObjectMethod',
-  'ClassMethod',
-  'ClassPrivateMethod',
-]);
-// Babel and TypeScript add these to a file. They are no part of the project.
-const COMPILER_HELPER = /^(_interop|_getRequireWildcard|_asyncToGenerator|asyncGeneratorStep|__[a-z][A-Za-z]+$)/;
+const TEST_FILE = /[.-](test|spec|e2e-spec)\.[cm]?[jt]sx?$|^(jest|vitest)[.-]/;
+// These are matched against a path below `node_modules`.
+const RETRY_HELPER = /^(?!.*redis).*(retry|backoff|cockatiel|opossum|attempt)/i;
+const FAKE = /^(ioredis-mock|redis-mock|fakeredis|redis-js)\//;
+const INLINE_MAP = /\/\/# sourceMappingURL=data:application\/json;(?:charset=utf-?8;)?base64,([\w+/=]+)/g;
+const STACK_DEPTH_MAX = 100;
 
-/** The project's files, and all their functions by number. */
+/** The files that have been loaded, and their functions by key. */
 class Sources {
-  constructor(ownFolders, testFiles) {
-    this.root = process.cwd();
-    this.ownFolders = ownFolders.map((folder) => path.resolve(folder) + path.sep);
-    this.testFiles = testFiles;
+  constructor(ownFolders, root = process.cwd()) {
+    this.root = root;
+    this.ownFolders = ownFolders.map((folder) => path.resolve(root, folder) + path.sep);
+    this.testFiles = new Set();
+    this.roles = new Map();
     this.files = new Map();
-    this.functions = [];
+    this.functions = new Map();
+    // ES modules are instrumented in the thread of the loader, which reports them at this port.
+    this.port = undefined;
   }
 
-  isProject(file) {
-    const parts = path.relative(this.root, file).split(path.sep);
-    const name = parts.pop();
-    if (this.testFiles.has(file) || TEST_FILE.test(name) || parts.some((part) => TEST_FOLDERS.has(part))) {
-      return false;
+  addTestFiles(files) {
+    for (const file of files) {
+      this.testFiles.add(file);
+      this.roles.delete(file);
+      this.files.delete(file);
     }
-    return !parts.includes('node_modules') || this.ownFolders.some((folder) => (file + path.sep).startsWith(folder));
   }
 
-  /** The code with its functions wrapped. `parser` is Babel's, which every jest has. */
-  instrument(file, transformed, parser) {
-    let known = this.files.get(file);
-    if (known?.original !== transformed.code) {
-      known = new SourceFile(this, file, transformed, parser);
-      this.files.set(file, known);
+  /** One of `project`, `test`, `retry` for a package that repeats calls, `fake` for one that imitates Redis, and `library`. */
+  roleOf(file) {
+    if (!this.roles.has(file)) this.roles.set(file, this.findRole(file));
+    return this.roles.get(file);
+  }
+
+  findRole(file) {
+    if (!path.isAbsolute(file) || path.dirname(file) === __dirname || file.endsWith('.json')) return 'library';
+    const parts = this.nameOf(file).split(path.sep);
+    if (parts.includes('node_modules') && !this.ownFolders.some((folder) => (file + path.sep).startsWith(folder))) {
+      const inPackages = parts.slice(parts.lastIndexOf('node_modules') + 1).join('/');
+      if (FAKE.test(inPackages)) return 'fake';
+      return RETRY_HELPER.test(inPackages) ? 'retry' : 'library';
     }
-    return known.code;
+    const isTest = this.testFiles.has(file) || TEST_FILE.test(parts.pop()) || parts.some((it) => TEST_FOLDERS.has(it));
+    return isTest ? 'test' : 'project';
+  }
+
+  nameOf(file) {
+    return path.relative(this.root, file);
+  }
+
+  /** The code to run for a file, in place of what its compilers have made of it. A source map is inline or in `mapFile`. */
+  change(file, original, mapFile) {
+    const role = this.roleOf(file);
+    if (role === 'library') return patchClient(file, original);
+    if (this.files.get(file)?.record.original !== original) {
+      const name = this.nameOf(file);
+      const key = createHash('sha256').update(`${name} ${original}`).digest('hex').slice(0, 10);
+      const record = { file, name, role, original, map: findSourceMap(file, original, mapFile) };
+      try {
+        Object.assign(record, instrument(original, key, name));
+      } catch (error) {
+        // If the file runs all the same, the run has to say that it was not judged.
+        const report = `globalThis.__squall?.noteUninstrumented(${JSON.stringify([name, error.message])})`;
+        Object.assign(record, { code: `${original}\n;${report};`, functions: [], insertions: [], hasFailed: true });
+      }
+      this.add(record);
+    }
+    return this.files.get(file).record.code;
+  }
+
+  add(record) {
+    const file = new SourceFile(record);
+    this.files.set(record.file, file);
+    for (const it of record.functions) this.functions.set(it.key, { ...it, file, role: record.role });
+  }
+
+  receive() {
+    for (let next; this.port && (next = receiveMessageOnPort(this.port)); ) this.add(next.message);
+  }
+
+  functionOf(key) {
+    if (!this.functions.has(key)) this.receive();
+    return this.functions.get(key);
+  }
+
+  /** The calls on the stack that lie outside of Node.js and of this plugin, from the innermost on. */
+  stack() {
+    this.receive();
+    return callSites().flatMap((site) => {
+      const file = pathOf(site.getFileName() ?? '');
+      if (!path.isAbsolute(file) || path.dirname(file) === __dirname) return [];
+      const known = this.files.get(file);
+      const place = known?.locate(site.getLineNumber(), site.getColumnNumber() - 1) ?? { line: site.getLineNumber() };
+      return [{ ...place, file, site, role: this.roleOf(file), isInstrumented: known && !known.record.hasFailed }];
+    });
   }
 
   /** For each of the functions, from the outermost on: its name, its file, and the line at which it stands. */
   frames(chain) {
-    const positions = [];
-    for (const site of callSites()) {
-      const file = this.files.get(site.getFileName()?.replace(/^file:\/\//, ''));
-      if (file) positions.push(file.locate(site.getLineNumber(), site.getColumnNumber() - 1));
-    }
-    return chain.map((number) => {
-      const { name, file, firstLine } = this.functions[number];
+    const calls = this.stack().filter((call) => call.role === 'project' && call.key);
+    return chain.map(({ key, name, file, start }, depth) => {
       // After an `await`, a caller is on the stack only if it awaits its callee.
-      const position = positions.find((candidate) => candidate.function === number);
-      return [name, file.name, position ? position.line : firstLine];
+      let call = calls.find((it) => it.key === key);
+      // Babel moves the body of an async function out of it.
+      if (depth === chain.length - 1) call ??= calls.find((it) => it.file === file.record.file);
+      return [name, file.record.name, call?.line ?? file.sourceLine(start)];
     });
   }
+
+  /** The frame for a call of `stack`. */
+  frameOf({ key, file, line, site }) {
+    return [this.functions.get(key)?.name ?? site.getFunctionName() ?? '', this.nameOf(file), line];
+  }
+
+  /** The project's files in which a compiler has moved lines without saying where. */
+  unmappedFiles() {
+    this.receive();
+    const records = [...this.files.values()].map((file) => file.record);
+    return records.filter((it) => it.role === 'project' && it.map === 'missing').map((it) => it.name);
+  }
 }
 
+/** Translates positions in an instrumented file. */
 class SourceFile {
-  constructor(sources, file, transformed, parser) {
-    this.sources = sources;
-    this.name = path.relative(sources.root, file);
-    this.original = transformed.code;
-    this.map = readSourceMap(transformed.sourceMapPath);
-    this.bodies = [];
-    this.insertions = [];
-    this.positions = new Map();
-    try {
-      const options = { sourceType: 'unambiguous', allowReturnOutsideFunction: true, errorRecovery: true };
-      this.visit(parser.parse(this.original, options).program, null, { name: this.name, className: null });
-    } catch {
-      // Jest reports the syntax error when it runs the file.
-      this.insertions = [];
-    }
-    // The sort is stable, so an inner function ends before the outer one that ends at the same place.
-    this.insertions.sort((one, other) => one.offset - other.offset);
-    let copied = 0;
-    this.code = '';
-    for (const { offset, text } of this.insertions) {
-      this.code += this.original.slice(copied, offset) + text;
-      copied = offset;
-    }
-    this.code += this.original.slice(copied);
+  constructor(record) {
+    this.record = record;
+    this.places = new Map();
   }
 
-  visit(node, parent, scope) {
-    let closing = null;
-    if (node.type === 'ClassDeclaration' || node.type === 'ClassExpression') {
-      scope = { ...scope, className: node.id?.name ?? nameOf(node, parent) };
-    } else if (FUNCTIONS.has(node.type)) {
-      const own = nameOf(node, parent);
-      if (own && COMPILER_HELPER.test(own)) return;
-      const isMember = node.type.startsWith('Class') || parent.type.startsWith('ClassP');
-      // A callback without a name counts as the function that contains it.
-      const name = own && isMember && scope.className ? `${scope.className}.${own}` : (own ?? scope.name);
-      scope = { ...scope, name };
-      // An arrow function cannot yield.
-      if (!node.generator) closing = this.wrap(node, name);
-    }
-    for (const [key, value] of Object.entries(node)) {
-      if (key.endsWith('Comments')) continue;
-      for (const child of Array.isArray(value) ? value : [value]) {
-        if (typeof child?.type === 'string') this.visit(child, node, scope);
-      }
-    }
-    if (closing) this.insertions.push(closing);
+  /** The line in the file on disk for an offset in the compiled code. */
+  sourceLine(offset) {
+    const line = this.lineStarts().findLastIndex((start) => start <= offset);
+    const { map } = this.record;
+    if (map?.mappings) this.map ??= new SourceMap(map);
+    return (this.map?.findEntry(line, offset - this.lineStarts()[line]).originalLine ?? line) + 1;
   }
 
-  /** Adds the opening of the wrapper, and returns its closing. */
-  wrap(node, name) {
-    const { body } = node;
-    const number = this.sources.functions.length;
-    this.sources.functions.push({ name, file: this, firstLine: this.originalLine(node.loc.start) });
-    this.bodies.push({ number, start: body.start, end: body.end });
-    // The parameters are passed on, or a `var` of the same name in the body would hide them.
-    const names = node.params.map((it) => (it.left ?? it.argument ?? it).name).filter(Boolean);
-    const opening = `__squall.call(${number},${node.async ? 'async' : ''}(${names})=>`;
-    const closing = `${names.map((it) => `,${it}`).join('')})`;
-    if (body.type !== 'BlockStatement') {
-      // An object that an arrow function returns stands in parentheses, which are not part of the body.
-      this.insertions.push({ offset: body.start, text: `${opening}(` });
-      return { offset: body.end, text: `)${closing}` };
-    }
-    const start = body.directives.length > 0 ? body.directives.at(-1).end : body.start + 1;
-    this.insertions.push({ offset: start, text: `;return ${opening}{` });
-    return { offset: body.end - 1, text: `}${closing}` };
+  lineStarts() {
+    this.starts ??= [0, ...Array.from(this.record.original.matchAll(/\r\n|[\n\r\u2028\u2029]/g), (it) => it.index + it[0].length)];
+    return this.starts;
   }
 
-  originalLine({ line, column }) {
-    const entry = this.map?.findEntry(line - 1, column);
-    return entry?.originalLine === undefined ? line : entry.originalLine + 1;
-  }
-
-  /** The function and the source line for a position in the changed code. The wrappers have added no lines. */
+  /** The function and the source line for a position in the changed code. A position in a wrapper has no function. */
   locate(line, column) {
-    const key = `${line}:${column}`;
-    if (!this.positions.has(key)) {
-      const lineStart = this.original.split('\n', line - 1).reduce((sum, text) => sum + text.length + 1, 0);
+    const position = `${line}:${column}`;
+    if (!this.places.has(position)) {
+      const lineStart = this.lineStarts()[line - 1];
       let offset = lineStart + column;
       let isInWrapper = false;
-      for (const insertion of this.insertions) {
+      for (const insertion of this.record.insertions) {
         if (insertion.offset < lineStart || insertion.offset > offset) continue;
         isInWrapper = offset < insertion.offset + insertion.text.length;
+        offset = isInWrapper ? insertion.offset : offset - insertion.text.length;
         if (isInWrapper) break;
-        offset -= insertion.text.length;
       }
-      const body = this.bodies.findLast(({ start, end }) => start <= offset && offset < end);
-      const sourceLine = this.originalLine({ line, column: offset - lineStart });
-      this.positions.set(key, { function: isInWrapper ? undefined : body?.number, line: sourceLine });
+      const around = this.record.functions.findLast((it) => it.bodyStart <= offset && offset < it.bodyEnd);
+      this.places.set(position, { key: isInWrapper ? undefined : around?.key, line: this.sourceLine(offset) });
     }
-    return this.positions.get(key);
+    return this.places.get(position);
   }
 }
 
-/** The name of a function or class, also from what it is assigned to. A route's handler is named after the route. */
-function nameOf(node, parent) {
-  const keyName = (key) => key?.name ?? key?.id?.name ?? key?.value;
-  const own = keyName(node.key) ?? node.id?.name;
-  if (own !== undefined) return String(own);
-  if (parent.type === 'VariableDeclarator') return parent.id.name;
-  if (parent.type === 'AssignmentExpression') return keyName(parent.left.property) ?? parent.left.name;
-  if (parent.value === node) return keyName(parent.key)?.toString();
-  const route = parent.type === 'CallExpression' && parent.arguments[0].value;
-  if (typeof route === 'string' && route.startsWith('/') && parent.callee.property?.name) {
-    return `${parent.callee.property.name.toUpperCase()} ${route}`;
-  }
-  return undefined;
+/** The map from compiled code to the file on disk, null if none is needed, or `missing`. */
+function findSourceMap(file, code, mapFile) {
+  if (mapFile && existsSync(mapFile)) return JSON.parse(readFileSync(mapFile, 'utf8'));
+  const onDisk = existsSync(file) ? readFileSync(file, 'utf8') : code;
+  const inline = [...code.matchAll(INLINE_MAP)].at(-1)?.[1];
+  // A map that the file itself contains leads to another file than the one that findings name.
+  if (inline && !onDisk.includes(inline)) return JSON.parse(Buffer.from(inline, 'base64').toString());
+  const countLines = (text) => text.trimEnd().split('\n').length;
+  return countLines(onDisk) === countLines(code) ? null : 'missing';
 }
 
-function readSourceMap(file) {
-  try {
-    return new SourceMap(JSON.parse(fs.readFileSync(file, 'utf8')));
-  } catch {
-    // A file that was not transformed has none.
-    return null;
-  }
+function pathOf(name) {
+  return name.startsWith('file:') ? fileURLToPath(name) : name;
 }
 
 /** The stack, with the functions that await the current one. */
 function callSites() {
   const { prepareStackTrace, stackTraceLimit } = Error;
   Error.prepareStackTrace = (_, sites) => sites;
-  Error.stackTraceLimit = 100;
+  Error.stackTraceLimit = STACK_DEPTH_MAX;
   try {
     const { stack } = new Error();
     return Array.isArray(stack) ? stack : [];
@@ -201,4 +204,4 @@ function callSites() {
   }
 }
 
-module.exports = { Sources };
+module.exports = { Sources, pathOf };

@@ -1,0 +1,133 @@
+'use strict';
+// Instruments the modules that Node.js loads itself, and has each run of `squall test` evaluate them anew, as jest does in
+// its sandbox. Otherwise the state of a module, such as a client or a cache, would pass from one run to the next.
+//
+// This file handles CommonJS. `squall_module_hooks.mjs` handles ES modules, in the thread of their loader.
+
+const fs = require('fs');
+const Module = require('module');
+const path = require('path');
+const { pathToFileURL } = require('url');
+const { MessageChannel } = require('worker_threads');
+const { TOOL } = require('./squall_isolation.cjs');
+
+const MODULE_SYNTAX = /^\s*(import\s*[\s{*'"]|export\s)/m;
+const { register } = Module;
+
+/** The hooks for ES modules. Those that are registered last see what the others have compiled. */
+class ModuleHooks {
+  /** The modules of `patches` get a text appended if they contain another: each entry has `path`, `contains` and `text`. */
+  constructor(settings, { testFiles = [], replacements = {}, patches = [] }) {
+    // The hooks append this number to each URL, since Node.js evaluates a URL only once.
+    this.generation = new Int32Array(new SharedArrayBuffer(4));
+    const { port1, port2 } = new MessageChannel();
+    this.port = port1;
+    const data = { folders: settings.sources, root: process.cwd(), generation: this.generation, port: port2 };
+    register(pathToFileURL(path.join(__dirname, 'squall_module_hooks.mjs')), {
+      data: { ...data, testFiles, replacements, patches },
+      transferList: [port2],
+    });
+  }
+}
+
+class Modules {
+  constructor(sources) {
+    this.sources = sources;
+    this.hooks = undefined;
+    // What the compilers have made of each file, and the function that holds the code of each library's module.
+    this.compiled = new Map();
+    this.bodies = new Map();
+    this.entry = undefined;
+    const modules = this;
+    const { _compile: compile, load } = Module.prototype;
+    Module.prototype._compile = function (code, file, ...rest) {
+      if (modules.isKept(file)) return compile.call(this, code, file, ...rest);
+      return compile.call(this, modules.change(this, code, file, rest[0]), file, ...rest);
+    };
+    Module.prototype.load = function (file) {
+      if (!modules.compiled.has(file)) return load.call(this, file);
+      this.filename = file;
+      this.paths = Module._nodeModulePaths(path.dirname(file));
+      Module.prototype._compile.call(this, modules.compiled.get(file), file);
+      this.loaded = true;
+    };
+    // Looking for the same files again would be a good part of a run.
+    const resolved = new Map();
+    const resolve = Module._resolveFilename;
+    Module._resolveFilename = function (request, parent, isMain, options, ...rest) {
+      if (options || !parent?.filename) return resolve.call(this, request, parent, isMain, options, ...rest);
+      const key = `${parent.filename}\0${request}`;
+      if (!resolved.has(key)) resolved.set(key, resolve.call(this, request, parent, isMain, options, ...rest));
+      return resolved.get(key);
+    };
+  }
+
+  useHooks(hooks) {
+    this.hooks = hooks;
+    this.sources.port = hooks.port;
+    // A setup file that registers its compiler in each run would pile them up.
+    Module.register = () => {};
+    Module.syncBuiltinESMExports();
+  }
+
+  /** Native addons cannot be loaded twice. */
+  isKept(file) {
+    return TOOL.test(file) || file.endsWith('.node') || path.dirname(file) === __dirname;
+  }
+
+  change(module, code, file, format) {
+    const changed = this.sources.change(file, code);
+    const isLibrary = this.sources.roleOf(file) === 'library';
+    const isModule = format === 'module' || (isLibrary ? MODULE_SYNTAX.test(code) : this.sources.files.get(file).record.isModule);
+    // `require` would load the imports of an ES module without the hooks, and only once.
+    if (isModule && file === this.entry) throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
+    if (isModule) return changed;
+    this.compiled.set(file, isLibrary ? '' : code);
+    if (!isLibrary) return changed;
+    // Compiling the libraries again would be most of a run, so each is compiled to a function that is kept.
+    Object.defineProperty(module, 'squallBodies', { value: this.bodies, configurable: true });
+    if (this.bodies.has(file)) return 'return module.squallBodies.get(__filename).apply(this, arguments);';
+    const body = `function (exports, require, module, __filename, __dirname) {${changed.replace(/^#!/, '//')}\n}`;
+    return `return module.squallBodies.set(__filename, ${body}).get(__filename).apply(this, arguments);`;
+  }
+
+  /** From now on, each module is evaluated anew when it is loaded. */
+  forget() {
+    for (const [file, module] of Object.entries(Module._cache)) {
+      if (this.isKept(file)) module.children = module.children?.filter((child) => this.isKept(child.filename ?? ''));
+      else delete Module._cache[file];
+    }
+    Atomics.add(this.hooks.generation, 0, 1);
+  }
+
+  /** Loads a test or a setup file, and returns its exports. */
+  async load(file) {
+    if (!isInModulePackage(file)) {
+      this.entry = file;
+      try {
+        return require(file);
+      } catch (error) {
+        if (error?.code !== 'ERR_REQUIRE_ESM') throw error;
+      } finally {
+        this.entry = undefined;
+      }
+    }
+    return import(pathToFileURL(file));
+  }
+}
+
+function isInModulePackage(file) {
+  if (/\.[cm][jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
+  for (let folder = path.dirname(file); folder !== path.dirname(folder); folder = path.dirname(folder)) {
+    const manifest = path.join(folder, 'package.json');
+    if (fs.existsSync(manifest)) return JSON.parse(fs.readFileSync(manifest, 'utf8')).type === 'module';
+  }
+  return false;
+}
+
+/** Why this version of Node.js cannot run `runner` under the plugin, if it cannot. */
+function versionProblem(runner) {
+  return register ? undefined : `this is Node.js ${process.version}, but the plugin for ${runner} needs 18.19, 20.6 or later`;
+}
+
+module.exports = { ModuleHooks, Modules, versionProblem };

@@ -1,0 +1,225 @@
+'use strict';
+// The plugin of `squall test` for vitest.
+//
+// Vitest would start a worker for each file. The plugin starts vitest through its API, and lets it start only one. That
+// worker serves the session, and runs single tests of any file on order. The main process goes on compiling for it.
+
+const fs = require('fs');
+const Module = require('module');
+const os = require('os');
+const path = require('path');
+const { pathToFileURL } = require('url');
+const vm = require('vm');
+const { Globals } = require('./squall_isolation.cjs');
+const { ModuleHooks, Modules, versionProblem } = require('./squall_modules.cjs');
+const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+
+// The worker sends this when it is done. Vitest would take its mere end for a crash.
+const QUIT_SIGNAL = 'SIGUSR2';
+// What vitest puts around the code of a module.
+const WRAPPED_MODULE = /^('use strict';\s*async \([^)]*\)\s*=>\s*\{\{)([^]*)(\n\}\})$/;
+// Vitest has no hooks for these three functions, so this is appended to the module that defines them.
+const RUNNER_PATCH = {
+  path: '/@vitest/runner/dist/',
+  contains: 'async function startTests(',
+  text: `({ startTests, withFixtures, withTimeout } =
+    globalThis[Symbol.for('squall.vitest')]({ startTests, withFixtures, withTimeout, getFn, setFn }));`,
+};
+
+/** Takes the place of vitest's command line. */
+async function launch(script) {
+  const settings = takeSettings();
+  const requireInVitest = Module.createRequire(script);
+  const { version } = requireInVitest('./package.json');
+  const { parseCLI, startVitest } = await import(pathToFileURL(path.join(path.dirname(script), 'dist/node.js')));
+  const problem = parseCLI ? versionProblem('vitest') : `this is vitest ${version}, but the plugin needs 1.6 or later`;
+  if (problem) await refuse(settings, problem);
+
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'squall-'));
+  const planFile = path.join(folder, 'plan.json');
+  process.on('exit', () => fs.rmSync(folder, { recursive: true })).on(QUIT_SIGNAL, () => process.exit(0));
+  process.env.SQUALL_VITEST = JSON.stringify({ settings, planFile });
+  class Sequencer {
+    shard = (specifications) => specifications;
+
+    /** Vitest passes all files that it is about to run, and runs those that are returned. */
+    async sort(specifications) {
+      const { first, ...plan } = await makePlan(settings, specifications);
+      fs.writeFileSync(planFile, JSON.stringify(plan));
+      return [first];
+    }
+  }
+  const { filter, options } = parseCLI(['vitest', ...process.argv.slice(2)]);
+  const vitest = await startVitest('test', filter, {
+    ...options,
+    run: true,
+    watch: false,
+    // Threads and sandboxes have no socket that blocks, or a module loader of their own.
+    pool: 'forks',
+    coverage: { enabled: false },
+    reporter: ['dot'],
+    silent: true,
+    sequence: { ...options.sequence, shuffle: false, sequencer: Sequencer },
+  });
+  await vitest?.close();
+  process.exit();
+}
+
+/** One worker has the configuration of one project, and one environment. */
+async function makePlan(settings, specifications) {
+  const all = specifications.map((specification) => {
+    // Before version 2.1, a specification is a pair.
+    const [project, file] = specification.moduleId ? [specification.project, specification.moduleId] : specification;
+    const named = /@(?:vitest|jest)-environment\s+([\w-]+)/.exec(fs.readFileSync(file, 'utf8'))?.[1];
+    return { specification, config: project.config, file, environment: named ?? project.config.environment };
+  });
+  all.sort((one, other) => one.file.localeCompare(other.file));
+  if (all.some(({ config }) => config !== all[0].config)) {
+    await refuse(settings, 'vitest runs several projects. Give each one a `squall test` of its own, with --project');
+  }
+  const first = all.find((it) => it.environment === 'node') ?? all[0];
+  const files = all.filter((it) => it.environment === first.environment).map((it) => it.file);
+  const others = all.filter((it) => it.environment !== first.environment).map((it) => path.relative('', it.file));
+  const notes = others.length > 0 ? [`Left out, since their environment is not ${first.environment}: ${others.join(', ')}.`] : [];
+  return { first: first.specification, files, notes };
+}
+
+class Vitest {
+  constructor(settings, planFile) {
+    this.name = 'vitest';
+    this.settings = settings;
+    this.planFile = planFile;
+    this.hooks = new ModuleHooks(settings, { patches: [RUNNER_PATCH] });
+    // Whether the chosen test is between the set-up of its fixtures and its end.
+    this.isInTest = false;
+  }
+
+  /** Takes functions of vitest's runner, and returns those to use in their place. */
+  patch(internals) {
+    this.internals = internals;
+    const plugin = this;
+    // The fixtures of `test.extend` are set up within the function that vitest keeps for a test, but are not its body.
+    const asBody = (body) => {
+      function own(...parameters) {
+        if (plugin.isInTest) plugin.session.run.beginBody();
+        plugin.isInTest = false;
+        return body.apply(this, parameters);
+      }
+      // Vitest reads from the text of a function which fixtures it needs.
+      return Object.assign(own, body, { toString: () => body.toString() });
+    };
+    return {
+      startTests: (specifications, runner) => this.serve(specifications[0], runner),
+      withFixtures: (...parameters) => internals.withFixtures(...parameters.map((it) => (typeof it === 'function' ? asBody(it) : it))),
+      withTimeout: (body, timeout, isHook, ...rest) =>
+        internals.withTimeout(body, (!isHook && this.session?.run.timeoutMilliseconds) || timeout, isHook, ...rest),
+    };
+  }
+
+  async serve(specification, runner) {
+    Object.assign(this, JSON.parse(fs.readFileSync(this.planFile, 'utf8')));
+    // Before version 3, a specification is a path.
+    this.specify = (filepath) => (typeof specification === 'string' ? filepath : { filepath });
+    this.runner = runner;
+    this.session = await Session.open(this.settings);
+    const { sources } = this.session;
+    sources.addTestFiles(runner.config.setupFiles);
+    this.modules = new Modules(sources);
+    this.modules.useHooks(this.hooks);
+    const { runInThisContext } = vm;
+    vm.runInThisContext = (code, options) => {
+      const [, opening, inner, closing] = WRAPPED_MODULE.exec(code) ?? [];
+      const isModule = opening && options?.filename;
+      return runInThisContext(isModule ? opening + sources.change(options.filename, inner) + closing : code, options);
+    };
+    // The main process would keep the results of all runs.
+    for (const name of ['onCollectStart', 'onTaskUpdate', 'onAfterRunFiles']) runner[name] = async () => {};
+    runner.onCollected = ([file]) => this.choose(file, this.session.run);
+    this.globals = new Globals();
+    await this.session.serve(this);
+  }
+
+  /** What vitest does between two files if they share a worker, and what a new worker would not have. */
+  reset(file) {
+    const { __vitest_worker__: worker, __vitest_mocker__: mocker, __vitest_index__: { vi } } = globalThis;
+    vi.useRealTimers().restoreAllMocks().unstubAllGlobals().unstubAllEnvs().resetConfig();
+    worker.mockMap?.clear();
+    mocker.reset?.();
+    vi.resetModules();
+    const evaluated = worker.evaluatedModules?.idToModuleMap ?? worker.moduleCache;
+    for (const [id, module] of evaluated) {
+      if (id.startsWith('mock:')) Object.assign(module, { promise: undefined, exports: undefined, evaluated: false });
+    }
+    this.globals.restore();
+    this.modules.forget();
+    worker.filepath = file;
+  }
+
+  async load(file, run) {
+    this.reset(file);
+    const [task] = await this.internals.startTests([this.specify(file)], this.runner);
+    // A file or a suite fails by itself if it cannot be loaded, or if one of its hooks fails.
+    const failSuite = (suite) => {
+      const errors = suite.result?.errors?.filter((error) => !/^No test (suite )?found in/.test(error.message));
+      errors?.forEach((error) => run.fail(error));
+      suite.tasks.filter((child) => child.tasks).forEach(failSuite);
+    };
+    const result = run.chosen?.result;
+    result?.errors?.forEach((error) => run.fail(error));
+    failSuite(task);
+    if (result?.state === 'pass') run.finish('passed');
+    if (result?.state === 'skip' || run.chosen?.mode === 'skip') run.finish('skipped');
+  }
+
+  choose(file, run) {
+    keepOnly(file, run.choose(enabledTests(file, [])));
+    const test = run.chosen;
+    if (!test) return;
+    // A second attempt would begin with other data.
+    Object.assign(test, { retry: 0, repeats: 0 });
+    const withFixtures = this.internals.getFn(test);
+    this.internals.setFn(test, async (...parameters) => {
+      this.isInTest = true;
+      try {
+        return await withFixtures(...parameters);
+      } finally {
+        this.isInTest = false;
+        await run.endBody();
+      }
+    });
+  }
+
+  quit() {
+    process.kill(process.ppid, QUIT_SIGNAL);
+    // The main process has to end first. It closes the channel to this one.
+    const parent = process.ppid;
+    while (process.ppid === parent) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  }
+}
+
+/** The tests that vitest would run, with their titles. */
+function enabledTests(suite, names) {
+  return suite.tasks.flatMap((task) => {
+    if (task.mode !== 'run' && task.mode !== 'queued') return [];
+    return task.tasks ? enabledTests(task, [...names, task.name]) : [[[...names, task.name], task]];
+  });
+}
+
+/** Returns whether the suite still has a test. One without any must not run its hooks. */
+function keepOnly(suite, tests) {
+  suite.tasks = suite.tasks.filter((task) => (task.tasks ? keepOnly(task, tests) : tests.has(task)));
+  // Concurrent companions take turns, or their calls would count as those of the chosen test.
+  for (const task of suite.tasks) task.concurrent = false;
+  if (suite.tasks.length === 0) suite.mode = 'skip';
+  return suite.tasks.length > 0;
+}
+
+/** Called in the worker, before it loads vitest. */
+function takeOverWorker() {
+  const { settings, planFile } = JSON.parse(process.env.SQUALL_VITEST);
+  delete process.env.SQUALL_VITEST;
+  const plugin = new Vitest(settings, planFile);
+  globalThis[Symbol.for('squall.vitest')] = (internals) => plugin.patch(internals);
+}
+
+module.exports = { launch, takeOverWorker };
