@@ -29,20 +29,12 @@ export async function resolve(specifier, context, next) {
   if (!resolved.has(key)) resolved.set(key, await next(specifier.replace(GENERATION, ''), { ...context, parentURL }));
   const result = { ...resolved.get(key), shortCircuit: true };
   const generation = Atomics.load(data.generation, 0);
-  // A tool imports its own dependencies by name, and must keep the instances that it has. It imports tests by path.
-  const isForTool = TOOL.test(result.url) || (!GENERATION.test(context.parentURL) && isLibrary(parentURL) && !/^(file:|\/)/.test(specifier));
-  if (generation === 0 || isForTool || !result.url.startsWith('file:')) return result;
+  // A tool imports its dependencies by name, and must keep the instances that it has. It imports the tests' modules by path.
+  const isInRun = GENERATION.test(context.parentURL) || /^(file:|\/)/.test(specifier) || !parentURL?.includes('/node_modules/');
+  if (generation === 0 || !isInRun || TOOL.test(result.url) || !result.url.startsWith('file:')) return result;
   const url = new URL(result.url);
   url.search += `${url.search ? '&' : '?'}squall-run=${generation}`;
   return { ...result, url: url.href };
-}
-
-function isLibrary(url) {
-  return url?.startsWith('file:') && sources.roleOf(pathOf(url)) === 'library' && (TOOL.test(url) || isImportedByTool(url));
-}
-
-function isImportedByTool(url) {
-  return loaded.get(url)?.format === 'module';
 }
 
 export async function load(ownUrl, context, next) {
@@ -55,12 +47,14 @@ export async function load(ownUrl, context, next) {
 }
 
 function change(url, { format, source }) {
+  const isFile = url.startsWith('file:');
   // Without a source, Node.js hands a file to the loader for CommonJS, where it is instrumented and can be forgotten.
-  if (!url.startsWith('file:') || format?.startsWith('commonjs')) return { format, source: url.startsWith('file:') ? null : source };
-  const text = typeof source === 'string' || !source ? source : Buffer.from(source);
-  if (!format?.startsWith('module')) return { format, source: format === 'json' ? String(text) : source };
+  if (isFile && format?.startsWith('commonjs')) return { format, source: null };
+  const text = () => (typeof source === 'string' ? source : new TextDecoder().decode(source));
+  // A buffer is moved to the main thread, and could not be sent a second time.
+  if (!isFile || !format?.startsWith('module')) return { format, source: source && format !== 'wasm' ? text() : source };
   const file = pathOf(url);
-  const code = format === 'module-typescript' ? Module.stripTypeScriptTypes(String(text)) : String(text);
+  const code = format === 'module-typescript' ? Module.stripTypeScriptTypes(text()) : text();
   const patch = data.patches.find((it) => file.includes(it.path) && code.includes(it.contains));
   const changed = patch ? `${code}\n${patch.text}` : sources.change(file, code);
   if (sources.files.has(file)) data.port.postMessage(sources.files.get(file).record);

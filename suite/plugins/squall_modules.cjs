@@ -44,7 +44,9 @@ class Modules {
       if (modules.isKept(file)) return compile.call(this, code, file, ...rest);
       return compile.call(this, modules.change(this, code, file, rest[0]), file, ...rest);
     };
+    const started = new WeakSet();
     Module.prototype.load = function (file) {
+      started.add(this);
       if (!modules.compiled.has(file)) return load.call(this, file);
       this.filename = file;
       this.paths = Module._nodeModulePaths(path.dirname(file));
@@ -59,6 +61,14 @@ class Modules {
       const key = `${parent.filename}\0${request}`;
       if (!resolved.has(key)) resolved.set(key, resolve.call(this, request, parent, isMain, options, ...rest));
       return resolved.get(key);
+    };
+    // An import puts the files that a CommonJS module exports again into the cache before they are evaluated. If Node.js
+    // remembers the request from an earlier run, it takes that for a circular dependency. Without a parent it does not.
+    const loadByName = Module._load;
+    Module._load = function (request, parent, ...rest) {
+      const cached = Module._cache[resolved.get(`${parent?.filename}\0${request}`)];
+      const isPlaceholder = cached && !cached.loaded && !started.has(cached);
+      return isPlaceholder ? loadByName.call(this, cached.filename) : loadByName.call(this, request, parent, ...rest);
     };
   }
 

@@ -108,9 +108,11 @@ class Vitest {
       // Vitest reads from the text of a function which fixtures it needs.
       return Object.assign(own, body, { toString: () => body.toString() });
     };
+    // The versions pass the body at different positions. Before version 4, the context of a test is a function too.
+    const isBody = (it) => typeof it === 'function' && !it.task;
     return {
       startTests: (specifications, runner) => this.serve(specifications[0], runner),
-      withFixtures: (...parameters) => internals.withFixtures(...parameters.map((it) => (typeof it === 'function' ? asBody(it) : it))),
+      withFixtures: (...parameters) => internals.withFixtures(...parameters.map((it) => (isBody(it) ? asBody(it) : it))),
       withTimeout: (body, timeout, isHook, ...rest) =>
         internals.withTimeout(body, (!isHook && this.session?.run.timeoutMilliseconds) || timeout, isHook, ...rest),
     };
