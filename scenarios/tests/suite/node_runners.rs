@@ -1,0 +1,260 @@
+//! The plugins of `squall test` for Node.js, through the binary: each runner, and the shapes of code that they have to judge.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::guests::{command, has};
+use crate::test_suites::{ids, result, write};
+
+const PACKAGES: &str = r#"node -e '["async-retry", "ioredis", "ioredis-mock", "jest", "mocha", "redis", "tsx", "vitest"]
+    .map((name) => require.resolve(name))'"#;
+const MOCHA: &str = "node_modules/.bin/mocha app.test.js";
+const RACES: &[&str] = &["--only", "race"];
+
+/// The blank lines and the types make a compiler move the lines.
+const BANK: &str = r"import * as path from 'node:path';
+import { Redis } from 'ioredis';
+
+interface Account {
+  name: string;
+}
+
+export const db = new Redis();
+let calls = 0;
+
+export class Bank {
+  async add(account: Account, amount: number): Promise<number> {
+    const key = path.basename(account.name);
+
+    const total = Number(await db.get(key)) + amount;
+    await db.set(key, total);
+    return ++calls;
+  }
+}
+";
+/// It fails if a module keeps its state from an earlier run.
+const BANK_TEST: &str = r"import assert from 'node:assert';
+import { Bank, db } from './bank';
+
+describe('a bank', () => {
+  afterEach(() => db.disconnect());
+  it('adds', async () => assert.equal(await new Bank().add({ name: 'ada' }, 5), 1));
+  it.skip('is not ready', () => assert.fail());
+});
+";
+/// The beginning of a test file for mocha. Its client does not repeat a command by itself.
+const HEAD: &str = r"const Redis = require('ioredis');
+const app = require('./app');
+const connect = () => new Redis({ retryStrategy: null }).on('error', () => {});
+let db;
+beforeEach(() => (db = connect()).ping());
+afterEach(() => db.disconnect());
+";
+const LOST_UPDATE: &str = r"exports.add = async (db) => {
+  const total = Number(await db.get('sum')) + 1;
+  await db.set('sum', total);
+};
+";
+
+/// A project with these files and the installed packages. ES modules are not looked for in NODE_PATH, hence the link.
+fn project(files: &[(&str, &str)]) -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    let link = "fs.symlinkSync(path.join(require.resolve('ioredis/package.json'), '../..'), 'node_modules')";
+    assert!(command("node", folder.path()).args(["-e", link]).status().expect("node can be run").success());
+    write(&folder, "package.json", "{}");
+    for (name, content) in files {
+        write(&folder, name, content);
+    }
+    folder
+}
+
+fn mocha_project(app: &str, tests: &str) -> TempDir {
+    project(&[("app.js", app), ("app.test.js", &format!("{HEAD}{tests}"))])
+}
+
+#[track_caller]
+fn assert_findings(result: &Value, expected: &[&str]) {
+    let mut found = ids(result);
+    found.sort_unstable();
+    assert_eq!(found, expected, "{result:#}");
+    assert_eq!(result["failed_tests"], serde_json::json!([]), "{result:#}");
+}
+
+#[track_caller]
+fn assert_finds_the_race_of_the_bank(manifest: &str, imports: &str, line: &str) {
+    let test = format!("{imports}\n{BANK_TEST}");
+    let folder = project(&[("package.json", manifest), ("bank.ts", BANK), ("bank.test.ts", &test)]);
+    let result = result(folder, RACES, line);
+    assert_findings(&result, &["race:Bank.add"]);
+    let steps = result["findings"][0]["steps"].to_string();
+    assert!(steps.contains("await db.get(key)") && steps.contains("await db.set(key, total)"), "{result:#}");
+}
+
+#[test]
+fn vitest_is_judged_with_the_lines_of_typescript() {
+    if has(PACKAGES) {
+        let imports = "import { afterEach, describe, it } from 'vitest';";
+        assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
+    }
+}
+
+#[test]
+fn mocha_is_judged_behind_an_npm_script_that_replaces_the_options_of_node() {
+    if has(PACKAGES) {
+        let manifest = r#"{"scripts": {"test": "NODE_OPTIONS=--no-warnings mocha -r tsx/cjs bank.test.ts"}}"#;
+        assert_finds_the_race_of_the_bank(manifest, "", "npm test");
+    }
+}
+
+#[test]
+fn the_runner_of_node_is_judged_with_es_modules() {
+    if has(PACKAGES) {
+        let imports = "import { afterEach, describe, it } from 'node:test';";
+        let line = "node --import tsx --test bank.test.ts";
+        assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, line);
+    }
+}
+
+const ES_MODULE: &str = r"export async function add(db) {
+  await db.set('sum', Number(await db.get('sum')) + 1);
+}
+";
+const CONCURRENT_TEST: &str = r"import Redis from 'ioredis';
+import { add } from './app.js';
+test.concurrent('adds', async () => {
+  const db = new Redis();
+  await add(db);
+  db.disconnect();
+});
+";
+
+#[test]
+fn jest_is_judged_with_es_modules_and_refused_without_circus() {
+    if !has(PACKAGES) {
+        return;
+    }
+    let folder = project(&[
+        ("package.json", r#"{"type": "module", "jest": {"transform": {}}}"#),
+        ("app.js", ES_MODULE),
+        ("app.test.js", CONCURRENT_TEST),
+        ("jasmine2.cjs", ""),
+    ]);
+    let line = "NODE_OPTIONS=--experimental-vm-modules node_modules/.bin/jest";
+    assert_findings(&result(&folder, RACES, line), &["race:add"]);
+    let refused = result(&folder, RACES, &format!("{line} --testRunner ./jasmine2.cjs"));
+    assert!(refused["inconclusive"].to_string().contains("needs jest-circus"), "{refused:#}");
+}
+
+const SHAPES: &str = r"const prefix = (() => 'sum:')();
+exports.callback = (db, done) => {
+  db.get(prefix + 1, (error, old) => (error ? done(error) : db.set(prefix + 1, Number(old) + 1, done)));
+};
+exports.generator = async function* (db) {
+  yield db.set(prefix + 2, Number(await db.get(prefix + 2)) + 1);
+};
+exports.cancellable = (db) =>
+  Object.assign(db.get(prefix + 3).then((old) => db.set(prefix + 3, Number(old) + 1)), { cancel() {} });
+exports.lazy = (db) => {
+  const work = () => db.get(prefix + 4).then((old) => db.set(prefix + 4, Number(old) + 1));
+  return { then: (...handlers) => work().then(...handlers) };
+};
+const __awaiter = async (steps) => {
+  for (let step = steps.next(); !step.done; ) step = steps.next(await step.value);
+};
+exports.compiled = (db) => __awaiter((function* () {
+  yield db.set(prefix + 5, Number(yield db.get(prefix + 5)) + 1);
+})());
+";
+const SHAPES_TEST: &str = r"it('calls back', (done) => app.callback(db, done));
+it('yields', () => app.generator(db).next());
+it('can be cancelled', async () => {
+  const promise = app.cancellable(db);
+  promise.cancel();
+  await promise;
+});
+it('is lazy', async () => void (await app.lazy(db)));
+it('is compiled', () => app.compiled(db));
+";
+
+#[test]
+fn a_lost_update_is_found_however_its_function_returns() {
+    if has(PACKAGES) {
+        let expected = ["race:callback", "race:cancellable", "race:compiled", "race:generator", "race:work"];
+        assert_findings(&result(mocha_project(SHAPES, SHAPES_TEST), RACES, MOCHA), &expected);
+    }
+}
+
+const REPORTS: &str = r"class Outcome {
+  constructor(isSaved) { this.isSaved = isSaved; }
+}
+exports.Store = class Store extends require('events') {
+  constructor(db, onError) { super(); Object.assign(this, { db, onError, unsaved: [] }); }
+  answer() { return this.db.set('a', 1).then(() => new Outcome(true), () => new Outcome(false)); }
+  async tell() { await this.db.set('b', 1).catch(this.onError); }
+  async announce() { await this.db.set('c', 1).catch((error) => this.emit('error', error)); }
+  async keep() { await this.db.set('d', 1).catch(() => this.unsaved.push('d')); }
+  async hide() { await this.db.set('e', 1).catch(() => {}); }
+};
+";
+const REPORTS_TEST: &str = r"for (const method of ['answer', 'tell', 'announce', 'keep', 'hide']) {
+  it(method, () => new app.Store(db, () => {}).on('error', Boolean)[method]());
+}
+";
+
+#[test]
+fn only_a_failure_that_is_reported_in_no_way_is_silent() {
+    if has(PACKAGES) {
+        let result = result(mocha_project(REPORTS, REPORTS_TEST), &["--only", "silent-failure"], MOCHA);
+        assert_findings(&result, &["silent-failure:Store.hide"]);
+    }
+}
+
+const CHARGE: &str = "exports.charge = (connect) => connect().incrby('charged', 5);\n";
+const RETRY_TEST: &str = "it('charges', () => require('async-retry')(() => app.charge(connect)));\n";
+
+#[test]
+fn the_attempts_of_a_retry_helper_are_one_operation() {
+    if has(PACKAGES) {
+        let result = result(mocha_project(CHARGE, RETRY_TEST), &["--only", "doubled-write"], MOCHA);
+        assert_findings(&result, &["doubled-write:charge"]);
+    }
+}
+
+const ELSEWHERE_TEST: &str = r"it('adds', async () => {
+  const own = require('redis').createClient({ url: 'rediss://:secret@localhost:7001' });
+  await app.add(await own.connect());
+  own.destroy();
+});
+";
+
+#[test]
+fn a_client_with_another_port_a_password_and_tls_is_judged() {
+    if has(PACKAGES) {
+        assert_findings(&result(mocha_project(LOST_UPDATE, ELSEWHERE_TEST), RACES, MOCHA), &["race:add"]);
+    }
+}
+
+const THREAD: &str = r"const db = new (require('ioredis'))();
+require('./app').add(db).then(() => db.disconnect());
+";
+const UNSEEN_TEST: &str = r"it('uses a fake', () => app.add(new (require('ioredis-mock'))())).timeout(0);
+it('uses a thread', (done) => {
+  new (require('worker_threads').Worker)('./thread.js').on('exit', done);
+}).timeout(0);
+";
+
+#[test]
+fn commands_to_a_fake_and_from_a_thread_are_named_and_do_not_pass() {
+    if !has(PACKAGES) {
+        return;
+    }
+    let folder = mocha_project(LOST_UPDATE, UNSEEN_TEST);
+    write(&folder, "thread.js", THREAD);
+    let result = result(folder, RACES, MOCHA);
+    assert_eq!(result["status"], "inconclusive", "{result:#}");
+    for words in ["they go to a fake, ioredis-mock", "a worker thread sends them", "app.js"] {
+        assert!(result.to_string().contains(words), "{words}: {result:#}");
+    }
+}
