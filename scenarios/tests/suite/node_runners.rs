@@ -160,12 +160,13 @@ exports.lazy = (db) => {
   const work = () => db.get(prefix + 4).then((old) => db.set(prefix + 4, Number(old) + 1));
   return { then: (...handlers) => work().then(...handlers) };
 };
-const __awaiter = async (steps) => {
+const __awaiter = async (body) => {
+  const steps = body();
   for (let step = steps.next(); !step.done; ) step = steps.next(await step.value);
 };
-exports.compiled = (db) => __awaiter((function* () {
+exports.compiled = (db) => __awaiter(function* () {
   yield db.set(prefix + 5, Number(yield db.get(prefix + 5)) + 1);
-})());
+});
 ";
 const SHAPES_TEST: &str = r"it('calls back', (done) => app.callback(db, done));
 it('yields', () => app.generator(db).next());
