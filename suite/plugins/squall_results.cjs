@@ -7,6 +7,8 @@ const { inspect, types } = require('util');
 const CHARACTERS_MAX = 4000;
 const DEPTH_MAX = 4;
 const ENTRIES_MAX = 100;
+// The objects of a framework refer to each other, so that even a few levels can be very many.
+const OBJECTS_MAX = 500;
 // The state of these changes with each broken connection, and tells the caller nothing about its own call.
 const MACHINERY_CLASS =
   /^(Redis|Commander|Cluster|RedisClient\w*|RedisCluster|RedisSentinel|_?RedisMock|Stream|Server|Console|\w*Logger|Pino|Timeout|\w*Pool|Promise)$/;
@@ -40,12 +42,12 @@ function attributesOf(object) {
 }
 
 /** A copy that consists of plain data. */
-function plain(value, depth) {
+function plain(value, depth, budget) {
   if (typeof value === 'function') return '<function>';
   if (!isObject(value)) return value;
-  if (depth === 0 || isMachinery(value)) return '<object>';
+  if (depth === 0 || --budget.objects < 0 || isMachinery(value)) return '<object>';
   if (types.isDate(value) || types.isRegExp(value) || ArrayBuffer.isView(value)) return value;
-  const copy = (it) => plain(it, depth - 1);
+  const copy = (it) => plain(it, depth - 1, budget);
   if (Array.isArray(value)) return [...attributesOf(value).map(([, it]) => copy(it)), ...beyondLimit(value.length)];
   if (types.isMap(value)) return copy([...Map.prototype.entries.call(value)]);
   if (types.isSet(value)) return copy([...Set.prototype.values.call(value)]);
@@ -59,8 +61,8 @@ function beyondLimit(length) {
 }
 
 function describe(value) {
-  const options = { depth: null, sorted: true, customInspect: false, breakLength: Infinity, compact: true };
-  return wellFormed(inspect(plain(value, DEPTH_MAX), { ...options, maxArrayLength: null }));
+  const options = { depth: null, sorted: true, customInspect: false, breakLength: Infinity, compact: true, maxArrayLength: null };
+  return wellFormed(inspect(plain(value, DEPTH_MAX, { objects: OBJECTS_MAX }), options));
 }
 
 /** Whether a result may hold more than `describe` shows. Two equal texts then do not prove that the caller was told the same. */
