@@ -17,7 +17,8 @@ const PATCHES = [
   [/\/client\/dist\/lib\/client\/commands-queue\.js$/, 'patchNodeRedisQueue'],
   [/\/client\/dist\/lib\/(client\/RESP2|RESP)\/encoder\.js$/, 'patchNodeRedisEncoder'],
 ];
-const CONNECTOR = /\/built\/connectors\/(StandaloneConnector|SentinelConnector\/index)\.js$|\/client\/dist\/lib\/client\/socket\.js$/;
+const CONNECTOR =
+  /\/built\/connectors\/(StandaloneConnector|SentinelConnector\/index)\.js$|\/client\/dist\/lib\/client\/socket\.js$/;
 // An alias in package.json gives a package another folder, such as `ioredis4`.
 const CLIENT_PACKAGE = /\/(io(redis|valkey)[^/]*\/built|@(redis|valkey)\/client\/dist)\//;
 
@@ -77,7 +78,10 @@ class Clients {
           // The test wants to stop its own server. The proxy's would be lost for all other tests.
           this.stoppedServers.add(address);
           const real = transport.connect(options).on('error', (error) => socket.destroy(error));
-          real.on('close', () => socket.destroy()).resume().end(login + command(), 'latin1');
+          real
+            .on('close', () => socket.destroy())
+            .resume()
+            .end(login + command(), 'latin1');
           socket.cork();
         }
         // The proxy's server has no password. It takes any for a named user, but refuses one that comes alone.

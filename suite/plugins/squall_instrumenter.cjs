@@ -13,7 +13,8 @@ const COMPILER_HELPER =
 // Compilers turn an async function into a generator, which they pass to one of these.
 const COROUTINE_HELPER = /\b(__awaiter|__async|_asyncToGenerator\d*|_async_to_generator)\b/;
 // They turn exports into getters, which they pass to one of these.
-const EXPORT_HELPER = /^(__export|_export|__vite_ssr_exportName__)\(|^Object\.defineProperty\((__vite_ssr_exports__|exports),\s*['"]\w+['"],\s*\{\s*enumerable/;
+const EXPORT_HELPER =
+  /^(__export|_export|__vite_ssr_exportName__)\(|^Object\.defineProperty\((__vite_ssr_exports__|exports),\s*['"]\w+['"],\s*\{\s*enumerable/;
 const CALLBACK_NAME = /^_?(cb|callback|done|next|fn|\w+(Cb|Callback))$/;
 // A function whose text is sent to a browser or to another process finds no tracker there.
 const TRACKER = '(globalThis.__squall??{call:(k,r,f,...a)=>f(...a),steps:(k,r,g)=>g})';
@@ -61,7 +62,11 @@ class Instrumenter {
       if (EXPORT_HELPER.test(this.code.slice(node.start, node.start + 200))) return;
       // esbuild passes functions through this helper to keep their names.
       if (node.callee.name === '__name' && node.arguments.length > 0) {
-        return this.visit(node.arguments[0], parent.value === node ? { ...parent, value: node.arguments[0] } : parent, scope);
+        return this.visit(
+          node.arguments[0],
+          parent.value === node ? { ...parent, value: node.arguments[0] } : parent,
+          scope,
+        );
       }
     } else if (node.type === 'ClassDeclaration' || node.type === 'ClassExpression') {
       scope = { ...scope, className: nameOf(node, parent) };

@@ -11,8 +11,12 @@ const { clearTimeout } = require('timers');
 const { setTimeout: sleep } = require('timers/promises');
 
 // The test runners and compilers. They outlive the runs, and so do their modules, processes and threads.
-const TOOL =
-  /\/node_modules\/(jest[^/]*|@jest|mocha|vitest|@vitest|vite|vite-node|tinypool|typescript|ts-node|tsx|tsconfig-paths|esbuild|esbuild-register|@swc|@swc-node|@babel\/(?!runtime|polyfill)[^/]+|pirates|source-map-support|@cspotcode|nyc)\//;
+const TOOL_PACKAGES = [
+  'jest[^/]*|@jest|mocha|vitest|@vitest|vite|vite-node|tinypool|nyc',
+  'typescript|ts-node|tsx|tsconfig-paths|esbuild|esbuild-register|@swc|@swc-node|@babel/(?!runtime|polyfill)[^/]+',
+  'pirates|source-map-support|@cspotcode',
+];
+const TOOL = new RegExp(`/node_modules/(${TOOL_PACKAGES.join('|')})/`);
 
 /** V8 and OpenSSL keep their random state in memory, where the simulator cannot reseed it. This takes their place. */
 class Entropy {
@@ -24,7 +28,9 @@ class Entropy {
       return buffer;
     };
     const randomUUID = () =>
-      this.bytes(16).toString('hex').replace(/(.{8})(.{4}).(.{3}).(.{3})(.{12})/, '$1-$2-4$3-8$4-$5');
+      this.bytes(16)
+        .toString('hex')
+        .replace(/(.{8})(.{4}).(.{3}).(.{3})(.{12})/, '$1-$2-4$3-8$4-$5');
     const withCallback = (value, callback) => (callback ? process.nextTick(callback, null, value) : value);
     crypto.randomBytes = (size, callback) => withCallback(this.bytes(size), callback);
     crypto.randomFillSync = fill;
@@ -87,7 +93,11 @@ class Leftovers {
 
   async close() {
     // A client that is not told of the end does not reconnect.
-    for (const socket of this.sockets) socket.removeAllListeners().on('error', () => {}).destroy();
+    for (const socket of this.sockets)
+      socket
+        .removeAllListeners()
+        .on('error', () => {})
+        .destroy();
     for (const server of this.servers) server.close(() => {});
     for (const thread of this.threads) thread.stopThread();
     for (const child of this.children) {

@@ -52,7 +52,9 @@ class Jest {
   async instrumentSources(runnerModule) {
     // Jest also uses its transformers for code outside of the tests' sandbox, such as a custom environment.
     const change = (file, result) =>
-      this.isInSandbox ? { ...result, code: this.session.sources.change(file, result.code, result.sourceMapPath) } : result;
+      this.isInSandbox
+        ? { ...result, code: this.session.sources.change(file, result.code, result.sourceMapPath) }
+        : result;
     const [{ context }] = this.tests.values();
     const { createScriptTransformer } = Module.createRequire(runnerModule)('@jest/transform');
     const prototype = Object.getPrototypeOf(await createScriptTransformer(context.config));
@@ -99,7 +101,10 @@ class Jest {
     } else if (event.name === 'test_fn_success' || event.name === 'test_fn_failure') {
       await run.endBody();
     } else if (event.name === 'test_done') {
-      event.test.errors.flat().filter(Boolean).forEach((error) => run.fail(error));
+      event.test.errors
+        .flat()
+        .filter(Boolean)
+        .forEach((error) => run.fail(error));
       run.finish('passed');
     }
   }
@@ -146,10 +151,16 @@ function takeOver(Runner, runnerModule) {
     const settings = takeSettings();
     const { version } = require(runnerModule.replace(/build\/\w+\.js$/, 'package.json'));
     if (parseInt(version, 10) < VERSION_MIN) {
-      await refuse(settings, `this is jest ${version}, but the plugin needs jest ${VERSION_MIN} or later, with jest-circus`);
+      await refuse(
+        settings,
+        `this is jest ${version}, but the plugin needs jest ${VERSION_MIN} or later, with jest-circus`,
+      );
     }
     if (tests.some((test) => /jasmine/.test(test.context.config.testRunner))) {
-      await refuse(settings, 'jest runs its tests with jasmine2, but the plugin needs jest-circus. Remove the option testRunner');
+      await refuse(
+        settings,
+        'jest runs its tests with jasmine2, but the plugin needs jest-circus. Remove the option testRunner',
+      );
     }
     // Concurrent companions take turns, or their calls would count as those of the chosen test.
     const overrides = { collectCoverage: false, detectOpenHandles: false, silent: true, maxConcurrency: 1 };

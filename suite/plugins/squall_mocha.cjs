@@ -47,7 +47,9 @@ class Mocha {
         // A hook outside of any `describe` is for all files, and a file without tests is there to prepare something.
         if (!this.errors.has(file) && (countHooks() > hooks || suite.total() === tests)) this.sharedFiles.add(file);
       }
-      this.listed = new Map(this.files.map((file) => [file, enabledTests(mocha, file).map(([titles]) => [titles, null])]));
+      this.listed = new Map(
+        this.files.map((file) => [file, enabledTests(mocha, file).map(([titles]) => [titles, null])]),
+      );
     });
     if (error) throw new Error(error);
   }
@@ -155,7 +157,9 @@ function takeOver(helpers, helpersFile) {
     const settings = takeSettings();
     const { version } = requireInMocha('../../package.json');
     const isOld = parseInt(version, 10) < VERSION_MIN;
-    const problem = isOld ? `this is mocha ${version}, but the plugin needs mocha ${VERSION_MIN} or later` : versionProblem('mocha');
+    const problem = isOld
+      ? `this is mocha ${version}, but the plugin needs mocha ${VERSION_MIN} or later`
+      : versionProblem('mocha');
     if (problem) await refuse(settings, problem);
     plugin = new Mocha(await Session.open(settings), requires, resolve);
     return handleRequires(requires, ...rest);

@@ -30,7 +30,8 @@ export async function resolve(specifier, context, next) {
   const result = { ...resolved.get(key), shortCircuit: true };
   const generation = Atomics.load(data.generation, 0);
   // A tool imports its dependencies by name, and must keep the instances that it has. It imports the tests' modules by path.
-  const isInRun = GENERATION.test(context.parentURL) || /^(file:|\/)/.test(specifier) || !parentURL?.includes('/node_modules/');
+  const isInRun =
+    GENERATION.test(context.parentURL) || /^(file:|\/)/.test(specifier) || !parentURL?.includes('/node_modules/');
   if (generation === 0 || !isInRun || TOOL.test(result.url) || !result.url.startsWith('file:')) return result;
   const url = new URL(result.url);
   url.search += `${url.search ? '&' : '?'}squall-run=${generation}`;
@@ -52,7 +53,8 @@ function change(url, { format, source }) {
   if (isFile && format?.startsWith('commonjs')) return { format, source: null };
   const text = () => (typeof source === 'string' ? source : new TextDecoder().decode(source));
   // A buffer is moved to the main thread, and could not be sent a second time.
-  if (!isFile || !format?.startsWith('module')) return { format, source: source && format !== 'wasm' ? text() : source };
+  if (!isFile || !format?.startsWith('module'))
+    return { format, source: source && format !== 'wasm' ? text() : source };
   const file = pathOf(url);
   const code = format === 'module-typescript' ? Module.stripTypeScriptTypes(text()) : text();
   const patch = data.patches.find((it) => file.includes(it.path) && code.includes(it.contains));

@@ -88,9 +88,11 @@ class Modules {
   change(module, code, file, format) {
     const changed = this.sources.change(file, code);
     const isLibrary = this.sources.roleOf(file) === 'library';
-    const isModule = format === 'module' || (isLibrary ? MODULE_SYNTAX.test(code) : this.sources.files.get(file).record.isModule);
+    const isModule =
+      format === 'module' || (isLibrary ? MODULE_SYNTAX.test(code) : this.sources.files.get(file).record.isModule);
     // `require` would load the imports of an ES module without the hooks, and only once.
-    if (isModule && file === this.entry) throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
+    if (isModule && file === this.entry)
+      throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
     if (isModule) return changed;
     this.compiled.set(file, isLibrary ? '' : code);
     if (!isLibrary) return changed;
@@ -137,7 +139,9 @@ function isInModulePackage(file) {
 
 /** Why this version of Node.js cannot run `runner` under the plugin, if it cannot. */
 function versionProblem(runner) {
-  return register ? undefined : `this is Node.js ${process.version}, but the plugin for ${runner} needs 18.19, 20.6 or later`;
+  return register
+    ? undefined
+    : `this is Node.js ${process.version}, but the plugin for ${runner} needs 18.19, 20.6 or later`;
 }
 
 module.exports = { ModuleHooks, Modules, versionProblem };

@@ -45,7 +45,8 @@ function launch(nodeOptions, files) {
   }
   const input = JSON.stringify({ files: files.map((file) => fs.realpathSync(file)), filters });
   const parameters = [...passed, '--test-reporter=dot', __filename];
-  process.exitCode = spawnSync(process.execPath, parameters, { input, stdio: ['pipe', 'inherit', 'inherit'] }).status ?? 1;
+  process.exitCode =
+    spawnSync(process.execPath, parameters, { input, stdio: ['pipe', 'inherit', 'inherit'] }).status ?? 1;
 }
 
 /** A file, or a `describe` in it. Its `path` has the position of each block among the children of the one around it. */
@@ -55,7 +56,11 @@ class Block {
   }
 
   child(name, options) {
-    return new Block(`${this.path}${this.children++}/`, [...this.titles, name], this.isFocused || Boolean(options.only));
+    return new Block(
+      `${this.path}${this.children++}/`,
+      [...this.titles, name],
+      this.isFocused || Boolean(options.only),
+    );
   }
 }
 
@@ -73,7 +78,8 @@ class Listing {
 
   test({ titles, path, isFocused }) {
     const names = [...titles, titles.join(' ')];
-    const matches = (text) => names.some((name) => new RegExp(...(/^\/(.*)\/([a-z]*)$/.exec(text)?.slice(1) ?? [text])).test(name));
+    const matches = (text) =>
+      names.some((name) => new RegExp(...(/^\/(.*)\/([a-z]*)$/.exec(text)?.slice(1) ?? [text])).test(name));
     const { 'name-pattern': wanted, 'skip-pattern': unwanted, only } = this.filters;
     const isWanted = (wanted.length === 0 || wanted.some(matches)) && !unwanted.some(matches);
     if (isWanted && (isFocused || only.length === 0)) this.entries.push([titles, path]);
@@ -99,7 +105,12 @@ class Execution {
   suite(block, options, body) {
     // A suite without any test must not run its hooks.
     if (![...this.kept].some((path) => path.startsWith(block.path))) return undefined;
-    const own = { ...options, only: false, concurrency: 1, timeout: this.run.timeoutMilliseconds ? Infinity : options.timeout };
+    const own = {
+      ...options,
+      only: false,
+      concurrency: 1,
+      timeout: this.run.timeoutMilliseconds ? Infinity : options.timeout,
+    };
     return this.define(block.titles.length === 1, () => this.real.describe(block.titles.at(-1), own, body));
   }
 
@@ -167,7 +178,9 @@ class NodeTest {
     session.tracker.nodeTest = standIn;
     const source = `const all = __squall.nodeTest; export default all; export const { ${Object.keys(standIn)} } = all;`;
     this.modules = new Modules(session.sources);
-    this.modules.useHooks(new ModuleHooks(session.settings, { testFiles: files, replacements: { 'node:test': source } }));
+    this.modules.useHooks(
+      new ModuleHooks(session.settings, { testFiles: files, replacements: { 'node:test': source } }),
+    );
     this.globals = new Globals();
   }
 
@@ -176,15 +189,17 @@ class NodeTest {
       const { block: storage } = this;
       return new Proxy(body, { apply: (...call) => storage.run(block, Reflect.apply, ...call) });
     };
-    const definer = (kind, realName, overrides) => (...parameters) => {
-      const body = parameters.find((it) => typeof it === 'function') ?? (() => {});
-      const options = { ...parameters.find((it) => typeof it === 'object'), ...overrides };
-      const name = typeof parameters[0] === 'string' ? parameters[0] : options.name || body.name || '<anonymous>';
-      if (this.block.getStore() === null) return this.real[realName](name, options, body);
-      const block = (this.block.getStore() ?? this.root).child(name, options);
-      if (options.skip || options.todo) return Promise.resolve();
-      return Promise.resolve(this.receiver[kind](block, options, within(kind === 'suite' ? block : null, body)));
-    };
+    const definer =
+      (kind, realName, overrides) =>
+      (...parameters) => {
+        const body = parameters.find((it) => typeof it === 'function') ?? (() => {});
+        const options = { ...parameters.find((it) => typeof it === 'object'), ...overrides };
+        const name = typeof parameters[0] === 'string' ? parameters[0] : options.name || body.name || '<anonymous>';
+        if (this.block.getStore() === null) return this.real[realName](name, options, body);
+        const block = (this.block.getStore() ?? this.root).child(name, options);
+        if (options.skip || options.todo) return Promise.resolve();
+        return Promise.resolve(this.receiver[kind](block, options, within(kind === 'suite' ? block : null, body)));
+      };
     const withVariants = (kind, realName) => {
       const variants = ['skip', 'todo', 'only'].map((name) => [name, definer(kind, realName, { [name]: true })]);
       return Object.assign(definer(kind, realName, {}), Object.fromEntries(variants));

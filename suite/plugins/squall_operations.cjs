@@ -101,7 +101,8 @@ class Tracker {
       this.end(open, outcomeOfCallback(parameters));
     } else if (open) {
       const isFromProject = outer.chain.length > 0 && !this.isInClientEvent;
-      if (isFromProject) open.effects.noteCall(`${callee.file.record.name}:${callee.file.sourceLine(callee.start)}`, parameters);
+      if (isFromProject)
+        open.effects.noteCall(`${callee.file.record.name}:${callee.file.sourceLine(callee.start)}`, parameters);
       return body(...parameters);
     }
     // Whoever has called the test's code, what it calls in turn is no background work.
@@ -289,7 +290,8 @@ class Tracker {
       tracker.identify(context.operation, 'web request', []);
       const response = parameters[1];
       const { write, end } = response;
-      const textOf = (chunk) => (typeof chunk === 'string' || types.isUint8Array(chunk) ? String(Buffer.from(chunk)) : '');
+      const textOf = (chunk) =>
+        typeof chunk === 'string' || types.isUint8Array(chunk) ? String(Buffer.from(chunk)) : '';
       let body = '';
       response.write = function (chunk, ...rest) {
         body = wellFormed(body + textOf(chunk));
@@ -345,7 +347,9 @@ class Tracker {
     if (!this.isInBody) return { ...origin, sender: 'fixture' };
     if (context.chain.length > 0) {
       const isInLoop = this.loops.has(context.chain.at(-1).name);
-      const doubt = isInLoop ? 'a long-running loop sends them itself' : 'they are sent after the call that has started them';
+      const doubt = isInLoop
+        ? 'a long-running loop sends them itself'
+        : 'they are sent after the call that has started them';
       return { ...origin, doubt };
     }
     if (caller?.role === 'project') {

@@ -61,7 +61,14 @@ function beyondLimit(length) {
 }
 
 function describe(value) {
-  const options = { depth: null, sorted: true, customInspect: false, breakLength: Infinity, compact: true, maxArrayLength: null };
+  const options = {
+    depth: null,
+    sorted: true,
+    customInspect: false,
+    breakLength: Infinity,
+    compact: true,
+    maxArrayLength: null,
+  };
   return wellFormed(inspect(plain(value, DEPTH_MAX, { objects: OBJECTS_MAX }), options));
 }
 
@@ -105,7 +112,8 @@ class Effects {
 
   noteCall(name, parameters) {
     const earlier = this.calls.get(name) ?? '';
-    if (earlier.length < CHARACTERS_MAX) this.calls.set(name, `${earlier}(${describe(parameters).slice(1, -1).trim()})`);
+    if (earlier.length < CHARACTERS_MAX)
+      this.calls.set(name, `${earlier}(${describe(parameters).slice(1, -1).trim()})`);
   }
 
   /** What the operation changes before its first request cannot depend on a fault. */

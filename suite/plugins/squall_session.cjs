@@ -115,7 +115,8 @@ class Run {
 
   report() {
     // A test that has silently not run would count as one without commands.
-    if (this.chosen === undefined) this.fail('its file no longer has a test of this name. Does the name have a random part?');
+    if (this.chosen === undefined)
+      this.fail('its file no longer has a test of this name. Does the name have a random part?');
     if (!this.outcome) this.fail('the test runner has not run it');
     return { outcome: this.error ? 'failed' : this.outcome, message: this.error ?? '' };
   }
@@ -127,7 +128,10 @@ class Session {
     try {
       parser();
     } catch (error) {
-      await refuse(settings, `this Node.js has no parser for JavaScript (${firstWords(error)}). Install the package acorn`);
+      await refuse(
+        settings,
+        `this Node.js has no parser for JavaScript (${firstWords(error)}). Install the package acorn`,
+      );
     }
     const control = new Control();
     await control.connect(settings);
@@ -180,7 +184,11 @@ class Session {
       // The session only hears the outcome of a run that has started.
       if (!run.hasStarted) run.start();
       const { clients, unjudged } = this.tracker;
-      this.control.ask('done', { ...run.report(), redirected: clients.hasRedirected, unjudged: [...unjudged.values()] });
+      this.control.ask('done', {
+        ...run.report(),
+        redirected: clients.hasRedirected,
+        unjudged: [...unjudged.values()],
+      });
       if (v8.getHeapStatistics().used_heap_size > heapBytesMax) return;
       order = this.control.ask('ready');
     }
@@ -197,7 +205,9 @@ class Session {
     const unmapped = this.sources.unmappedFiles();
     const notes = [...(runner.notes ?? [])];
     if (unmapped.length > 0) {
-      notes.push(`Line numbers may be wrong in ${unmapped.slice(0, 3).join(', ')}: the compiler writes no source maps.`);
+      notes.push(
+        `Line numbers may be wrong in ${unmapped.slice(0, 3).join(', ')}: the compiler writes no source maps.`,
+      );
     }
     return { tests, errors, notes };
   }
@@ -213,7 +223,12 @@ class Session {
       this.entropy.reseed(`target ${order.take}`);
     });
     const { settings, sources } = this;
-    threads.setEnvironmentData('squall', { settings, root: sources.root, redirects: order.redirects, channelName: THREAD_CHANNEL });
+    threads.setEnvironmentData('squall', {
+      settings,
+      root: sources.root,
+      redirects: order.redirects,
+      channelName: THREAD_CHANNEL,
+    });
     try {
       await action(run);
     } catch (error) {
@@ -221,7 +236,8 @@ class Session {
     }
     await run.endBody();
     await this.leftovers.close();
-    for (let next; (next = threads.receiveMessageOnPort(this.fromThreads)); ) this.tracker.noteUnjudged(...next.message);
+    for (let next; (next = threads.receiveMessageOnPort(this.fromThreads)); )
+      this.tracker.noteUnjudged(...next.message);
     return run;
   }
 }
@@ -243,7 +259,14 @@ async function refuse(settings, message) {
 
 function firstWords(error) {
   const text = String(error?.message || error?.stack || error).replace(/\u001b\[[\d;]*m/g, '');
-  return wellFormed(text.trim().split(/\s*\n\s*/, 3).join(' ')) || 'an error without a message';
+  return (
+    wellFormed(
+      text
+        .trim()
+        .split(/\s*\n\s*/, 3)
+        .join(' '),
+    ) || 'an error without a message'
+  );
 }
 
 module.exports = { Session, refuse, takeSettings };

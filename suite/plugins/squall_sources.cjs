@@ -152,7 +152,10 @@ class SourceFile {
   }
 
   lineStarts() {
-    this.starts ??= [0, ...Array.from(this.record.original.matchAll(/\r\n|[\n\r\u2028\u2029]/g), (it) => it.index + it[0].length)];
+    this.starts ??= [
+      0,
+      ...Array.from(this.record.original.matchAll(/\r\n|[\n\r\u2028\u2029]/g), (it) => it.index + it[0].length),
+    ];
     return this.starts;
   }
 

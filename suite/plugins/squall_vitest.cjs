@@ -80,7 +80,8 @@ async function makePlan(settings, specifications) {
   const first = all.find((it) => it.environment === 'node') ?? all[0];
   const files = all.filter((it) => it.environment === first.environment).map((it) => it.file);
   const others = all.filter((it) => it.environment !== first.environment).map((it) => path.relative('', it.file));
-  const notes = others.length > 0 ? [`Left out, since their environment is not ${first.environment}: ${others.join(', ')}.`] : [];
+  const notes =
+    others.length > 0 ? [`Left out, since their environment is not ${first.environment}: ${others.join(', ')}.`] : [];
   return { first: first.specification, files, notes };
 }
 
@@ -112,7 +113,8 @@ class Vitest {
     const isBody = (it) => typeof it === 'function' && !it.task;
     return {
       startTests: (specifications, runner) => this.serve(specifications[0], runner),
-      withFixtures: (...parameters) => internals.withFixtures(...parameters.map((it) => (isBody(it) ? asBody(it) : it))),
+      withFixtures: (...parameters) =>
+        internals.withFixtures(...parameters.map((it) => (isBody(it) ? asBody(it) : it))),
       withTimeout: (body, timeout, isHook, ...rest) =>
         internals.withTimeout(body, (!isHook && this.session?.run.timeoutMilliseconds) || timeout, isHook, ...rest),
     };
@@ -143,7 +145,11 @@ class Vitest {
 
   /** What vitest does between two files if they share a worker, and what a new worker would not have. */
   reset(file) {
-    const { __vitest_worker__: worker, __vitest_mocker__: mocker, __vitest_index__: { vi } } = globalThis;
+    const {
+      __vitest_worker__: worker,
+      __vitest_mocker__: mocker,
+      __vitest_index__: { vi },
+    } = globalThis;
     vi.useRealTimers().restoreAllMocks().unstubAllGlobals().unstubAllEnvs().resetConfig();
     worker.mockMap?.clear();
     mocker.reset?.();
