@@ -161,6 +161,12 @@ impl SuiteWorlds {
         let machine =
             |spec: &ProgramSpec, route| guests.suite_machine(spec, self.environment(world, spec), route);
         let suite = machine(&self.suite, direct.through(world.address(proxy)));
+        // Tests with short TTLs count on a server that is as near as one on their own machine.
+        let local =
+            LinkChange { latency: Some(Latency::Fixed(Span::from_micros(100))), ..LinkChange::default() };
+        let tests = world.machine_by_name(&self.suite.name).ok_or("the tests have no machine")?;
+        world.change_link(tests, proxy, &local);
+        world.change_link(proxy, tests, &local);
         let repair = self.repair.as_ref().map(|command| {
             machine(
                 &ProgramSpec { name: "repair.squall".to_owned(), run: command.clone(), ..self.suite.clone() },

@@ -61,12 +61,13 @@ impl Accepted {
     /// A finding about a client library is new as long as it affects a function that the file does not list. It then keeps
     /// only such functions.
     pub fn mark(&self, findings: &mut [Finding], had_bare_names: bool) -> Vec<&Cause> {
-        let is_found =
-            |entry: &&Acceptance| findings.iter().any(|it| entry.matches(&it.cause, had_bare_names));
+        let covers = |entry: &Acceptance, finding: &Finding| {
+            finding.causes().any(|it| entry.matches(it, had_bare_names))
+        };
+        let is_found = |entry: &&Acceptance| findings.iter().any(|finding| covers(entry, finding));
         let unused = self.entries.iter().filter(|entry| !is_found(entry)).map(|entry| &entry.cause).collect();
         for finding in findings {
-            finding.is_accepted =
-                self.entries.iter().any(|entry| entry.matches(&finding.cause, had_bare_names));
+            finding.is_accepted = self.entries.iter().any(|entry| covers(entry, finding));
             let Some(tolerated) = self.tolerated_functions(&finding.cause) else { continue };
             let first_new = finding.functions.iter().find(|(function, _)| !tolerated.contains(function));
             if let Some((_, example)) = first_new {

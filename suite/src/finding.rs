@@ -1,6 +1,6 @@
 //! The seven rules, and what is reported when one is broken.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
@@ -178,9 +178,13 @@ pub struct Example {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
     pub cause: Cause,
+    /// If the commands have passed a wrapper of the project: the cause as Squall 0.3 named it, after that wrapper.
+    pub cause_in_wrapper: Option<Cause>,
     pub severity: Severity,
     /// The harm in a few words.
     pub title: &'static str,
+    /// The titles of the other alarms with this cause.
+    pub other_titles: BTreeSet<&'static str>,
     pub remedy: &'static str,
     pub example: Example,
     /// If the cause is a client library: the functions in which it was seen, each with an example of its own.
@@ -192,6 +196,11 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// The names by which options and files of accepted findings may know it.
+    pub fn causes(&self) -> impl Iterator<Item = &Cause> {
+        std::iter::once(&self.cause).chain(&self.cause_in_wrapper)
+    }
+
     pub fn headline(&self) -> String {
         format!("{} in {}: {}", self.cause.rule.name(), self.cause.function, self.title)
     }

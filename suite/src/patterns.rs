@@ -184,6 +184,15 @@ pub(crate) fn derived_keys<'a>(recording: &'a Recording, operation: &'a Operatio
     derived
 }
 
+/// The strings with a TTL that the operation overwrites without looking at them, as a worker does with its heartbeat.
+pub(crate) fn overwritten_keys<'a>(recording: &'a Recording, operation: &'a Operation) -> BTreeSet<&'a Key> {
+    let derived = derived_keys(recording, operation);
+    let changes = recording.requests_of(operation).flat_map(|request| &request.changes);
+    let strings =
+        changes.filter(|change| change.after.iter().any(|it| it.shape == Shape::Text && it.has_ttl()));
+    strings.map(|change| &change.key).filter(|key| !derived.contains(key)).collect()
+}
+
 /// Amounts, scores and the like are small numbers too, but no IDs.
 fn stores(command: &Command, number: &[u8]) -> bool {
     let has_number = |word: &[u8]| tokens(word).any(|token| token == number);

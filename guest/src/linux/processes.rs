@@ -112,6 +112,10 @@ impl Process {
 
     /// A duplicate of one of its descriptors.
     pub(super) fn borrow(&self, descriptor: u64) -> Result<OwnedFd, Errno> {
+        // A program may pass -1 for a socket that it has closed, which rustix takes for a mistake of its own caller.
+        if (descriptor as i32) < 0 {
+            return Err(Errno::BADF);
+        }
         pidfd_getfd(self.handle.as_ref().ok_or(Errno::MFILE)?, descriptor as i32, PidfdGetfdFlags::empty())
     }
 }

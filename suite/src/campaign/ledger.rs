@@ -169,6 +169,11 @@ impl Ledger {
         self.omit(1, FAULTS, reason, Some(place));
     }
 
+    /// Whether all commands have come from tests and fixtures.
+    pub(super) fn is_empty(&self) -> bool {
+        self.accounts.is_empty()
+    }
+
     pub(super) fn has_omission(&self, is_meant: impl Fn(&str, &str) -> bool) -> bool {
         self.omissions.keys().any(|(unit, reason)| is_meant(unit, reason))
     }

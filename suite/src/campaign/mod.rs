@@ -133,7 +133,11 @@ impl Campaign<'_> {
         let targets = self.plan.take_targets();
         let positions = self.targets..;
         self.targets += targets.len();
-        positions.zip(targets).map(|(position, target)| Job::Judge { position, target }).collect()
+        let sites = Arc::new(self.plan.sites.clone());
+        positions
+            .zip(targets)
+            .map(|(position, target)| Job::Judge { position, target, sites: Arc::clone(&sites) })
+            .collect()
     }
 
     /// The first test of each file, then the second of each, and so on. A time budget then reaches as many lines as it can.

@@ -121,12 +121,16 @@ impl Tally {
             .findings
             .entry(cause.clone())
             .or_insert((position, Finding { alarms: 0, ..finding.clone() }));
+        let mut titles = std::mem::take(&mut known.other_titles);
+        titles.extend([known.title, finding.title]);
         known.alarms += finding.alarms;
         if (finding.severity, position) < (known.severity, *known_position) {
             *known =
                 Finding { alarms: known.alarms, functions: std::mem::take(&mut known.functions), ..finding };
             *known_position = position;
         }
+        titles.remove(known.title);
+        known.other_titles = titles;
         for (function, example) in examples {
             let first = self.example_positions.entry((cause.clone(), function.clone())).or_insert(position);
             if position <= *first {
@@ -158,8 +162,9 @@ impl Tally {
         if outcome.inconclusive.is_none() {
             outcome.inconclusive = outcome.coverage.shortfall(options.min_judged_percent);
         }
-        let is_selected =
-            |finding: &Finding| only.is_empty() || only.iter().any(|it| it.matches(&finding.cause));
+        let is_selected = |finding: &Finding| {
+            only.is_empty() || only.iter().any(|it| finding.causes().any(|cause| it.matches(cause)))
+        };
         outcome.findings =
             self.findings.into_values().map(|(_, finding)| finding).filter(is_selected).collect();
         outcome.findings.sort_by_key(|finding| finding.severity);
@@ -184,15 +189,17 @@ impl Tally {
         } else if coverage.faults.is_empty() && self.ledger.has_omission(|_, reason| reason == TEST_TOO_LARGE)
         {
             TEST_TOO_LARGE.to_owned()
-        } else if self.commands_sent == 0 {
+        } else if self.commands_sent == 0 && self.ledger.is_empty() {
             "the suite has sent no command to Redis. It has to use a real client, and no mock".to_owned()
-        } else if coverage.commands == 0 && coverage.faults.is_empty() {
+        } else if self.ledger.is_empty() {
             "no test has called project code that sends a command. Commands of fixtures and of the tests themselves \
              get no faults. If the project is installed among other packages, name its folder with --source"
                 .to_owned()
         } else if let Some(function) = unknown {
             format!("--only names `{function}`, but no such function has sent a command")
-        } else if coverage.faults.is_empty() && (only.is_empty() || has_omitted_faults) {
+        } else if coverage.faults.is_empty()
+            && (only.is_empty() || has_omitted_faults || coverage.commands == 0)
+        {
             // With --only, a fix may have removed all points of the rule.
             "no fault could be judged".to_owned()
         } else {

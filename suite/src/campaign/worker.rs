@@ -11,7 +11,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use squall_guest::Halt;
 
 use super::recorder::record;
-use crate::plan::{Candidate, Target};
+use crate::plan::{Candidate, Sites, Target};
 use crate::recording::{Recording, Test};
 use crate::rules::{SecondTake, Verdict, judge};
 use crate::session::{Discovery, Interruption, Session, Stage};
@@ -38,6 +38,7 @@ pub(super) enum Job {
     Judge {
         position: usize,
         target: Target,
+        sites: Arc<Sites>,
     },
 }
 
@@ -154,7 +155,7 @@ impl Worker {
                 Job::Record { test, position_in_file, .. } => {
                     Report::Recorded(Box::new(record(&mut session, test, position_in_file).await?))
                 }
-                Job::Judge { target, .. } => self.judge_target(&mut session, &target).await?,
+                Job::Judge { target, sites, .. } => self.judge_target(&mut session, &target, &sites).await?,
             };
             self.report(report);
         }
@@ -162,12 +163,17 @@ impl Worker {
     }
 
     /// Tries the candidates until one can be judged.
-    async fn judge_target(&self, session: &mut Session, target: &Target) -> Result<Report, Interruption> {
+    async fn judge_target(
+        &self,
+        session: &mut Session,
+        target: &Target,
+        sites: &Sites,
+    ) -> Result<Report, Interruption> {
         let best = &target.candidates[0];
-        let verdict = self.judge_candidate(session, best).await?;
+        let verdict = self.judge_candidate(session, best, sites).await?;
         if matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
             for candidate in &target.candidates[1..] {
-                let verdict = self.judge_candidate(session, candidate).await?;
+                let verdict = self.judge_candidate(session, candidate, sites).await?;
                 if !matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
                     return Ok(Report::Judged(candidate.clone(), verdict));
                 }
@@ -181,6 +187,7 @@ impl Worker {
         &self,
         session: &mut Session,
         candidate: &Candidate,
+        sites: &Sites,
     ) -> Result<Verdict, Interruption> {
         let known = lock(&self.queue.second_takes).get(&candidate.test).cloned();
         let second = match known {
@@ -188,6 +195,6 @@ impl Worker {
             None => SecondTake::record(session, &candidate.recording).await?,
         };
         lock(&self.queue.second_takes).insert(candidate.test, Arc::clone(&second));
-        judge(session, candidate, &second).await
+        judge(session, candidate, &second, sites).await
     }
 }

@@ -7,37 +7,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::recording::{Frame, Origin, Recording, Request, command_names};
 
-/// For each source line, the names of the commands that its requests have had.
-#[derive(Default)]
-pub(crate) struct Sites(BTreeMap<Frame, Usage>);
-
-enum Usage {
-    Only(BTreeSet<&'static str>),
-    Various,
-}
+/// For each source line, the names of the commands of each kind of request that it has sent.
+#[derive(Clone, Default)]
+pub(crate) struct Sites(BTreeMap<Frame, BTreeSet<BTreeSet<&'static str>>>);
 
 impl Sites {
     pub(crate) fn add(&mut self, recording: &Recording) {
         for request in &recording.requests {
             let names = command_names(request.data_commands());
-            if names.is_empty() {
-                continue;
-            }
-            for frame in &request.origin.frames {
-                match self.0.get_mut(frame) {
-                    Some(Usage::Only(known)) if *known == names => {}
-                    Some(usage) => *usage = Usage::Various,
-                    None => drop(self.0.insert(frame.clone(), Usage::Only(names.clone()))),
+            for frame in request.origin.frames.iter().filter(|_| !names.is_empty()) {
+                if !self.0.get(frame).is_some_and(|known| known.contains(&names)) {
+                    self.0.entry(frame.clone()).or_default().insert(names.clone());
                 }
             }
         }
     }
 
-    /// The calls down to the line that has chosen the commands. A line below it has sent other commands as well.
-    fn own_frames<'a>(&self, origin: &'a Origin) -> &'a [Frame] {
-        let is_own = |frame: &Frame| !matches!(self.0.get(frame), Some(Usage::Various));
-        let innermost = origin.frames.iter().rposition(is_own).unwrap_or(0);
-        origin.frames.get(..=innermost).unwrap_or_default()
+    /// A wrapper sends requests that have no command in common. The pipelines of an ordinary line differ less.
+    fn is_wrapper(&self, frame: &Frame) -> bool {
+        let Some(kinds) = self.0.get(frame) else { return false };
+        kinds.iter().any(|one| kinds.iter().any(|other| one.is_disjoint(other)))
+    }
+
+    /// The calls down to the line that has chosen the commands.
+    pub(crate) fn own_frames<'a>(&self, origin: &'a Origin) -> &'a [Frame] {
+        let innermost = origin.frames.iter().rposition(|frame| !self.is_wrapper(frame));
+        innermost.map_or(&origin.frames, |innermost| &origin.frames[..=innermost])
     }
 
     /// The source line of a request, as reports name it.

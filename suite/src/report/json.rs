@@ -58,6 +58,7 @@ impl Report<'_> {
             "function": finding.cause.function,
             "file": Some(&finding.cause.file).filter(|file| !file.is_empty()),
             "title": finding.title,
+            "other_titles": finding.other_titles,
             "severity": finding.severity.name(),
             "steps": example["steps"],
             "wrong": example["wrong"],

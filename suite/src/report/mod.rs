@@ -35,7 +35,8 @@ impl Report<'_> {
     pub fn replay_command(&self, finding: &Finding) -> String {
         let mut words =
             vec!["squall".to_owned(), "test".to_owned(), "--only".to_owned(), finding.cause.to_string()];
-        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX {
+        // One test may not show that a function is a wrapper, and the finding would then have another name.
+        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX && finding.cause_in_wrapper.is_none() {
             words.extend(["--test".to_owned(), finding.example.test.clone()]);
         }
         words.extend(self.options.iter().cloned());

@@ -76,6 +76,9 @@ impl Report<'_> {
             );
         }
         let _ = writeln!(card, "<dl>\n<dt>severity</dt><dd>{}</dd>", finding.severity.name());
+        for title in &finding.other_titles {
+            let _ = writeln!(card, "<dt>also</dt><dd>{}</dd>", escaped(title));
+        }
         let _ = writeln!(card, "<dt>remedy</dt><dd>{}</dd>", with_code_spans(finding.remedy));
         if !finding.example.test.is_empty() {
             let _ =

@@ -52,6 +52,9 @@ impl Report<'_> {
         for (function, example) in &finding.functions {
             let _ = write!(text, "  in {}:\n{}", one_line(function, 200), example_lines(example, "    "));
         }
+        for title in &finding.other_titles {
+            let _ = writeln!(text, "  also: {title}");
+        }
         text += &wrapped("  remedy: ", finding.remedy);
         let _ = writeln!(text, "  replay: {}", self.replay_command(finding));
         text

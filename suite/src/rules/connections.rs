@@ -7,16 +7,14 @@ use bytes::Bytes;
 use squall_clock::Nanos;
 
 use super::comparing::{ONLY_A_COUNTER, Told};
-use super::evidence::{
-    Harm, answered, culprit, ending, event, operation_frame, operation_name, sent, wrong_data,
-};
+use super::evidence::{Harm, ending, event, operation_frame, operation_name, wrong_data};
 use super::{Abort, Judged, NOT_REACHED, Trial, Verdict};
 use crate::command::Access;
 use crate::compare::{Difference, Noise};
 use crate::data::{Data, Entry, Key, Shape, changes};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity, Step};
-use crate::patterns::{cache_fills, id_counters, leases};
+use crate::patterns::{cache_fills, id_counters, leases, overwritten_keys};
 use crate::plan::Kind;
 use crate::recording::{End, Frame, Recording, Request, TestStatus, command_names, key_family};
 
@@ -87,13 +85,13 @@ impl Trial<'_> {
         } else {
             "the server executes it, but the reply is lost"
         };
-        vec![sent(self.request()), event(what)]
+        vec![self.sent(self.request()), event(what)]
     }
 
     fn hang(&self, who: &str) -> Verdict {
         let mut steps = self.cut_steps();
         steps.push(event(format!("{who} has not ended a minute later, although the server is up")));
-        self.alarm(&HANG, culprit(self.request()), steps, Vec::new())
+        self.alarm(&HANG, self.culprit(self.request()), steps, Vec::new())
     }
 
     fn judge_return(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> Result<Verdict, Abort> {
@@ -120,7 +118,7 @@ impl Trial<'_> {
         {
             return Ok(Verdict::Passed);
         }
-        self.judge_retry(once, resent, &difference)
+        self.judge_retry(once, found, resent, &difference)
     }
 
     /// The keys that the operation has left as they were, although it changes them without the fault. Their old and new
@@ -176,7 +174,7 @@ impl Trial<'_> {
         let mut steps = self.cut_steps();
         steps.push(event(format!("{} {}", operation_name(self.request()), ending(found.operation))));
         // The function that sends the request may well report the error, to callers of which only some ignore it.
-        let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| culprit(self.request()));
+        let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| self.culprit(self.request()));
         Ok(self.alarm(&SWALLOWED, blamed, steps, wrong_data(difference, WITHOUT_FAULT)))
     }
 
@@ -184,6 +182,7 @@ impl Trial<'_> {
     fn judge_retry(
         &self,
         once: Judged<'_>,
+        found: Judged<'_>,
         resent: &Request,
         difference: &Difference,
     ) -> Result<Verdict, Abort> {
@@ -191,7 +190,7 @@ impl Trial<'_> {
             return Ok(Verdict::Remark(format!(
                 "{} repeats its WATCH transaction if the reply to EXEC is lost, and so applies it twice. A client \
                  cannot tell that from a conflict; an ID for each change would.",
-                culprit(self.request()).function
+                self.culprit(self.request()).function
             )));
         }
         // An ID that is drawn twice leaves a gap, and shifts all that is stored under it.
@@ -213,6 +212,16 @@ impl Trial<'_> {
         if resent.has(Access::Script) && difference.wrong_fields().iter().all(is_untouched_without_fault) {
             return Ok(Verdict::Passed);
         }
+        // Overwriting a value does the same however often it is done. Such a value differs because the call took longer.
+        let overwritten = overwritten_keys(self.base, once.operation);
+        let is_only_overwritten = |(key, _): &(&Key, &Bytes)| {
+            overwritten.contains(key)
+                && found.after.contains_key(key)
+                && self.request().change_of(key).is_none()
+        };
+        if difference.wrong_fields().iter().all(is_only_overwritten) {
+            return Ok(Verdict::Passed);
+        }
         if self.is_of_unread_counters(difference, once.operation) {
             return Err(Abort::NotJudged(ONLY_A_COUNTER));
         }
@@ -220,11 +229,11 @@ impl Trial<'_> {
         let mut steps = self.cut_steps();
         let wrong = wrong_data(difference, WITHOUT_FAULT);
         if !resent.origin.resent {
-            steps.extend([event("the code sends it again"), answered(resent)]);
-            return Ok(self.alarm(&RETRY, culprit(self.request()), steps, wrong));
+            steps.extend([event("the code sends it again"), self.answered(resent)]);
+            return Ok(self.alarm(&RETRY, self.culprit(self.request()), steps, wrong));
         }
         let client = &resent.origin.client;
-        steps.extend([event(format!("{client} reconnects, and sends it again")), answered(resent)]);
+        steps.extend([event(format!("{client} reconnects, and sends it again")), self.answered(resent)]);
         let harm = Harm {
             title: "the client's own retry writes twice",
             remedy: retry_setting(client),
@@ -233,7 +242,7 @@ impl Trial<'_> {
         };
         let library = Frame { function: client.clone(), file: String::new(), line: 0 };
         let mut finding = self.finding(&harm, library, steps, wrong);
-        finding.functions.insert(culprit(self.request()).function, finding.example.clone());
+        finding.functions.insert(self.culprit(self.request()).function, finding.example.clone());
         Ok(Verdict::Alarm(Box::new(finding)))
     }
 

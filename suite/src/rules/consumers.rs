@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::evidence::{Harm, culprit, event, sent, wrong};
+use super::evidence::{Harm, event, wrong};
 use super::{Abort, NOT_REACHED, Trial, Verdict};
 use crate::command::{Access, masked_leaves};
 use crate::fault::{Consumer, Fault};
@@ -56,10 +56,14 @@ impl Trial<'_> {
             }
             Some(ConsumerFate::Missed) => (DEAD, "the consumer is not back 30 s later"),
         };
-        let steps =
-            vec![sent(listening), event("its connection is closed"), sent(self.request()), event(what)];
+        let steps = vec![
+            self.sent(listening),
+            event("its connection is closed"),
+            self.sent(self.request()),
+            event(what),
+        ];
         let place = if is_subscriber { "the message" } else { "the entry" };
         let wrong = vec![wrong(place.to_owned(), "never handled", "Without the fault", "handled")];
-        Ok(self.alarm(&harm, culprit(listening), steps, wrong))
+        Ok(self.alarm(&harm, self.culprit(listening), steps, wrong))
     }
 }

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use squall_clock::Nanos;
 
 use super::comparing::ONLY_A_COUNTER;
-use super::evidence::{
-    Harm, answered, common_culprit, ending, event, operation_name, sent, wrong, wrong_data,
-};
+use super::evidence::{Harm, ending, event, operation_name, wrong, wrong_data};
 use super::{Abort, Judged, Trial, Verdict};
 use crate::compare::Difference;
 use crate::data::{Data, Entry, Key};
@@ -44,7 +42,7 @@ impl Trial<'_> {
     /// or the next call mends that.
     pub(super) async fn missing_ttl(&mut self) -> Result<Verdict, Abort> {
         let Some(key) = &self.point.key else { return Ok(Verdict::Passed) };
-        let blamed = common_culprit(self.request(), self.neighbour());
+        let blamed = self.common_culprit(self.request(), self.neighbour());
         let mut harm = NO_TTL;
         if let Some(operation) = self.base.operation_of(self.point.request) {
             let last = self.point.request;
@@ -67,7 +65,7 @@ impl Trial<'_> {
                 }
             }
         }
-        let steps = vec![answered(self.request()), event(DIES), sent(self.neighbour())];
+        let steps = vec![self.answered(self.request()), event(DIES), self.sent(self.neighbour())];
         let wrong = vec![wrong(key.shown(), "without a TTL", "Without the crash", "set to expire")];
         Ok(self.alarm(&harm, blamed, steps, wrong))
     }
@@ -133,12 +131,12 @@ impl Trial<'_> {
         wrong.extend(of_twice.find(|it| wrong.iter().all(|known| known.mismatch != it.mismatch)));
         let name = operation_name(self.request());
         let steps = vec![
-            answered(self.request()),
+            self.answered(self.request()),
             event(DIES),
-            sent(self.neighbour()),
+            self.sent(self.neighbour()),
             event(format!("ten minutes later, {name} runs again and {}", ending(restart.operation))),
         ];
-        Ok(self.alarm(&PARTIAL, common_culprit(self.request(), self.neighbour()), steps, wrong))
+        Ok(self.alarm(&PARTIAL, self.common_culprit(self.request(), self.neighbour()), steps, wrong))
     }
 
     /// Whether the real work is as in one of the references, and a counter beside it as in the other. A counter that is as

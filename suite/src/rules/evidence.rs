@@ -1,6 +1,6 @@
 //! Puts a finding into words: its function, its steps, and the data that is wrong.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Trial, Verdict};
 use crate::command::{Command, reply_text};
@@ -21,44 +21,6 @@ pub(super) struct Harm {
     pub(super) severity: Severity,
     pub(super) title: &'static str,
     pub(super) remedy: &'static str,
-}
-
-/// The function that has sent the request.
-pub(super) fn culprit(request: &Request) -> Frame {
-    let without_plugin = || Frame { function: key_family(&request.commands), file: String::new(), line: 0 };
-    request.origin.frames.last().cloned().unwrap_or_else(without_plugin)
-}
-
-/// The innermost function that has sent both requests.
-pub(super) fn common_culprit(one: &Request, other: &Request) -> Frame {
-    let depth = common_depth(&one.origin.frames, &other.origin.frames);
-    depth.map_or_else(|| culprit(one), |depth| one.origin.frames[depth].clone())
-}
-
-/// A request with its replies.
-pub(super) fn answered(request: &Request) -> Step {
-    step(request, |command| match &command.reply {
-        Some(reply) if !request.commands.iter().any(|it| it.name == "multi") || !command.may_write() => {
-            format!("{command} → {}", reply_text(reply))
-        }
-        _ => command.to_string(),
-    })
-}
-
-/// A request whose reply does not matter.
-pub(super) fn sent(request: &Request) -> Step {
-    step(request, Command::to_string)
-}
-
-fn step(request: &Request, describe: impl Fn(&Command) -> String) -> Step {
-    let mut texts: Vec<String> = request.data_commands().take(COMMANDS_SHOWN_MAX).map(describe).collect();
-    let others = request.data_commands().count() - texts.len();
-    if others > 0 {
-        texts.push(format!("{others} more"));
-    }
-    let frame = request.origin.frames.last().filter(|frame| frame.line > 0);
-    let source = frame.map(|frame| SourceLine { file: frame.file.clone(), line: frame.line });
-    Step::Request { source, text: one_line(&texts.join("; "), 200) }
 }
 
 pub(super) fn event(text: impl Into<String>) -> Step {
@@ -94,6 +56,48 @@ pub(super) fn wrong(place: String, found: &str, reference: &'static str, expecte
 }
 
 impl Trial<'_> {
+    /// The function that has sent the request, unless that is a wrapper of the project around the client.
+    pub(super) fn culprit(&self, request: &Request) -> Frame {
+        let without_plugin =
+            || Frame { function: key_family(&request.commands), file: String::new(), line: 0 };
+        self.sites.own_frames(&request.origin).last().cloned().unwrap_or_else(without_plugin)
+    }
+
+    /// The innermost function that has sent both requests.
+    pub(super) fn common_culprit(&self, one: &Request, other: &Request) -> Frame {
+        let depth = common_depth(&one.origin.frames, &other.origin.frames);
+        depth.map_or_else(|| self.culprit(one), |depth| one.origin.frames[depth].clone())
+    }
+
+    /// A request with its replies.
+    pub(super) fn answered(&self, request: &Request) -> Step {
+        let is_transaction = request.commands.iter().any(|command| command.name == "multi");
+        self.step(request, |command| match &command.reply {
+            Some(reply) if !is_transaction || !command.may_write() => {
+                format!("{command} → {}", reply_text(reply))
+            }
+            _ => command.to_string(),
+        })
+    }
+
+    /// A request whose reply does not matter.
+    pub(super) fn sent(&self, request: &Request) -> Step {
+        self.step(request, Command::to_string)
+    }
+
+    fn step(&self, request: &Request, describe: impl Fn(&Command) -> String) -> Step {
+        let mut texts: Vec<String> = request.data_commands().take(COMMANDS_SHOWN_MAX).map(describe).collect();
+        let others = request.data_commands().count() - texts.len();
+        if others > 0 {
+            texts.push(format!("{others} more"));
+        }
+        let Frame { file, line, .. } = self.culprit(request);
+        Step::Request {
+            source: (line > 0).then_some(SourceLine { file, line }),
+            text: one_line(&texts.join("; "), 200),
+        }
+    }
+
     pub(super) fn finding(
         &self,
         harm: &Harm,
@@ -101,10 +105,21 @@ impl Trial<'_> {
         steps: Vec<Step>,
         wrong: Vec<WrongData>,
     ) -> Finding {
+        let cause_in = |frame: &Frame| Cause {
+            rule: harm.rule,
+            function: one_line(&frame.function, 200),
+            file: frame.file.clone(),
+        };
+        let blamed =
+            [self.request(), self.neighbour()].into_iter().find(|request| self.culprit(request) == culprit);
+        let wrapper =
+            blamed.and_then(|request| request.origin.frames.last()).filter(|frame| **frame != culprit);
         Finding {
-            cause: Cause { rule: harm.rule, function: one_line(&culprit.function, 200), file: culprit.file },
+            cause: cause_in(&culprit),
+            cause_in_wrapper: wrapper.map(cause_in),
             severity: harm.severity,
             title: harm.title,
+            other_titles: BTreeSet::new(),
             remedy: harm.remedy,
             example: Example { steps, wrong, test: self.base.test.id.clone() },
             functions: BTreeMap::new(),

@@ -2,7 +2,7 @@
 //!
 //! The outcome has to be one that the operation also has if the key expires before or after it.
 
-use super::evidence::{Harm, answered, common_culprit, event, operation_name, sent, wrong, wrong_data};
+use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, Judged, Trial, Verdict};
 use crate::data::{Entry, Key};
 use crate::fault::Fault;
@@ -62,8 +62,11 @@ impl Trial<'_> {
             // It is what an earlier expiry gives too, which may well be an error that says "not found".
             return Ok(Verdict::Passed);
         };
-        let steps =
-            vec![answered(self.neighbour()), event(format!("{} expires", key.shown())), sent(self.request())];
-        Ok(self.alarm(&harm, common_culprit(self.neighbour(), self.request()), steps, wrong_things))
+        let steps = vec![
+            self.answered(self.neighbour()),
+            event(format!("{} expires", key.shown())),
+            self.sent(self.request()),
+        ];
+        Ok(self.alarm(&harm, self.common_culprit(self.neighbour(), self.request()), steps, wrong_things))
     }
 }

@@ -1,6 +1,6 @@
 //! The holder of a lock pauses past its lease, and another client takes the lock: foreign unlocks.
 
-use super::evidence::{Harm, answered, culprit, event, wrong};
+use super::evidence::{Harm, event, wrong};
 use super::{Abort, NOT_REACHED, Trial, Verdict};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity};
@@ -24,12 +24,12 @@ impl Trial<'_> {
             return Ok(Verdict::Passed);
         }
         let steps = vec![
-            answered(self.neighbour()),
+            self.answered(self.neighbour()),
             event("the process pauses, its lease ends, and another client takes the lock"),
-            answered(release),
+            self.answered(release),
         ];
         let wrong =
             vec![wrong(lock.shown(), "free for a third client", "Until the second releases it", "held")];
-        Ok(self.alarm(&FOREIGN_UNLOCK, culprit(self.request()), steps, wrong))
+        Ok(self.alarm(&FOREIGN_UNLOCK, self.culprit(self.request()), steps, wrong))
     }
 }

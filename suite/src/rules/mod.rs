@@ -23,7 +23,7 @@ use crate::data::Data;
 use crate::fault::{Fault, Replay};
 use crate::finding::Finding;
 use crate::patterns::statistics;
-use crate::plan::{Candidate, Kind, Point};
+use crate::plan::{Candidate, Kind, Point, Sites};
 use crate::recording::{DISTURBED, Injection, Operation, Recording, Request, TestStatus};
 use crate::session::{Interruption, Session};
 use baseline::Control;
@@ -57,6 +57,7 @@ struct Trial<'a> {
     noise: Arc<Noise>,
     control: Option<Arc<Control>>,
     point: &'a Point,
+    sites: &'a Sites,
     /// The application's clean-up follows each crash.
     repairs: bool,
 }
@@ -80,20 +81,22 @@ pub(crate) async fn judge(
     session: &mut Session,
     candidate: &Candidate,
     second: &SecondTake,
+    sites: &Sites,
 ) -> Result<Verdict, Interruption> {
     let Candidate { recording: first, point, .. } = candidate;
     if second.recording.status != TestStatus::Passed {
         return Ok(Verdict::NotJudged("its test passed only one of two runs without faults"));
     }
-    let finding = match Trial::new(session, first, &second.recording, second, point).run(second).await? {
-        Verdict::Alarm(finding) => finding,
-        verdict => return Ok(verdict),
-    };
+    let finding =
+        match Trial::new(session, first, &second.recording, second, point, sites).run(second).await? {
+            Verdict::Alarm(finding) => finding,
+            verdict => return Ok(verdict),
+        };
     let Some(point) = point.find_again(first, &second.recording) else {
         return Ok(Verdict::NotJudged(UNSTABLE));
     };
     let repairs = session.can_repair();
-    let trial = Trial { repairs, ..Trial::new(session, &second.recording, first, second, &point) };
+    let trial = Trial { repairs, ..Trial::new(session, &second.recording, first, second, &point, sites) };
     Ok(match trial.run(second).await? {
         Verdict::Alarm(again) if again.cause == finding.cause => Verdict::Alarm(finding),
         Verdict::Passed if repairs && matches!(point.kind, Kind::Crash | Kind::MissingTtl) => Verdict::Passed,
@@ -120,6 +123,7 @@ impl<'a> Trial<'a> {
         other: &'a Recording,
         second: &'a SecondTake,
         point: &'a Point,
+        sites: &'a Sites,
     ) -> Trial<'a> {
         let noise = Arc::clone(&second.noise);
         Trial {
@@ -130,6 +134,7 @@ impl<'a> Trial<'a> {
             noise,
             control: None,
             point,
+            sites,
             repairs: false,
         }
     }

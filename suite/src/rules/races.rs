@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 
 use super::comparing::Told;
-use super::evidence::{Harm, answered, common_culprit, event, operation_name, sent, wrong, wrong_data};
+use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict, injected};
 use crate::compare::{Concealed, Difference};
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::{one_line, tokens};
-use crate::patterns::{cache_fills, counters, leases, transients};
+use crate::patterns::{cache_fills, counters, leases, overwritten_keys, transients};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
 const SERIAL: &str = "With one client after the other";
@@ -141,8 +141,8 @@ impl Trial<'_> {
         };
         let harm = if difference.is_empty() { Harm { severity: Severity::Low, ..harm } } else { harm };
         let write = &self.base.requests[write.unwrap_or(self.point.request)];
-        let steps = vec![answered(self.neighbour()), event(interruption), sent(write)];
-        Ok(self.alarm(&harm, common_culprit(self.neighbour(), write), steps, wrong_things))
+        let steps = vec![self.answered(self.neighbour()), event(interruption), self.sent(write)];
+        Ok(self.alarm(&harm, self.common_culprit(self.neighbour(), write), steps, wrong_things))
     }
 
     /// After an earlier write of the real operation, such as drawing an ID, a replay would get other replies. Then the two
@@ -201,6 +201,10 @@ impl Trial<'_> {
         ];
         let mut harmless = self.statistics_of(&calls);
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
+        // Of two heartbeats, either may be the last.
+        let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
+        let heartbeats = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
+        harmless.extend(heartbeats.map(|key| self.noise.key_name(key)));
         // Two clients that have both missed a cache rightly count two misses. And a client that has noticed the other and
         // has tried again rightly counts two attempts.
         let has_tried_again = found.run.hit().is_some()
@@ -261,19 +265,19 @@ impl Trial<'_> {
         let (read, write) = around_hold(found, key)?;
         let rival_write = &replay.requests[rival.write_position()];
         let steps = vec![
-            answered(read),
+            self.answered(read),
             event(format!(
                 "another client runs {} to its end, as in {}:",
                 operation_name(rival_write),
                 one_line(&rival.test, 200)
             )),
-            sent(rival_write),
+            self.sent(rival_write),
             event("the first client goes on:"),
-            sent(write),
+            self.sent(write),
         ];
         let is_same_line = rival_write.label.signature == write.label.signature;
         let harm = if is_same_line && as_second.has_changes() { LOST_UPDATE } else { OVERWRITES };
-        Ok(self.alarm(&harm, common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
+        Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
     }
 
     /// The later operation begins before the earlier one. Only the earlier one can be replayed, since only it was recorded
@@ -322,8 +326,8 @@ impl Trial<'_> {
         );
         let (read, write) = around_hold(found, key)?;
         let harm = if own_write.is_some() { LOST_UPDATE } else { BOTH_PASS };
-        let steps = vec![answered(read), event(other), sent(write)];
-        Ok(self.alarm(&harm, common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
+        let steps = vec![self.answered(read), event(other), self.sent(write)];
+        Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
     }
 
     /// The next operation changes the source of a cache entry, and invalidates the entry before it is written.
@@ -354,13 +358,13 @@ impl Trial<'_> {
         }
         let invalidation = &self.base.requests[invalidation];
         let steps: Vec<Step> = vec![
-            answered(self.neighbour()),
+            self.answered(self.neighbour()),
             event(format!("another client runs {} to its end:", operation_name(invalidation))),
-            sent(invalidation),
+            self.sent(invalidation),
             event("the first client goes on:"),
-            sent(self.request()),
+            self.sent(self.request()),
         ];
-        let culprit = common_culprit(self.neighbour(), self.request());
+        let culprit = self.common_culprit(self.neighbour(), self.request());
         Ok(self.alarm(&STALE_CACHE, culprit, steps, wrong_data(&difference, SERIAL)))
     }
 

@@ -39,9 +39,21 @@ const FILES: &[(&str, &str)] = plugin_files![
     "squall_session.py",
     "squall_sources.py",
     "squall_unittest.py",
+    "squall_clients.cjs",
+    "squall_instrumenter.cjs",
+    "squall_isolation.cjs",
     "squall_jest.cjs",
+    "squall_mocha.cjs",
+    "squall_module_hooks.mjs",
+    "squall_modules.cjs",
+    "squall_node.cjs",
+    "squall_node_test.cjs",
     "squall_operations.cjs",
+    "squall_results.cjs",
+    "squall_session.cjs",
     "squall_sources.cjs",
+    "squall_threads.cjs",
+    "squall_vitest.cjs",
 ];
 
 /// A test runner with a plugin.

@@ -1,6 +1,6 @@
 //! The reports of an outcome, and the file of accepted findings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_suite::accepted::Accepted;
 use squall_suite::finding::{Cause, Example, Finding, Rule, Severity, Step};
@@ -13,6 +13,8 @@ fn finding(function: &str) -> Finding {
     Finding {
         cause: Cause { file: "app.py".to_owned(), function: function.to_owned(), rule: Rule::Race },
         title: "two clients at once lose an update",
+        cause_in_wrapper: None,
+        other_titles: BTreeSet::new(),
         severity: Severity::High,
         remedy: "Use INCRBY.",
         example: Example {
