@@ -95,11 +95,10 @@ def judge_all(plans: list[Plan], squall: Path, folder: Path) -> bool:
     counts: Counter[Outcome] = Counter()
     for plan in plans:
         print(f"seed {plan.seed}: {plan.runner}, {plan.wrapper}, pairs: {len(plan.cases)}", flush=True)
-        for verdicts in (judge.bugs(plan), judge.twins(plan)):
-            for verdict in verdicts:
-                counts[verdict.outcome] += 1
-                if verdict.outcome not in (Outcome.FOUND, Outcome.CLEARED):
-                    show(verdict, plan, squall)
+        for verdict in judge.verdicts(plan):
+            counts[verdict.outcome] += 1
+            if verdict.outcome not in (Outcome.FOUND, Outcome.CLEARED):
+                show(verdict, plan, squall)
     print()
     for outcome in Outcome:
         print(f"{counts[outcome]:5}  {outcome.value}")

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from baseline import check_own_tests
-from pairs import Pair
+from catalogue import Family
+from pairs import Language, Pair
 from plans import Case, Plan
 from projects import write_project
 
@@ -58,12 +59,28 @@ def summary(findings: list[Json]) -> str:
     return "; ".join(f"{finding['id']} ({finding['title']})" for finding in findings)
 
 
+def batches(plan: Plan) -> list[Plan]:
+    """A Python process with a thread cannot be forked, so one case with a worker would slow the runs of all others."""
+
+    def has_thread(case: Case) -> bool:
+        return plan.language is Language.PYTHON and case.worn.get(Family.HANDOVER) == "worker"
+
+    groups: list[tuple[Case, ...]] = [tuple(case for case in plan.cases if not has_thread(case))]
+    groups += [(case,) for case in plan.cases if has_thread(case)]
+    return [dataclasses.replace(plan, cases=cases) for cases in groups if cases]
+
+
 @dataclass(frozen=True)
 class Judge:
     """Many cases share a run, since starting a runner is costly. A case that this leaves in doubt runs alone."""
 
     squall: Path
     folder: Path
+
+    def verdicts(self, plan: Plan) -> Iterator[Verdict]:
+        for batch in batches(plan):
+            yield from self.bugs(batch)
+            yield from self.twins(batch)
 
     def bugs(self, plan: Plan) -> Iterator[Verdict]:
         report = self.report(plan, is_twin=False)
