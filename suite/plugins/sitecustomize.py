@@ -1,7 +1,7 @@
 """The entry point of `squall test` in Python. PYTHONPATH leads each interpreter to this module when it starts.
 
-It only waits for imports, so a process that uses neither a Redis client nor unittest runs as it would without it. pytest
-loads its own plugin, through PYTEST_PLUGINS.
+It only waits for imports, so a process that uses neither a Redis client nor unittest runs as it would without it.
+pytest loads its own plugin, through PYTEST_PLUGINS.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Describes what an operation has told its caller: its result, and the state of the objects that the caller holds.
 
-The descriptions of two runs are compared, to see whether the caller can tell that a fault has happened. Nothing here runs
-the project's code, such as a `__repr__` or a property, which might send commands.
+The descriptions of two runs are compared, to see whether the caller can tell that a fault has happened. Nothing here
+runs the project's code, such as a `__repr__` or a property, which might send commands.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ HEADERS = ("Location", "Set-Cookie")
 
 
 def describe_result(result: Any) -> tuple[str | None, bool]:
-    """The text of a result, and whether it hides its content. No text stands for an error, such as a status from 500 on."""
+    """The text of a result, and whether it hides its content. An error or a status from 500 on has no text."""
     try:
         status = getattr(result, "status_code", None) if "Response" in type(result).__name__ else None
         if not isinstance(status, int):

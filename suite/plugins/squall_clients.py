@@ -1,7 +1,7 @@
 """Leads the connections of redis-py and its relatives to the proxy, and puts a marker before each request.
 
-A suite may expect Redis at any port, host or Unix socket, or may start a server of its own. All that gets faults only if it
-reaches the proxy. If a test then fails, the session runs it again with its connections left alone.
+A suite may expect Redis at any port, host or Unix socket, or may start a server of its own. All that gets faults only
+if it reaches the proxy. If a test then fails, the session runs it again with its connections left alone.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Patches modules right after the user's code has imported them.
 
-Importing a client library earlier could load another copy than the project would, or come before its monkey patches. The
-plugins run in the user's interpreter, so they need nothing but the standard library of Python 3.8.
+Importing a client library earlier could load another copy than the project would, or come before its monkey patches.
+The plugins run in the user's interpreter, so they need nothing but the standard library of Python 3.8.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SETTINGS_TEXT = os.environ.get("SQUALL_PLUGIN", "")
 
 
 class Watcher:
-    """A finder of modules that finds none itself. It lets the other finders work, and calls back when a module has run."""
+    """A finder of modules that lets the other finders do the work, and calls back when a module has run."""
 
     def __init__(self) -> None:
         self.callbacks: dict[str, Callable[[ModuleType], None]] = {}

@@ -1,7 +1,8 @@
 """Finds the operations of a Python test, and says where each request comes from.
 
-An operation is an outermost call into the project's code while the body of a test runs, in any thread or task. One request
-of a web framework's test client is an operation too, and so is a library's wrapper around a function of the project.
+An operation is an outermost call into the project's code while the body of a test runs, in any thread or task. One
+request of a web framework's test client is an operation too, and so is a library's wrapper around a function of the
+project.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import inspect
 import os
 import sys
 import threading
+import time
 import types
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -101,6 +103,8 @@ class Tracker:
             self.is_installed = True
             threading.settrace(self.on_call)
             pass_operation_to_threads()
+            if sys.version_info[:2] == (3, 11):
+                yield_after_signals()
             os.register_at_fork(before=self.count_fork, after_in_child=self.enter_fork)
 
     def count_fork(self) -> None:
@@ -303,8 +307,24 @@ def pass_operation_to_threads() -> None:
     threading.Thread._bootstrap_inner = bootstrap_within_operation  # type: ignore[attr-defined]
 
 
+def yield_after_signals() -> None:
+    """In Python 3.11, a traced thread spins at its next call until the main thread has handled a pending signal.
+
+    The simulator switches threads only at system calls, so a thread that signals its own process has to make one.
+    """
+    kill = os.kill
+    sleep = time.sleep
+
+    def kill_and_yield(process: int, number: int, /) -> None:
+        kill(process, number)
+        if process == os.getpid():
+            sleep(1e-6)
+
+    os.kill = kill_and_yield
+
+
 def stack_of(sources: Sources, frame: FrameType | None) -> Iterator[FrameType]:
-    """The frames up to the test or the runner. A script of the project that has started the runner is not among them."""
+    """The frames up to the test or the runner. The project's script that has started the runner is left out."""
     while frame is not None and frame.f_globals.get("__name__") != "squall_session":
         yield frame
         if is_test_function(sources, frame.f_code):

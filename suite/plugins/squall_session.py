@@ -129,7 +129,7 @@ class Run:
             self.report("body", running=False)
 
     def enclose_test_method(self, case: Any) -> bool:
-        """Takes the test method of a case of unittest for the body. Returns False if the case calls it in its own way."""
+        """Makes the test method of a case of unittest the body. Returns False if the case runs it in its own way."""
         call_test_method = getattr(case, "_callTestMethod", None)
         if call_test_method is None or not type(case).run.__module__.startswith("unittest."):
             return False
@@ -212,8 +212,8 @@ def notes(forks: bool) -> list[str]:
     uncompiled = sum(lacks_bytecode(module) for module in list(sys.modules.values()))
     if uncompiled >= UNCOMPILED_MODULES_NOTED:
         texts.append(
-            f"{uncompiled} modules have no bytecode, and are compiled at each start of the runner. To save that time, run "
-            "the tests once without squall, and without PYTHONDONTWRITEBYTECODE."
+            f"{uncompiled} modules have no bytecode, and are compiled at each start of the runner. To save that time, "
+            "run the tests once without squall, and without PYTHONDONTWRITEBYTECODE."
         )
     return texts
 

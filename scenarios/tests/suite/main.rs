@@ -28,6 +28,7 @@ mod inspectors;
 mod lasting_faults;
 mod linux;
 mod loads;
+mod node_runners;
 mod node_states;
 mod old_words;
 mod operators;

@@ -115,8 +115,7 @@ impl Campaign<'_> {
         // Recordings alone find nothing, so half of the time that is left is kept for their faults. If those need less,
         // more tests are recorded.
         while !unrecorded.is_empty() && !self.has_to_stop() {
-            let elapsed = self.begun.elapsed();
-            let halfway = self.options.budget.map(|budget| elapsed + budget.saturating_sub(elapsed) / 2);
+            let halfway = self.halfway_from(self.begun.elapsed());
             unrecorded = self.work_off(Phase::Recording, unrecorded, halfway);
             let jobs = self.judging_jobs();
             let undone = self.work_off(Phase::Injecting, jobs, None);
@@ -167,10 +166,11 @@ impl Campaign<'_> {
         let mut undone = Vec::new();
         self.queue.add(jobs);
         while done + undone.len() < total {
-            if self.has_to_stop() {
-                self.queue.stop.store(true, Ordering::Relaxed);
-            }
             let has_to_pause = done > 0 && pause_at.is_some_and(|at| self.begun.elapsed() >= at);
+            // One slow test must not take all the time that was kept for the faults of the others.
+            let overruns = has_to_pause
+                && pause_at.and_then(|at| self.halfway_from(at)).is_some_and(|at| self.begun.elapsed() >= at);
+            self.queue.stop.store(self.has_to_stop() || overruns, Ordering::Relaxed);
             if self.has_to_stop() || has_to_pause {
                 undone.extend(self.queue.withdraw());
             }
@@ -187,7 +187,13 @@ impl Campaign<'_> {
                 }
             }
         }
+        self.queue.stop.store(self.has_to_stop(), Ordering::Relaxed);
         undone
+    }
+
+    /// The middle between this time and the end of the budget.
+    fn halfway_from(&self, time: Duration) -> Option<Duration> {
+        self.options.budget.map(|budget| time + budget.saturating_sub(time) / 2)
     }
 
     fn has_to_stop(&self) -> bool {

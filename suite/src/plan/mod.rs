@@ -42,7 +42,7 @@ pub(crate) struct Target {
     pub(crate) candidates: Vec<Candidate>,
 }
 
-/// Whether a race does harm depends on the data, so a line is tried in up to three calls.
+/// Whether a race does harm depends on the data, so a line is tried in several calls.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Call {
     Any,
@@ -50,6 +50,8 @@ enum Call {
     BeforeALimit,
     /// The last one of several.
     Last,
+    /// One that raises an error without a fault. It cannot show whether an expiry leads to one.
+    Refused,
 }
 
 /// What points must share to count as the same. The text has source lines and the names of commands.
@@ -223,6 +225,10 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
 
 fn calls(candidate: &Candidate) -> Vec<Call> {
     let Candidate { recording, point, .. } = candidate;
+    let raises = recording.operation_of(point.request).is_some_and(|operation| operation.result().is_none());
+    if point.kind == Kind::Expiry && raises {
+        return vec![Call::Refused];
+    }
     let mut calls = vec![Call::Any];
     if !matches!(point.kind, Kind::Race | Kind::Pause | Kind::RaceWithNext) {
         return calls;

@@ -11,7 +11,7 @@ use super::writers::Writer;
 use crate::command::Access;
 use crate::data::{Change, Key};
 use crate::finding::Rule;
-use crate::mask::{is_generated, tokens};
+use crate::mask::{is_generated, is_time, tokens};
 use crate::patterns::{claims, has_lock_name, id_counters};
 use crate::recording::{Operation, Recording, Request};
 
@@ -224,7 +224,8 @@ fn unlock_points(recording: &Recording) -> Vec<Point> {
             } else if change.deletes()
                 && let Some(taken_at) = taken.remove(&change.key)
                 && let Some(token) = change.before.as_ref().and_then(|entry| entry.text())
-                && change.had_ttl()
+                // An older recipe has the end of the lease in the value, in place of a TTL.
+                && (change.had_ttl() || is_time(token))
                 && releases(recording, &recording.requests[taken_at], request, &change.key, token)
             {
                 points.push(Point::between(Kind::Unlock, position, taken_at).on(&change.key));
