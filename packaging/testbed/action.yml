@@ -26,7 +26,7 @@ inputs:
     description: The address of the folder with the files of the release, for a mirror
     default: ""
   artifact:
-    description: The name of the artifact with the results; each job needs its own
+    description: The name of the artifact with the results; each job needs its own. If it is empty, nothing is uploaded
     default: squall-results
 runs:
   using: composite
@@ -96,7 +96,8 @@ runs:
         [[ " ${options[*]}" == *" --jobs"* ]] || options+=(--jobs "$(nproc)")
         squall test "${options[@]}" --junit "$out/test-junit.xml" --report "$out/test-report.html" -- "$SQUALL_TEST" \
           | tee "$out/test-summary.txt"
-    - if: always() && (inputs.scenarios != '' || inputs.test != '')
+    # GitHub Enterprise Server does not support this version of the action, so its users leave `artifact` empty.
+    - if: always() && inputs.artifact != '' && (inputs.scenarios != '' || inputs.test != '')
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}
