@@ -9,6 +9,7 @@
 //! replace = "what stands there instead"
 //! caught_by = ["name-of-a-scenario"]        # each of them must fail
 //! node_tests = ["file::name_of_a_test"]     # the same, for what no scenario file can describe
+//! hangs = true                              # only if the bug keeps a run from ending, so that a timeout detects it
 //!
 //! [[also]]                                  # a second change, if two guards prevent the same bug
 //! file = "..."
@@ -47,6 +48,9 @@ pub struct Bug {
     /// Tests in `engine/node/tests/suite`.
     #[serde(default)]
     pub node_tests: Vec<String>,
+    /// Whether the bug keeps a run from ending.
+    #[serde(default)]
+    pub hangs: bool,
     #[serde(default)]
     pub also: Vec<Change>,
 }

@@ -131,6 +131,9 @@ Order: { allOf: [{ $ref: '#/Base' }, { properties: { sizes: { type: array, items
 
 #[test]
 fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
+    if !has(NEEDS) {
+        return;
+    }
     let reference = |target: &str| {
         format!("openapi: 3.0.0\npaths: {{ /a: {{ post: {{ requestBody: {{ $ref: '{target}' }} }} }} }}")
     };
@@ -151,10 +154,7 @@ fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
         let folder = stack(200, "file = 'f'", &[("f", content)]);
         let run = squall(&folder, &["run", "scenario.toml"]);
         let said = text(&run);
-        assert!(
-            run.status.code() == Some(2) && (said.contains(cause) || said.contains("needs curl")),
-            "{said}"
-        );
+        assert!(run.status.code() == Some(2) && said.contains(cause), "{said}");
     }
 }
 

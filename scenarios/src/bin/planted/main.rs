@@ -2,6 +2,9 @@
 //! (see `scenarios/planted`), builds the simulator once, and checks for one bug after the other that the scenarios
 //! which must detect it fail. Hunts for the bugs are optional.
 //!
+//! Each scenario is first played without any bug. That run is its **baseline**: it has to pass, and its CPU time sets
+//! the limit for the runs with a bug.
+//!
 //! ```text
 //! cargo run --bin planted                                  # all bugs, each with its scenarios
 //! cargo run --bin planted -- reply-overtakes-the-sync      # one bug
@@ -12,6 +15,7 @@
 
 mod mutant_build;
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -19,13 +23,12 @@ use std::time::Duration;
 
 use clap::Parser;
 use squall_scenarios::catalog::{GENERATED_SCENARIOS, GROUP_SWARM, SITE_SWARM, find_source};
-use squall_scenarios::nodes::invariants::VIOLATION;
 use squall_scenarios::planted::PlantedBug;
-use squall_scenarios::planted::score::{BugResult, Score};
+use squall_scenarios::planted::score::{BugResult, Outcome, Score, time_limit};
 use squall_scenarios::run::seeds::Seeds;
 use squall_sim::Span;
 
-use mutant_build::{Detection, MutantBuild};
+use mutant_build::{MutantBuild, TimedRun};
 
 #[derive(Parser)]
 struct Arguments {
@@ -44,14 +47,20 @@ struct Arguments {
     /// groups, `site-swarm` for those of sites, `swarm` for all others.
     #[arg(long, requires = "hunt")]
     ground: Option<String>,
+    /// Build with this profile of cargo.
+    #[arg(long, default_value = "quick")]
+    profile: String,
+    /// Plant only the named bugs. Fewer crates are compiled, but another choice of bugs needs another build.
+    #[arg(long, requires = "names")]
+    only: bool,
     /// List the bugs.
     #[arg(long)]
     list: bool,
 }
 
-/// Detects scenarios that never end. All limits are in CPU time, so other work on the computer does not change the
+/// Ends a baseline that never would. All limits are in CPU time, so other work on the computer does not change the
 /// result.
-const RUN_CPU_LIMIT: Duration = Duration::from_secs(300);
+const BASELINE_MAX: Duration = Duration::from_secs(3 * 3600);
 /// No seed of a hunt takes that long.
 const SEED_MAX: Duration = Duration::from_secs(60);
 /// The seeds of the swarm that CI runs for each commit.
@@ -92,21 +101,19 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
         let _ = std::io::stdout().write_all(lines.collect::<String>().as_bytes());
         return Ok(true);
     }
-    let build = MutantBuild::new(root);
-    build.build_with_bugs(&all)?;
+    let build = MutantBuild::new(root, &arguments.profile);
+    let built_in = all.iter().filter(|planted| !arguments.only || is_chosen(planted));
+    build.build_with_bugs(&built_in.cloned().collect::<Vec<_>>())?;
     println!("each can be played: {}=NAME {}\n", squall_scenarios::planted::SWITCH, build.binary().display());
+    let mut trials = Trials { build, baselines: BTreeMap::new() };
     let mut score = Score::new(arguments.hunt.map(|span| Duration::from_nanos(span.0.0)));
     for (number, planted) in chosen.iter().enumerate() {
         println!("{}/{}  {}", number + 1, chosen.len(), planted.name);
-        let mut result = run_scenarios(&build, planted, arguments.seeds)?;
+        let mut result = BugResult::of(&planted.bug, &trials.own_scenarios(planted, arguments.seeds)?);
         if let Some(lasting) = score.hunt_limit.filter(|_| !planted.bug.caught_by.is_empty()) {
             let ground = ground(planted, arguments)?;
-            result.by_swarm =
-                run_hunt(&build, planted, &ground, &["--seeds", SWARM_SEEDS], RUN_CPU_LIMIT)?.is_some();
-            let span = format!("{}s", lasting.as_secs());
-            let words = ["--cpu", "--for", &span, "--shard", &arguments.shard];
-            result.by_hunt =
-                run_hunt(&build, planted, &ground, &words, lasting + SEED_MAX)?.map(|(_, after)| after);
+            result.by_swarm = trials.play_seeds(planted, &ground, SWARM_SEEDS)?.detects(&planted.bug);
+            result.by_hunt = trials.hunt(planted, &ground, lasting, &arguments.shard)?;
         }
         score.results.push(result);
     }
@@ -114,56 +121,97 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
     Ok(score.results.iter().all(|result| result.by_scenarios))
 }
 
-/// Whether each of the bug's scenarios and tests detects it.
-fn run_scenarios(build: &MutantBuild, planted: &PlantedBug, seeds: Seeds) -> Result<BugResult, String> {
-    let mut failures = Vec::new();
-    for scenario in &planted.bug.caught_by {
-        // Each seed of a swarm is another scenario.
-        let seeds = if GENERATED_SCENARIOS.iter().any(|swarm| swarm.name == scenario) {
-            CATCHING_SWARM_SEEDS.to_owned()
-        } else {
-            seeds.to_string()
-        };
-        let found = run_hunt(build, planted, scenario, &["--seeds", &seeds], RUN_CPU_LIMIT)?;
-        failures.push(found.map(|(by, _)| by));
-    }
-    for test in &planted.bug.node_tests {
-        let failure = build.failure_of_node_test(&planted.name, test)?;
-        println!("  {}  {test}", failure.as_deref().map_or("MISSED", catcher));
-        failures.push(failure);
-    }
-    Ok(BugResult {
-        by_scenarios: failures.iter().all(Option::is_some),
-        by_invariant: failures.iter().flatten().any(|failure| failure.contains(VIOLATION)),
-        ..BugResult::default()
-    })
+/// Plays scenarios and tests with one bug after the other.
+struct Trials {
+    build: MutantBuild,
+    /// The CPU time of each baseline that has been played, by its scenario and seeds.
+    baselines: BTreeMap<String, Duration>,
 }
 
-fn catcher(failure: &str) -> &'static str {
-    if failure.contains(VIOLATION) { "caught by an invariant" } else { "caught by a checker" }
-}
-
-/// The first failure and the CPU time until then, if a hunt found the bug.
-fn run_hunt(
-    build: &MutantBuild,
-    planted: &PlantedBug,
-    ground: &str,
-    words: &[&str],
-    patience: Duration,
-) -> Result<Option<(String, Duration)>, String> {
-    let words = [&["hunt", ground, "--until-found"], words].concat();
-    let label = format!("{ground} {}", words[3..].join(" "));
-    match build.run(&planted.name, &words, patience)? {
-        Detection::Missed { after } => {
-            println!("  MISSED  {:.1} s  {label}", after.as_secs_f64());
-            Ok(None)
+impl Trials {
+    /// The outcome of each scenario and test that must detect the bug.
+    fn own_scenarios(&mut self, planted: &PlantedBug, seeds: Seeds) -> Result<Vec<Outcome>, String> {
+        let mut outcomes = Vec::new();
+        for scenario in &planted.bug.caught_by {
+            // Each seed of a swarm is another scenario.
+            let seeds = if GENERATED_SCENARIOS.iter().any(|swarm| swarm.name == scenario) {
+                CATCHING_SWARM_SEEDS.to_owned()
+            } else {
+                seeds.to_string()
+            };
+            outcomes.push(self.play_seeds(planted, scenario, &seeds)?);
         }
-        Detection::Caught { by, after } => {
-            let line: String = by.chars().take(120).collect();
-            println!("  {}  {:.1} s  {label}: seed {line}", catcher(&by), after.as_secs_f64());
-            Ok(Some((by, after)))
+        for test in &planted.bug.node_tests {
+            // A test that fails anyway would seem to catch every bug.
+            if let Some(failure) = self.build.failure_of_node_test(None, test)? {
+                return Err(format!("{test} fails without any bug\n{failure}"));
+            }
+            let failure = self.build.failure_of_node_test(Some(&planted.name), test)?;
+            let outcome = failure.map_or(Outcome::Missed, Outcome::Caught);
+            println!("  {outcome}  {test}");
+            outcomes.push(outcome);
+        }
+        Ok(outcomes)
+    }
+
+    /// Plays the seeds with the bug until one of them fails.
+    fn play_seeds(&mut self, planted: &PlantedBug, scenario: &str, seeds: &str) -> Result<Outcome, String> {
+        let words = ["hunt", scenario, "--until-found", "--seeds", seeds];
+        let label = format!("{scenario} --seeds {seeds}");
+        let baseline = self.baseline(&label, &words)?;
+        let run = self.build.run(Some(&planted.name), &words, time_limit(baseline))?;
+        match run.outcome {
+            Outcome::TimedOut => {
+                print_run(
+                    &run,
+                    &format!("{label}, which takes {:.1} s without a bug", baseline.as_secs_f64()),
+                );
+            }
+            _ => print_run(&run, &label),
+        }
+        Ok(run.outcome)
+    }
+
+    /// The CPU time of the command without any bug. The command is played only once.
+    fn baseline(&mut self, label: &str, words: &[&str]) -> Result<Duration, String> {
+        if let Some(known) = self.baselines.get(label) {
+            return Ok(*known);
+        }
+        let run = self.build.run(None, words, BASELINE_MAX)?;
+        match run.outcome {
+            // A scenario that fails anyway would seem to catch every bug.
+            Outcome::Caught(failure) => Err(format!("{label} fails without any bug: seed {failure}")),
+            Outcome::TimedOut => Err(format!("{label} does not end, even without any bug")),
+            Outcome::Missed => {
+                println!("  passes without a bug  {:.1} s  {label}", run.cpu_time.as_secs_f64());
+                self.baselines.insert(label.to_owned(), run.cpu_time);
+                Ok(run.cpu_time)
+            }
         }
     }
+
+    /// The CPU time until a hunt detected the bug, if it did.
+    fn hunt(
+        &self,
+        planted: &PlantedBug,
+        ground: &str,
+        lasting: Duration,
+        shard: &str,
+    ) -> Result<Option<Duration>, String> {
+        let span = format!("{}s", lasting.as_secs());
+        let words = ["hunt", ground, "--until-found", "--cpu", "--for", &span, "--shard", shard];
+        let run = self.build.run(Some(&planted.name), &words, lasting + SEED_MAX)?;
+        print_run(&run, &format!("{ground} --for {span} --shard {shard}"));
+        Ok(run.outcome.detects(&planted.bug).then_some(run.cpu_time))
+    }
+}
+
+fn print_run(run: &TimedRun, label: &str) {
+    let failure = match &run.outcome {
+        Outcome::Caught(failure) => format!(": seed {failure:.120}"),
+        Outcome::Missed | Outcome::TimedOut => String::new(),
+    };
+    println!("  {}  {:.1} s  {label}{failure}", run.outcome, run.cpu_time.as_secs_f64());
 }
 
 fn ground(planted: &PlantedBug, arguments: &Arguments) -> Result<String, String> {

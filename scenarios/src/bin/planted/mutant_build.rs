@@ -6,56 +6,67 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use squall_scenarios::planted::score::Outcome;
 use squall_scenarios::planted::{PlantedBug, SWITCH, switched_texts};
 
 pub struct MutantBuild {
     root: PathBuf,
     copy: PathBuf,
     build: PathBuf,
+    profile: String,
 }
 
-/// Whether a bug was detected, and the CPU time that it took.
-pub enum Detection {
-    Caught { by: String, after: Duration },
-    Missed { after: Duration },
+/// How a run has ended, and what it has cost.
+pub struct TimedRun {
+    pub outcome: Outcome,
+    pub cpu_time: Duration,
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The limit in real time is this multiple of the limit in CPU time. It ends runs that block, which use no CPU time.
-const WALL_FACTOR: u32 = 20;
+/// A run that blocks never reaches its limit of CPU time. It is ended when it has used less than [`PROGRESS_MIN`] in
+/// this much real time. A limit on its whole real time would also end a healthy run on a busy computer.
+const BLOCKED_AFTER: Duration = Duration::from_secs(600);
+const PROGRESS_MIN: Duration = Duration::from_millis(200);
 const EXIT_FAILED: i32 = 1;
 
 impl MutantBuild {
     /// Uses a directory below the workspace's build directory.
-    pub fn new(root: &Path) -> MutantBuild {
+    pub fn new(root: &Path, profile: &str) -> MutantBuild {
         let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-        let address = root.join(target).join("planted");
-        MutantBuild { root: root.to_owned(), copy: address.join("sources"), build: address.join("build") }
+        let folder = root.join(target).join("planted");
+        MutantBuild {
+            root: root.to_owned(),
+            copy: folder.join("sources"),
+            build: folder.join("build"),
+            profile: profile.to_owned(),
+        }
     }
 
     /// Updates the copy, plants these bugs behind their switches, and builds.
     pub fn build_with_bugs(&self, all: &[PlantedBug]) -> Result<(), String> {
         self.copy_sources(&switched_texts(all, &self.root)?)?;
-        match self.cargo(&["build", "--profile=quick", "--bin", "squall"]).status() {
+        match self.cargo("build", &["--bin", "squall"]).status() {
             Ok(status) if status.success() => Ok(()),
             Ok(_) => Err("the sources do not build with the bugs in them".to_owned()),
             Err(error) => Err(format!("cargo: {error}")),
         }
     }
 
-    fn cargo(&self, words: &[&str]) -> Command {
+    fn cargo(&self, subcommand: &str, words: &[&str]) -> Command {
         let mut command = Command::new("cargo");
+        command.args([subcommand, "--profile", &self.profile]).args(words);
         // Compiling quickly matters more than the speed of the result.
-        command.args(words).env("CARGO_PROFILE_QUICK_CODEGEN_UNITS", "16");
-        command.env("CARGO_INCREMENTAL", "1").env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
+        command.env("CARGO_PROFILE_QUICK_CODEGEN_UNITS", "16").env("CARGO_PROFILE_QUICK_INCREMENTAL", "true");
+        command.env("CARGO_TARGET_DIR", &self.build).current_dir(&self.copy);
         command
     }
 
-    /// The output of a test of the node, if it fails with one of the bugs. The first call builds those tests.
-    pub fn failure_of_node_test(&self, bug: &str, test: &str) -> Result<Option<String>, String> {
+    /// The output of a test of the node, if it fails with this bug, or without any. The first call builds those tests.
+    pub fn failure_of_node_test(&self, bug: Option<&str>, test: &str) -> Result<Option<String>, String> {
         // With `--package`, cargo would select other features of the libraries, and compile the engine again.
-        let mut command = self.cargo(&["test", "--profile=quick", "--test", "node", "--", "--exact", test]);
-        let output = command.env(SWITCH, bug).output().map_err(|error| format!("cargo: {error}"))?;
+        let mut command = self.cargo("test", &["--test", "node", "--", "--exact", test]);
+        command.env(SWITCH, bug.unwrap_or_default());
+        let output = command.output().map_err(|error| format!("cargo: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         match text.contains("running 1 test") {
             true => Ok((!output.status.success()).then_some(text)),
@@ -65,27 +76,31 @@ impl MutantBuild {
 
     /// The binary with the bugs.
     pub fn binary(&self) -> PathBuf {
-        self.build.join("quick/squall")
+        let folder = if self.profile == "dev" { "debug" } else { &self.profile };
+        self.build.join(folder).join("squall")
     }
 
-    /// Runs the mutated `squall` with one of its bugs, within a limit of CPU time. Failures go to its standard error,
-    /// each with its seed.
-    pub fn run(&self, bug: &str, words: &[&str], patience: Duration) -> Result<Detection, String> {
+    /// Runs the mutated `squall` with one of its bugs or with none, within a limit of CPU time. Failures go to its
+    /// standard error, each with its seed.
+    pub fn run(&self, bug: Option<&str>, words: &[&str], patience: Duration) -> Result<TimedRun, String> {
         let mut command = Command::new(self.binary());
-        command.args(words).env(SWITCH, bug);
+        command.args(words).env(SWITCH, bug.unwrap_or_default());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| format!("{}: {error}", self.binary().display()))?;
         let output = child.stderr.take().expect("it is piped");
         let reader = std::thread::spawn(move || std::io::read_to_string(output).unwrap_or_default());
-        let (status, after) = wait_with_limit(&mut child, patience).map_err(|error| error.to_string())?;
+        let (status, cpu_time) = wait_with_limit(&mut child, patience).map_err(|error| error.to_string())?;
         let output = reader.join().unwrap_or_default();
         let first = output.lines().find_map(|line| line.strip_prefix("seed "));
-        match (status, first) {
-            (None, _) => Ok(Detection::Caught { by: "it never ends".to_owned(), after }),
-            (Some(0), _) => Ok(Detection::Missed { after }),
-            (Some(EXIT_FAILED), Some(by)) => Ok(Detection::Caught { by: by.to_owned(), after }),
-            (Some(status), _) => Err(format!("squall {}: status {status}\n{output}", words.join(" "))),
-        }
+        let outcome = match (status, first) {
+            (None, _) => Outcome::TimedOut,
+            (Some(0), _) => Outcome::Missed,
+            (Some(EXIT_FAILED), Some(failure)) => Outcome::Caught(failure.to_owned()),
+            (Some(status), _) => {
+                return Err(format!("squall {}: status {status}\n{output}", words.join(" ")));
+            }
+        };
+        Ok(TimedRun { outcome, cpu_time })
     }
 
     /// Writes only files that differ, so that cargo recompiles only those.
@@ -131,15 +146,20 @@ impl MutantBuild {
 /// Returns the exit status, or `None` if the process exceeded its limit and was killed, and the CPU time. A signal is
 /// also a status.
 fn wait_with_limit(child: &mut Child, patience: Duration) -> std::io::Result<(Option<i32>, Duration)> {
-    let begun = Instant::now();
     let mut spent = Duration::ZERO;
+    let mut last_progress = Instant::now();
+    let mut spent_at_last_progress = Duration::ZERO;
     loop {
         // Read the CPU time before waiting: it is not available after the process has been reaped.
         spent = spent.max(cpu_time(child.id())?);
         if let Some(status) = child.try_wait()? {
             return Ok((Some(status.code().unwrap_or(-1)), spent));
         }
-        if spent >= patience || begun.elapsed() >= patience * WALL_FACTOR {
+        if spent >= spent_at_last_progress + PROGRESS_MIN {
+            last_progress = Instant::now();
+            spent_at_last_progress = spent;
+        }
+        if spent >= patience || last_progress.elapsed() >= BLOCKED_AFTER {
             child.kill()?;
             child.wait()?;
             return Ok((None, spent));
