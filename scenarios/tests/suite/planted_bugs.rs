@@ -70,6 +70,7 @@ fn undetected_bugs_count_as_detected_last() {
         by_invariant: seconds.is_some(),
         by_swarm: seconds == Some(1),
         by_hunt: seconds.map(Duration::from_secs),
+        ..BugResult::default()
     };
     let results = vec![result(None), result(Some(1)), result(Some(30))];
     let mut score = Score { hunt_limit: Some(Duration::from_secs(60)), results };
