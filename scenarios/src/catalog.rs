@@ -462,6 +462,17 @@ impl Source {
         }))
     }
 
+    /// The share that has to be judged, which is the same in all seeds.
+    pub(crate) fn min_judged_percent(&self) -> u8 {
+        match self {
+            Source::File(found) => found.scenario.min_judged_percent(),
+            Source::Generated(_) => Scenario::default().min_judged_percent(),
+            Source::Extended(source, additions, _) => {
+                additions.min_judged.unwrap_or_else(|| source.min_judged_percent())
+            }
+        }
+    }
+
     /// The command that runs a seed.
     pub fn replay_command(&self, seed: u64) -> String {
         let options =

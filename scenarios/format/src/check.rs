@@ -339,6 +339,10 @@ impl Checker<'_> {
                 format!("the faults last {}; the maximum is a day", self.scenario.fault_phase.duration);
             return Err(self.error_at(self.find_either("duration", "lasting"), message, None));
         }
+        if self.scenario.min_judged_percent() > 100 {
+            let message = "min_judged is a percentage, from 0 to 100".to_owned();
+            return Err(self.error_at(self.find_text("min_judged"), message, None));
+        }
         let observe = &self.scenario.observe;
         if observe.every.0.0 == 0 || observe.digest_every.0.0 == 0 || observe.lag_step.0.0 == 0 {
             let message = "[observe] needs times above zero".to_owned();

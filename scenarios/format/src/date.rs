@@ -32,6 +32,11 @@ impl Scenario {
         (1971..=2200).contains(&Offset::UTC.to_datetime(time).year()).then(|| time.as_microsecond())
     }
 
+    /// Returns the time at which a run begins, in microseconds since 1970.
+    pub fn start_micros(&self) -> u64 {
+        self.date_micros().unwrap_or(DEFAULT_SECONDS * 1_000_000).unsigned_abs()
+    }
+
     /// Returns the date that the certificates need, if the default is too early. Those count that the scenario names,
     /// and those near the top of the current folder.
     pub fn date_for_certificates(&self) -> Option<String> {

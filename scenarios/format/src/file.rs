@@ -46,6 +46,9 @@ pub struct Scenario {
     /// An `[[expect]]` of such a measure sets another bound for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// The share of the programs' traffic, in percent, that the checkers must be able to judge where the verdict depends on
+    /// it. Below that, a run, a hunt or a study is inconclusive. Default: 80.
+    pub min_judged: Option<u8>,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.
@@ -398,6 +401,11 @@ impl Default for Observe {
 }
 
 impl Scenario {
+    /// Returns `min_judged`, or its default.
+    pub fn min_judged_percent(&self) -> u8 {
+        self.min_judged.unwrap_or(80)
+    }
+
     /// Returns the first node that is no replica at the start.
     pub fn first_primary(&self) -> &NodeSpec {
         let mut nodes = self.nodes.iter().map(Spanned::get_ref);

@@ -117,7 +117,8 @@ pub struct EndpointSpec {
     pub closes_connections: bool,
 }
 
-/// The additions are what `--exec`, `--exec-in`, `--server`, `--random-faults` and `--strict` add to a scenario.
+/// The additions are what `--exec`, `--exec-in`, `--server`, `--random-faults`, `--strict` and `--min-judged` add to a
+/// scenario.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Additions {
     /// Each command, with its zone.
@@ -125,6 +126,7 @@ pub struct Additions {
     pub binaries: Vec<String>,
     pub invents_faults: bool,
     pub strict: bool,
+    pub min_judged: Option<u8>,
 }
 
 fn default_name() -> String {
@@ -182,6 +184,7 @@ impl Additions {
             .chain(self.programs.iter().map(|(zone, command)| exec_option(zone.as_deref(), command)))
             .chain(self.invents_faults.then(|| " --random-faults".to_owned()))
             .chain(self.strict.then(|| " --strict".to_owned()))
+            .chain(self.min_judged.map(|percent| format!(" --min-judged {percent}")))
             .collect()
     }
 }

@@ -4,8 +4,11 @@ use std::fmt;
 
 use squall_sim::Fault;
 
-use crate::file::Scenario;
+use crate::file::{Observe, Scenario};
 use crate::scenario_error::line_number;
+
+/// From this many keys on, the digests of the data take most of the time of a run.
+const SLOW_DIGEST_KEYS: u32 = 50_000;
 
 /// A remark about a line of a scenario file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,6 +43,20 @@ impl Scenario {
                     step.at
                 ));
             }
+        }
+        let digest_every = self.observe.digest_every;
+        let largest = self.nodes.iter().max_by_key(|node| node.get_ref().keys);
+        if let Some(node) = largest.filter(|node| node.get_ref().keys >= SLOW_DIGEST_KEYS)
+            && digest_every == Observe::default().digest_every
+        {
+            found.push(Warning {
+                line: line_number(text, node.span().start),
+                text: format!(
+                    "each run will be slow, because all {} keys are read every {digest_every} to compare the nodes; \
+                     `observe = {{ digest_every = \"60s\" }}` compares them less often",
+                    node.get_ref().keys
+                ),
+            });
         }
         // A short form becomes several faults with one line, which would repeat the warning.
         found.dedup();

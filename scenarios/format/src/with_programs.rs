@@ -193,6 +193,7 @@ impl Scenario {
     /// starts after the services that have `ready` or `after`.
     pub fn add(&mut self, additions: &Additions) {
         self.strict |= additions.strict;
+        self.min_judged = additions.min_judged.or(self.min_judged);
         for (zone, command) in &additions.programs {
             let same = self.programs.iter_mut().map(Spanned::get_mut).find(|spec| spec.name == PROGRAM);
             if let (None, Some(spec)) = (zone, same) {

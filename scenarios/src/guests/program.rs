@@ -79,7 +79,7 @@ impl Guests {
                 services: services.clone(),
                 endpoint: endpoint.clone(),
                 roles: samples.roles.clone(),
-                wiretap: Wiretap::new(world, &samples.datasets),
+                wiretap: Wiretap::new(world),
                 supervision: Supervision::default(),
                 output: RefCell::default(),
                 lines: Cell::new(0),

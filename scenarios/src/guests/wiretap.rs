@@ -9,7 +9,6 @@ use squall_clock::Mono;
 use squall_guest::Tap;
 use squall_sim::{ConnectionId, World};
 
-use crate::nodes::dataset_log::DatasetLog;
 use crate::run::program::ProgramRun;
 
 /// The other end of a connection that a program opens.
@@ -24,22 +23,15 @@ pub(super) struct Wiretap(Rc<State>);
 struct State {
     world: World,
     traffic: SharedTraffic,
-    datasets: DatasetLog,
     first_sent: Cell<Option<Mono>>,
     /// The open connections, and when the program last dialed or closed one.
     connections: Cell<(usize, Mono)>,
 }
 
 impl Wiretap {
-    pub(super) fn new(world: &World, datasets: &DatasetLog) -> Wiretap {
+    pub(super) fn new(world: &World) -> Wiretap {
         let (traffic, first_sent, connections) = (Rc::default(), Cell::new(None), Cell::new((0, Mono(0))));
-        Wiretap(Rc::new(State {
-            world: world.clone(),
-            datasets: datasets.clone(),
-            traffic,
-            first_sent,
-            connections,
-        }))
+        Wiretap(Rc::new(State { world: world.clone(), traffic, first_sent, connections }))
     }
 
     /// The program's process starts, for the first time or after a fault.
@@ -113,11 +105,7 @@ impl Tap for Connection {
     fn sent(&self, bytes: &[u8]) {
         let now = self.wiretap.0.world.now();
         self.wiretap.0.first_sent.update(|first| first.or(Some(now)));
-        let Some(log) = &self.log else { return };
-        log.sent(now, bytes);
-        if let Some(node) = log.take_retried_script() {
-            self.wiretap.0.datasets.expect_retry(&node, now);
-        }
+        self.log.iter().for_each(|log| log.sent(now, bytes));
     }
 
     fn arriving(&self, backlog: usize) {

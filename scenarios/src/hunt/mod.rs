@@ -4,6 +4,7 @@
 //! The speed of the computer decides which seeds a hunt with a time limit runs, but never the result of a seed.
 //! Memory stays constant, because only the numbers of a passed run are kept.
 
+mod junit;
 mod scheduler;
 mod summary;
 
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use squall_analysis::anomalies::Tallies;
 use squall_clock::Nanos;
 use squall_driver::Probes;
 use squall_guest::HaltKind;
@@ -20,7 +22,9 @@ pub use self::summary::{Finding, HuntSummary, Occurrences};
 use crate::catalog::Source;
 use crate::excuses::Excuses;
 use crate::measures::harm::Harm;
+use crate::measures::judged_share::decisive_tallies;
 use crate::report::coverage::Coverage;
+use crate::report::{Detail, NothingTested};
 use crate::run::play::{RunOptions, play};
 use crate::run::replay::{ReplayCheck, Replayed};
 use crate::run::worker_pool::{StopSignal, run_parallel};
@@ -33,10 +37,14 @@ pub struct SeedResult {
     pub failures: Vec<String>,
     /// The harm that the run did. In a strict scenario it is among the failures, too.
     pub harm: Vec<Harm>,
-    /// Anomalies of programs, by their measure.
+    /// The anomalies of programs and simulated clients, by their measure.
     pub anomalies: BTreeMap<&'static str, String>,
-    /// Why the run has tested nothing. It then has no failures, but has not passed either.
-    pub inconclusive: Option<String>,
+    /// Why the run has tested nothing or too little. It then has no failures, but has not passed either.
+    pub inconclusive: Option<(NothingTested, String)>,
+    /// What the checkers could not judge, in words.
+    pub not_judged: Vec<String>,
+    /// How much they could judge of what a hunt looks for.
+    pub tallies: Tallies,
     /// The parts of the set-up about which the run says nothing, each as `subject: reason`.
     pub untested: Vec<String>,
     pub coverage: Coverage,
@@ -81,7 +89,11 @@ pub fn hunt(
         }
         scheduler.lock().unwrap_or_else(PoisonError::into_inner).next()
     };
-    let mut summary = HuntSummary { is_clustered: source.is_clustered(), ..HuntSummary::default() };
+    let mut summary = HuntSummary {
+        is_clustered: source.is_clustered(),
+        min_judged: source.min_judged_percent(),
+        ..HuntSummary::default()
+    };
     run_parallel(
         jobs,
         std::iter::from_fn(next_seed),
@@ -109,7 +121,10 @@ pub fn hunt(
 fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> Option<SeedResult> {
     let begun = Instant::now();
     let replay_check = if is_first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
-    let options = RunOptions { replay_check, cancel: Some(cancel.clone()), ..RunOptions::verdict(seed) };
+    // Each seed of a swarm bounds what its clients may suffer, and further measures would only slow the hunt down.
+    let detail = if source.file().is_some() { Detail::Anomalies } else { Detail::Verdict };
+    let options =
+        RunOptions { seed, detail, replay_check, cancel: Some(cancel.clone()), ..RunOptions::default() };
     let found = source.scenario_for(seed);
     let outcome = play(&found.name, &found.scenario, options);
     let seconds = begun.elapsed().as_secs_f64();
@@ -122,8 +137,14 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
         }
     };
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
-    let inconclusive = report.nothing_tested.and_then(|_| failures.pop());
-    let anomalies = report.remarks();
+    let inconclusive = report.nothing_tested.and_then(|reason| Some((reason, failures.pop()?)));
+    let mut anomalies = BTreeMap::new();
+    if detail == Detail::Anomalies && report.halt.is_none() {
+        anomalies = report.anomalies_of_clients();
+    }
+    anomalies.extend(report.anomalies_of_programs());
+    let not_judged = report.not_judged();
+    let tallies = decisive_tallies(&found.scenario, &report.measures, true);
     let mut harm = report.harm;
     // The swarms and the built-in scenarios harm their simulated clients on purpose, and bound what must not happen.
     if source.own_file().is_none() && !found.scenario.strict {
@@ -135,6 +156,8 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
         harm,
         anomalies,
         inconclusive,
+        not_judged,
+        tallies,
         untested: report.untested,
         coverage: report.coverage,
         excuses: report.measures.excuses,

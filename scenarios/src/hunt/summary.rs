@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use squall_analysis::anomalies::{Tallies, Tally};
 use squall_clock::Nanos;
 use squall_driver::Probe;
 
@@ -10,8 +11,13 @@ use super::SeedResult;
 use crate::catalog::Source;
 use crate::excuses::ExcuseTotals;
 use crate::generate::own_setup::has_replica;
+use crate::measures::judged_share::{shortfall, too_little_judged};
+use crate::report::NothingTested;
+use crate::report::json::tallies_json;
 
 const FINDINGS_MAX: usize = 50;
+/// The rows `not judged` can name keys, of which a program may have any number.
+const UNJUDGED_KINDS_MAX: usize = 50;
 
 /// The combined results of all seeds so far.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +29,12 @@ pub struct HuntSummary {
     pub skipped: u64,
     /// The seeds that have tested nothing.
     pub inconclusive: Occurrences,
+    /// What the checkers could not judge, by its text without numbers.
+    pub not_judged: BTreeMap<String, Occurrences>,
+    /// How much they could judge of what the hunt looks for, in all seeds together.
+    pub tallies: Tallies,
+    /// The share of that, and of the seeds, without which the hunt is inconclusive. It is in percent.
+    pub min_judged: u8,
     /// The seeds in which a replica became a primary.
     pub failovers: u64,
     /// Those of them in which clients or programs were at work at the time.
@@ -72,6 +84,13 @@ impl Occurrences {
     }
 }
 
+/// A row `not judged` without what differs from seed to seed: its numbers, its plural, and its details.
+fn kind_of(text: &str) -> String {
+    let subject = text.split(['(', '`']).next().unwrap_or_default();
+    let words = subject.split(' ').filter(|word| !word.starts_with(|letter: char| letter.is_ascii_digit()));
+    words.map(|word| word.trim_end_matches('s')).collect()
+}
+
 impl HuntSummary {
     pub fn add(&mut self, result: &SeedResult) {
         let seed = result.seed;
@@ -100,8 +119,20 @@ impl HuntSummary {
             let subject = text.split(':').next().unwrap_or_default();
             self.untested.entry(subject.to_owned()).or_default().add(seed, text);
         }
-        if let Some(reason) = &result.inconclusive {
-            self.inconclusive.add(seed, reason);
+        // A seed with little to judge is weighed by its cases, together with those of the other seeds.
+        if let Some((reason, text)) = &result.inconclusive
+            && *reason != NothingTested::TooLittleJudged
+        {
+            self.inconclusive.add(seed, text);
+        }
+        result.tallies.iter().for_each(|(question, tally)| self.tallies.add(question, tally));
+        let kinds: BTreeMap<String, &String> =
+            result.not_judged.iter().map(|text| (kind_of(text), text)).collect();
+        for (kind, text) in kinds {
+            self.not_judged.entry(kind).or_default().add(seed, text);
+        }
+        while self.not_judged.len() > UNJUDGED_KINDS_MAX {
+            self.not_judged.pop_last();
         }
         if !result.failures.is_empty() {
             self.add_failure(result);
@@ -128,8 +159,36 @@ impl HuntSummary {
     }
 
     /// Whether no seed has tested anything, or none has come to its end.
-    pub fn is_inconclusive(&self) -> bool {
+    pub fn has_tested_nothing(&self) -> bool {
         self.inconclusive.count == self.seeds
+    }
+
+    /// Why the hunt has neither found anything nor passed, if that is so.
+    pub fn why_inconclusive(&self) -> Option<String> {
+        if self.seeds == 0 {
+            return Some("no seed came to its end".to_owned());
+        }
+        if self.has_tested_nothing() {
+            return Some(self.inconclusive.text.clone());
+        }
+        // A failure stands whatever else could not be judged.
+        if self.failed() > 0 {
+            return None;
+        }
+        let seeds = Tally { judged: self.seeds - self.inconclusive.count, unjudged: self.inconclusive.count };
+        if seeds.is_below(self.min_judged) {
+            return Some(too_little_judged(seeds, "seeds", self.min_judged));
+        }
+        // Once a kind of harm has been found, the cases that stay in doubt cannot make it seem absent.
+        let is_found = |measure| self.harm.contains_key(measure);
+        let open = self.tallies.iter().filter(|(question, _)| !question.measure().is_some_and(is_found));
+        shortfall(open, self.min_judged)
+    }
+
+    /// The anomalies that are neither harm nor rows `not judged`.
+    pub fn seen(&self) -> impl Iterator<Item = (&'static str, &Occurrences)> {
+        let all = self.anomalies.iter().map(|(measure, seeds)| (*measure, seeds));
+        all.filter(|(measure, _)| !self.harm.contains_key(measure) && *measure != "unjudged-traffic")
     }
 
     /// What no seed has tested, in plain words.
@@ -138,7 +197,7 @@ impl HuntSummary {
             return vec!["anything: no seed came to its end".to_owned()];
         }
         let mut parts = Vec::new();
-        if self.is_inconclusive() {
+        if self.has_tested_nothing() {
             parts.push(format!("anything: {}", self.inconclusive.text));
         }
         let in_every_seed = self.untested.iter().filter(|(_, seeds)| seeds.count == self.seeds);
@@ -202,6 +261,12 @@ impl HuntSummary {
             "events": self.events, "operations": self.operations,
             "findings": findings.collect::<Vec<_>>(), "probes": probes, "marks": probes,
         });
+        let not_judged = self.not_judged.values().map(|Occurrences { count, seed, text }| {
+            json!({ "title": text, "count": count, "seed": seed, "replay": source.replay_command(*seed) })
+        });
+        summary["not_judged"] = not_judged.collect();
+        summary["judged"] = tallies_json(&self.tallies);
+        summary["why_inconclusive"] = json!(self.why_inconclusive());
         if !self.excuses.is_empty() {
             summary["excuses"] = self.excuses.to_json();
         }

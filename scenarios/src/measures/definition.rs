@@ -23,6 +23,9 @@ pub struct Measure {
     pub(crate) covers_programs: bool,
     /// What the measure counts, if each of them is harm to an application: "writes lost". Reports lead with these.
     pub(crate) harm: Option<&'static str>,
+    /// A value above zero shows that a client has met something that one server without faults would not do. A hunt
+    /// names each such measure.
+    pub(crate) is_anomaly: bool,
     /// That harm is a finding without any expectation; see [`super::harm`].
     pub(crate) is_finding: bool,
     /// The measure that counts all operations which could have suffered that harm.
@@ -52,6 +55,7 @@ pub(super) const fn measure(
         subject: Subject::Anything,
         covers_programs: false,
         harm: None,
+        is_anomaly: false,
         is_finding: false,
         total: None,
         needs_final_state: false,
@@ -84,7 +88,11 @@ impl Measure {
     }
 
     pub(super) const fn harm(self, what: &'static str) -> Measure {
-        Measure { harm: Some(what), ..self }
+        Measure { harm: Some(what), ..self.anomaly() }
+    }
+
+    pub(super) const fn anomaly(self) -> Measure {
+        Measure { is_anomaly: true, ..self }
     }
 
     pub(super) const fn finding(self) -> Measure {

@@ -8,6 +8,7 @@ mod definition;
 mod expectations;
 pub(crate) mod failover;
 pub mod harm;
+pub mod judged_share;
 pub mod lag;
 pub(crate) mod latency;
 pub(crate) mod losses;
@@ -135,6 +136,7 @@ pub const MEASURES: &[Measure] = &[
         |run| count(run.withdrawn_reads().len() as u64),
     )
     .with_proof(|run| run.withdrawn_reads().clone())
+    .anomaly()
     .of(Subject::COUNTER_READS),
     measure(
         "non-monotonic-reads",
@@ -143,6 +145,7 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.sessions().non_monotonic.clone())
     .formerly("backward-reads")
+    .anomaly()
     .of(Subject::REGISTER_READS),
     measure(
         "read-your-writes-violations",
@@ -151,6 +154,7 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.sessions().missing_own_write.clone())
     .formerly("blind-reads")
+    .anomaly()
     .of(Subject::REGISTER_READS),
     measure(
         "atomicity-violations",
@@ -315,6 +319,7 @@ pub const MEASURES: &[Measure] = &[
     })
     .with_proof(|run| run.linearizability().values().filter_map(first_unexplained).collect())
     .formerly("violated-keys")
+    .anomaly()
     .of(Subject::VALUES),
     measure("undecided-keys", "registers and counters whose history took too long to check", |run| {
         run.keys(is_undecided)

@@ -1,7 +1,7 @@
 //! Which dataset each simulated node held at each moment. The checkers of programs tell by it which writes have survived.
 //!
 //! A replication offset names a dataset for free. A digest also does so across a restart, but takes time, so it is
-//! computed only where it can matter: at a start, at a snapshot, shortly before a crash, and around a retry.
+//! computed only where it can matter: at a start, at a snapshot, and shortly before a crash.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,16 +10,12 @@ use std::rc::{Rc, Weak};
 
 use squall_analysis::datasets::{Version, Versions};
 use squall_clock::{Mono, Nanos};
-use squall_driver::{Node, RunningServer};
+use squall_driver::Node;
 use squall_sim::{Fault, FaultPlan, SimHost};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::tls::ServerHost;
-
 /// A loss of power takes at most this much of an append-only file that is synced every second.
 const UNSYNCED_MAX: Nanos = Nanos::from_secs(3);
-/// A retry arrives within this time.
-const RETRY_TIME: Nanos = Nanos::from_millis(500);
 /// The sizes of all datasets that one process may digest turn by turn.
 const DIGESTED_BYTES_MAX: u64 = 256 << 20;
 
@@ -36,25 +32,17 @@ struct State {
 /// Observes one process, as long as it is held.
 pub(crate) struct DatasetObserver {
     log: DatasetLog,
-    running: RunningServer<ServerHost>,
     node: String,
     start: u32,
-    digests_until: Cell<Mono>,
     digested_bytes: Cell<u64>,
 }
 
 impl DatasetLog {
-    pub(crate) fn observer(
-        &self,
-        host: &SimHost,
-        running: &RunningServer<ServerHost>,
-    ) -> Rc<DatasetObserver> {
+    pub(crate) fn observer(&self, host: &SimHost) -> Rc<DatasetObserver> {
         let observer = Rc::new(DatasetObserver {
             log: self.clone(),
-            running: running.clone(),
             node: host.name(),
             start: host.world().start_count(host.machine()),
-            digests_until: Cell::default(),
             digested_bytes: Cell::default(),
         });
         self.0.borrow_mut().observers.insert(host.name(), Rc::downgrade(&observer));
@@ -76,13 +64,6 @@ impl DatasetLog {
         state.observers.values().filter_map(Weak::upgrade).for_each(|it| it.digested_bytes.set(0));
     }
 
-    /// Only digests tell whether a script changes data a second time.
-    pub(crate) fn expect_retry(&self, node: &str, now: Mono) {
-        let Some(observer) = self.0.borrow().observers.get(node).and_then(Weak::upgrade) else { return };
-        observer.digests_until.set(now + RETRY_TIME);
-        observer.running.inspect(|server| observer.observe(server, now, false));
-    }
-
     pub(crate) fn take(&self) -> BTreeMap<String, Versions> {
         std::mem::take(&mut self.0.borrow_mut().nodes)
     }
@@ -95,9 +76,8 @@ impl DatasetObserver {
         let versions = nodes.entry(self.node.clone()).or_default();
         versions.proxy_port = server.config().proxy_port;
         let last = versions.list.last().filter(|last| last.start == self.start);
-        let is_wanted = has_logged
-            || at <= self.digests_until.get()
-            || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
+        let is_wanted =
+            has_logged || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
         let place = server.replication_history().map(|(is_primary, history)| (is_primary, history.offset.0));
         let unsaved_changes = server.unsaved_changes();
         if !is_wanted

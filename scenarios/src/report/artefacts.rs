@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use squall_guest::HaltKind;
 use squall_scenario_format::file::Scenario;
-use squall_sim::junit::Case;
+use squall_sim::junit::{NamedCase, Status, render_named};
 
 use crate::catalog::LoadedScenario;
 use crate::measures::AllMeasures;
@@ -28,7 +28,7 @@ pub struct FinishedRun {
     pub failures: Vec<String>,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
-    /// The run has tested nothing, and `failures` says why.
+    /// The run has tested nothing or too little, and `failures` says why.
     pub tested_nothing: bool,
     /// The command that repeats the run, if `squall run` and the seed are not enough.
     pub replay: Option<String>,
@@ -42,6 +42,19 @@ impl FinishedRun {
     pub fn replay_command(&self) -> String {
         let simulated = || format!("squall run {} --seed {}", self.scenario, self.seed);
         self.replay.clone().unwrap_or_else(simulated)
+    }
+
+    pub fn junit_case(&self) -> NamedCase {
+        let status = match self.passed() {
+            true => Status::Passed,
+            false if self.panicked || self.halt.is_some() || self.tested_nothing => Status::Error,
+            false => Status::Failed,
+        };
+        let mut case = NamedCase::new(&self.scenario, &format!("seed {}", self.seed), status);
+        case.seconds = self.seconds;
+        case.message = self.failures.first().cloned().unwrap_or_default();
+        case.details = format!("{}\n{}", self.failures.join("\n"), self.replay_command());
+        case
     }
 }
 
@@ -123,13 +136,5 @@ pub fn write_junit(path: &Path, runs: &[FinishedRun]) -> io::Result<()> {
 }
 
 pub fn junit(runs: &[FinishedRun]) -> String {
-    let case = |run: &FinishedRun| Case {
-        suite: run.scenario.clone(),
-        seed: run.seed,
-        seconds: run.seconds,
-        failures: run.failures.clone(),
-        panicked: run.panicked || run.halt.is_some() || run.tested_nothing,
-        replay: run.replay_command(),
-    };
-    squall_sim::junit::render(&runs.iter().map(case).collect::<Vec<_>>())
+    render_named(&runs.iter().map(FinishedRun::junit_case).collect::<Vec<_>>())
 }

@@ -8,6 +8,8 @@ use crate::run::run_record::RunRecord;
 
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
+    /// A fault began, or an order was carried out.
+    pub has_trouble: bool,
     /// A replica became a primary.
     pub has_failover: bool,
     /// Clients or programs were at work both before and after that.
@@ -28,6 +30,7 @@ impl Coverage {
     pub(crate) fn of(record: &RunRecord) -> Coverage {
         let promotions = promotions(record);
         Coverage {
+            has_trouble: record.first_trouble().is_some(),
             has_failover: !promotions.is_empty(),
             has_failover_under_traffic: promotions
                 .iter()

@@ -1,6 +1,7 @@
 //! The report as JSON. Renamed fields are written with their old names as well.
 
 use serde_json::{Value, json};
+use squall_analysis::anomalies::Tallies;
 use squall_driver::Probe;
 use squall_guest::HaltKind;
 use squall_scenario_format::amount::Amount;
@@ -68,6 +69,10 @@ impl Report {
             report["program"] = first.clone();
             report["programs"] = programs.into();
             report["anomalies"] = self.anomalies_json();
+            report["judged"] = tallies_json(&self.measures.findings.tallies);
+        }
+        if let Some(reason) = self.nothing_tested {
+            report["inconclusive"] = json!(reason.name());
         }
         let seconds = self.simulated.0 as f64 / 1e9;
         if let Some(server) = &self.server {
@@ -100,9 +105,6 @@ impl Report {
                 HaltKind::RealNetwork => "real-network",
             });
         }
-        if let Some(reason) = self.nothing_tested {
-            report["inconclusive"] = json!(reason.name());
-        }
         match &self.replayed {
             Some(Replayed::Same) => report["replayed"] = json!({ "same": true }),
             Some(Replayed::Differs(what)) => {
@@ -114,4 +116,12 @@ impl Report {
             report["inputs"] = json!(inputs);
         }
     }
+}
+
+/// For each question of the checkers, by its measure: how many cases there were, and how many of them were judged.
+pub(crate) fn tallies_json(tallies: &Tallies) -> Value {
+    let entries = tallies.iter().map(|(question, tally)| {
+        (question.measure().unwrap_or("connections"), json!({ "judged": tally.judged, "of": tally.total() }))
+    });
+    entries.collect()
 }

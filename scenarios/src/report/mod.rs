@@ -6,9 +6,10 @@ pub mod coverage;
 pub(crate) mod html_report;
 pub(crate) mod inputs;
 pub mod jepsen;
-mod json;
+pub(crate) mod json;
 mod programs;
 pub mod recording;
+mod remarks;
 pub mod seed_figures;
 mod story;
 mod summary;
@@ -30,6 +31,7 @@ use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Run, Span};
 
 use crate::measures::harm::{Harm, list_harm};
+use crate::measures::judged_share::{decisive_tallies, shortfall};
 use crate::measures::lag::Lag;
 use crate::measures::{LAG_MEASURES, MEASURES, Measures, lack_of_program, measure_by_name};
 use crate::nodes::binary::ServerProgram;
@@ -51,8 +53,22 @@ pub enum Detail {
     Full,
     /// All measures, but no trace.
     Measures,
+    /// The verdict, and the measures of what clients and programs have suffered.
+    Anomalies,
     /// Only whether the run failed, and why. Other measures are not computed.
     Verdict,
+}
+
+impl Detail {
+    /// Whether the report has the measure with this name.
+    pub(crate) fn includes(self, scenario: &Scenario, measure: &str) -> bool {
+        match self {
+            Detail::Full | Detail::Measures => true,
+            _ if scenario.expects(measure) => true,
+            Detail::Anomalies => measure_by_name(measure).is_some_and(|measure| measure.is_anomaly),
+            Detail::Verdict => false,
+        }
+    }
 }
 
 /// The result of a run.
@@ -86,12 +102,15 @@ pub struct Report {
     pub programs: Vec<ProgramRun>,
     /// Why a guest has ended the run. It is then inconclusive, and this is its only failure.
     pub halt: Option<Halt>,
-    /// Why the run has tested nothing. It is then inconclusive too, and its only failure says so.
+    /// Why the run has tested nothing, or too little. It is then inconclusive too, and its only failure says so.
     pub nothing_tested: Option<NothingTested>,
     /// The parts of the set-up about which the run says nothing.
     pub untested: Vec<String>,
     /// The run was aborted before its faults, so it has a cause, but no results.
     pub(crate) never_began: bool,
+    /// Whether the measures say anything. Those of a run that was halted, never began, or lacked the work of its programs
+    /// are only zeros or lower bounds.
+    pub has_figures: bool,
     /// The result of playing a run with guests again.
     pub replayed: Option<Replayed>,
     /// Hashes of what the guests have read; only with the data of the HTML report.
@@ -141,9 +160,7 @@ impl Report {
         detail: Detail,
     ) -> Report {
         let record = &run.outcome;
-        let measures = Measures::compute(scenario, record, |measure| {
-            detail != Detail::Verdict || scenario.expects(measure)
-        });
+        let measures = Measures::compute(scenario, record, |measure| detail.includes(scenario, measure));
         let missed_faults = missed_faults(scenario, seed, record);
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
@@ -190,6 +207,21 @@ impl Report {
         if scenario.strict {
             failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
         }
+        let is_served = measures.findings.programs.iter().all(|program| program.never_served.is_none());
+        let has_figures = halt.is_none()
+            && !record.never_began()
+            && nothing_tested.is_none()
+            && missed_faults.is_empty()
+            && is_served
+            && !untested::has_false_start(scenario, record);
+        // A failure stands whatever else could not be judged. A pass does not.
+        let decisive = decisive_tallies(scenario, &measures, scenario.strict);
+        if failures.is_empty()
+            && let Some(text) = shortfall(decisive.iter(), scenario.min_judged_percent())
+        {
+            nothing_tested = Some(NothingTested::TooLittleJudged);
+            failures.push(Failure::without_proof(text));
+        }
         let untested = if record.never_began() {
             Vec::new()
         } else {
@@ -235,6 +267,7 @@ impl Report {
             nothing_tested,
             untested,
             never_began: record.never_began(),
+            has_figures,
             replayed: None,
             inputs: None,
             guest_servers: guest_servers(scenario, record),
@@ -250,7 +283,7 @@ impl Report {
         self.failures.is_empty()
     }
 
-    /// Whether the run has neither passed nor failed: a guest has ended it, or it has tested nothing.
+    /// Whether the run has neither passed nor failed: a guest has ended it, or it has tested too little.
     pub fn is_inconclusive(&self) -> bool {
         self.halt.is_some() || self.nothing_tested.is_some()
     }

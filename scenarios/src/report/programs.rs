@@ -1,6 +1,5 @@
 //! What a report says about the programs' traffic: rows of the summary, and data for JSON and the page.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::{Value, json};
@@ -36,7 +35,7 @@ const FIGURES: [(&str, &str, bool); 19] = [
 /// The summary tells the steps of this many anomalies, each of another kind.
 const EXPLAINED_MAX: usize = 3;
 
-fn is_outage(anomaly: &Anomaly) -> bool {
+pub(super) fn is_outage(anomaly: &Anomaly) -> bool {
     anomaly.measure.ends_with("outage")
 }
 
@@ -49,23 +48,6 @@ fn label(anomaly: &Anomaly) -> &'static str {
 }
 
 impl Report {
-    /// What a hunt should tell although it fails no run: a measure, and one case of it in words.
-    pub(crate) fn remarks(&self) -> BTreeMap<&'static str, String> {
-        let findings = &self.measures.findings;
-        let harms = findings
-            .anomalies
-            .iter()
-            .filter(|it| !is_outage(it) && self.failures.iter().all(|failure| failure.text != it.title));
-        let unjudged = findings
-            .programs
-            .iter()
-            .find_map(|it| Some(format!("not judged of {}: {}", it.machine, it.not_judged.first()?)));
-        harms
-            .map(|it| (it.measure, it.title.clone()))
-            .chain(unjudged.map(|text| ("unjudged-traffic", text)))
-            .collect()
-    }
-
     fn seconds(&self, at: Mono) -> f64 {
         (at.0 as f64 - self.measures.begin.0 as f64) / 1e9
     }

@@ -229,19 +229,7 @@ impl Report {
             ("orders", format!("not carried out: {first}{behind}"))
         }));
         rows.extend(self.measures.excuses.summary_rows());
-        if !self.unjudged_probes.is_empty() {
-            let probes = self.unjudged_probes.join(", ");
-            rows.push((
-                "not judged",
-                format!("whether a node reached {probes}, which real processes do not report"),
-            ));
-        }
-        if self.has_open_lag_expectations {
-            rows.push((
-                "not judged",
-                "expectations about lag, unless the bounds of the samples refute them".to_owned(),
-            ));
-        }
+        rows.extend(self.unjudged_expectations().into_iter().map(|text| ("not judged", text)));
         if self.server.is_some() {
             rows.push(("duration", format!("{} with real processes on loopback", Seconds(self.simulated))));
             return rows;

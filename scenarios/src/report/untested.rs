@@ -8,7 +8,7 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 
 use crate::measures::{Measures, measure_by_name};
-use crate::run::program::ProgramRun;
+use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::run_record::RunRecord;
 
 /// A program may try a command once or twice to learn something, as with an XGROUP CREATE of an existing group.
@@ -22,6 +22,8 @@ pub enum NothingTested {
     NoTraffic,
     /// The load got nothing but errors of HTTP, or no response.
     EveryRequestFailed,
+    /// The checkers could not judge enough of the traffic on which the verdict depends.
+    TooLittleJudged,
 }
 
 impl NothingTested {
@@ -30,6 +32,7 @@ impl NothingTested {
         match self {
             NothingTested::NoTraffic => "no-traffic",
             NothingTested::EveryRequestFailed => "every-request-failed",
+            NothingTested::TooLittleJudged => "too-little-judged",
         }
     }
 }
@@ -201,6 +204,17 @@ pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<
     }
     text.push_str("; give the programs work that uses it, with a `load` or --exec");
     Some((NothingTested::NoTraffic, text))
+}
+
+/// Whether a program has failed before it could meet a fault, or without any work for a node. The figures of such a run
+/// would be those of a set-up that lacks the program.
+pub(super) fn has_false_start(scenario: &Scenario, record: &RunRecord) -> bool {
+    let mut failed = record.programs.iter().filter(|program| program.end != ProgramEnd::Passed);
+    failed.any(|program| {
+        let is_early = record.first_trouble().is_some_and(|trouble| program.ended < trouble);
+        let is_idle = program.traffic.connections.is_empty() && program.traffic.accepted == 0;
+        is_early || is_idle || !has_accessed_data(scenario, record)
+    })
 }
 
 /// The parts of the set-up about which the run says nothing, each in a sentence.

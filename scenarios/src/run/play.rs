@@ -18,7 +18,7 @@ use crate::nodes::sampler::Samples;
 use crate::nodes::state_history::StateHistory;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
-use crate::report::{Detail, Report, jepsen};
+use crate::report::{Detail, NothingTested, Report, jepsen};
 use crate::run::breakpoint::Breakpoint;
 use crate::run::cancellation::Cancellation;
 use crate::run::replay::{KeptTrace, ReplayCheck};
@@ -78,7 +78,8 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
     let files = run.outcome.guests.inputs.files.iter();
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
-    if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && !report.passed() {
+    let has_failed = !report.passed() && report.nothing_tested != Some(NothingTested::TooLittleJudged);
+    if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && has_failed {
         let again = keep(None)?;
         let trace: TraceSink = Box::new(again.clone());
         simulate(
@@ -134,8 +135,8 @@ fn simulate(
     let world =
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
     let script = scenario.clone();
-    let times_recovery = detail != Detail::Verdict || scenario.expects("recovery");
-    let times_lag = detail != Detail::Verdict || LAG_MEASURES.iter().any(|name| scenario.expects(name));
+    let times_recovery = detail.includes(scenario, "recovery");
+    let times_lag = LAG_MEASURES.iter().any(|name| detail.includes(scenario, name));
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
     let setup =
         refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));

@@ -267,7 +267,7 @@ impl ServerProcess {
         // These follow one replication stream for each machine.
         let offsets = samples.offsets.as_ref().filter(|_| !is_shard).map(|offsets| offsets.observer(host));
         let parts = (!is_shard).then(|| samples.shards.observer(host.name()));
-        let dataset = (self.has_programs && !is_shard).then(|| samples.datasets.observer(host, &running));
+        let dataset = (self.has_programs && !is_shard).then(|| samples.datasets.observer(host));
         let (observer, world) =
             (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
         let check = invariants::observer(&samples.invariants, host);

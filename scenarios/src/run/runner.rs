@@ -1,5 +1,5 @@
 //! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
-//! faults end and the nodes must agree again; the clients stop; the final state is read.
+//! faults end and the nodes must agree again; the clients and programs stop; the final state is read.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -242,10 +242,8 @@ impl<W: Testbed> Runner<W> {
             record.initial_members = first.into_values().map(|view| view.myself.clone()).collect();
         }
         record.injected_faults.sort_by_key(|fault| fault.from);
-        for guest in self.guests.iter().filter(|guest| guest.has_started()) {
-            guest.stop();
-            record.programs.push(guest.result());
-        }
+        self.stop_guests();
+        record.programs = self.started_guests().map(|guest| guest.result()).collect();
         record.guests = self.traced.as_ref().map(Guests::record).unwrap_or_default();
         record.keep_digests_apart();
         record.excuses.join(&self.samples.invariants.excuses.borrow());
@@ -311,6 +309,8 @@ impl<W: Testbed> Runner<W> {
         if let Some(time) = drain_time {
             self.world.sleep(time).await;
         }
+        // While a service keeps writing, some write is always on its way, and healthy nodes would never seem to converge.
+        self.stop_guests();
         let FinalState { datasets, data, lists, differences, views, stray_keys, excuses } =
             self.await_final_state().await?;
         record.final_lists = lists;
@@ -384,6 +384,14 @@ impl<W: Testbed> Runner<W> {
         let faults = [self.faults.injected(), self.permanent_faults.injected()].concat();
         let first_order = self.orders.borrow().first().map(|order| order.at);
         faults.iter().map(|fault| fault.from).chain(first_order).min()
+    }
+
+    fn started_guests(&self) -> impl Iterator<Item = &Rc<dyn Guest>> {
+        self.guests.iter().filter(|guest| guest.has_started())
+    }
+
+    fn stop_guests(&self) {
+        self.started_guests().for_each(|guest| guest.stop());
     }
 
     fn foreground(&self) -> impl Iterator<Item = &Rc<dyn Guest>> {

@@ -17,14 +17,17 @@ use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
+use squall_analysis::anomalies::Tally;
 use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
 use squall_scenario_format::file::Scenario;
 use squall_sim::RunFailure;
 
+use crate::catalog::Source;
+use crate::measures::judged_share::{concerns, shortfall, too_little_judged};
 use crate::measures::statistics::Estimate;
 use crate::report::text_table::aligned;
-use crate::report::{Detail, Report};
+use crate::report::{Detail, NothingTested, Report};
 use crate::run::play::{RunOptions, play};
 use crate::run::worker_pool::{StopSignal, run_parallel};
 
@@ -53,6 +56,8 @@ pub struct StudyPlan {
     /// In the study of a file: the parameters beside the first, and their values at each point.
     others: (Vec<String>, Vec<Vec<String>>),
     pub(crate) outcomes: Vec<StudyOutcome>,
+    /// The share in percent that has to be judged: of the cases behind each value, and of the runs.
+    min_judged: u8,
 }
 
 impl Study {
@@ -65,6 +70,7 @@ impl Study {
             sweeps: (self.sweeps)(),
             others: Default::default(),
             outcomes: self.outcomes.to_vec(),
+            min_judged: Scenario::default().min_judged_percent(),
         }
     }
 }
@@ -96,6 +102,8 @@ impl Sweep {
 /// The experiment at one point, repeated for each seed.
 pub enum Experiment {
     Scenario(Box<Scenario>),
+    /// A file of the user's with the options of the command line, which may draw other faults for each seed.
+    File(Box<Source>),
     /// A cluster in the message-level simulator.
     Cluster(ClusterSetup),
     /// The share of stale reads in a scenario, among those that begin this long after a write.
@@ -133,6 +141,13 @@ impl StudyOutcome {
         StudyOutcome { name, axis: Cow::Borrowed(axis), of: Extraction::Function(of) }
     }
 
+    /// Why the run has no value for this outcome, if the checkers could not judge enough of the cases behind it.
+    fn doubt(&self, report: &Report, min_judged: u8) -> Option<String> {
+        let Extraction::Measure(name) = self.of else { return None };
+        let tallies = report.measures.findings.tallies.iter();
+        shortfall(tallies.filter(|(question, _)| concerns(*question, name)), min_judged)
+    }
+
     fn value_of(&self, outcome: &Outcome) -> Option<f64> {
         match self.of {
             Extraction::Function(of) => of(outcome),
@@ -156,6 +171,12 @@ pub(crate) struct StudyRun {
     pub(crate) seed: u64,
     /// By outcome; `None` if the run did not produce the value.
     pub(crate) values: Vec<Option<f64>>,
+    /// Why the run has failed, one line for each reason.
+    failures: Vec<String>,
+    /// Why the run lacks values although it has not failed.
+    doubt: Option<String>,
+    /// Whether it was a run of a user's file in which no fault began and no order was carried out.
+    lacks_faults: bool,
 }
 
 /// All runs of a study, in order.
@@ -175,52 +196,73 @@ pub fn conduct(
     stop: &StopSignal,
     mut report: impl FnMut(usize, usize),
 ) -> StudyResults {
-    let StudyPlan { name, sweeps, outcomes, .. } = &plan;
     let mut tasks = Vec::new();
-    for (sweep, parameter) in sweeps.iter().enumerate() {
+    for (sweep, parameter) in plan.sweeps.iter().enumerate() {
         for point in 0..parameter.points.len() {
             let seeds = parameter.points[point].experiment.seeds(seeds);
             tasks.extend((1..=seeds).map(|seed| (sweep, point, seed)));
         }
     }
     let total = tasks.len();
-    let (mut runs, mut failed) = (Vec::new(), Vec::new());
-    let work = |(sweep, point, seed): (usize, usize, u64)| {
-        (sweep, point, seed, sweeps[sweep].points[point].experiment.run_once(name, seed))
-    };
-    run_parallel(jobs, tasks.into_iter(), stop, work, |(sweep, point, seed, outcome)| {
-        let value = sweeps[sweep].value_at(sweeps[sweep].points[point].x);
-        let address = format!("{} at {value}, seed {seed}", sweeps[sweep].name);
-        let values = match outcome {
-            Ok(outcome) => {
-                let failures = outcome.report().into_iter().flat_map(|report| &report.failures);
-                failed.extend(failures.map(|failure| format!("{address}: {}", failure.text)));
-                let has_figures = outcome.report().is_none_or(has_figures);
-                outcomes.iter().map(|measured| measured.value_of(&outcome).filter(|_| has_figures)).collect()
-            }
-            Err(RunFailure { message }) => {
-                failed.push(format!("{address}: {message}"));
-                vec![None; outcomes.len()]
-            }
-        };
-        runs.push(StudyRun { sweep, point, seed, values });
+    let mut runs = Vec::new();
+    report(0, total);
+    let work = |(sweep, point, seed)| plan.play(sweep, point, seed);
+    run_parallel(jobs, tasks.into_iter(), stop, work, |run| {
+        runs.push(run);
         report(runs.len(), total);
     });
     runs.sort_by_key(|run| (run.sweep, run.point, run.seed));
-    failed.sort();
-    StudyResults { plan, runs, seeds, failed_runs: failed }
+    let failures =
+        runs.iter().flat_map(|run| run.failures.iter().map(|text| format!("{}: {text}", plan.label(run))));
+    let mut failed_runs: Vec<String> = failures.collect();
+    failed_runs.sort();
+    StudyResults { plan, runs, seeds, failed_runs }
 }
 
-/// Whether a run has measured anything. The figures of one that was halted, or never began, are only zeros or lower bounds.
-fn has_figures(report: &Report) -> bool {
-    report.halt.is_none() && !report.never_began
+impl StudyPlan {
+    fn play(&self, sweep: usize, point: usize, seed: u64) -> StudyRun {
+        let values = vec![None; self.outcomes.len()];
+        let mut run =
+            StudyRun { sweep, point, seed, values, failures: Vec::new(), doubt: None, lacks_faults: false };
+        let experiment = &self.sweeps[sweep].points[point].experiment;
+        let outcome = match experiment.run_once(&self.name, seed) {
+            Ok(outcome) => outcome,
+            Err(RunFailure { message }) => return StudyRun { failures: vec![message], ..run },
+        };
+        if let Some(report) = outcome.report() {
+            let mut texts = report.failures.iter().map(|failure| failure.text.clone());
+            match report.nothing_tested {
+                None => run.failures = texts.collect(),
+                // A study has no verdict on harm. What counts here is whether each of its own measures was judged.
+                Some(NothingTested::TooLittleJudged) => {}
+                Some(_) => run.doubt = texts.next(),
+            }
+            if !report.has_figures {
+                return run;
+            }
+            run.lacks_faults = matches!(experiment, Experiment::File(_)) && !report.coverage.has_trouble;
+        }
+        for (value, measured) in run.values.iter_mut().zip(&self.outcomes) {
+            match outcome.report().and_then(|report| measured.doubt(report, self.min_judged)) {
+                Some(doubt) => run.doubt = Some(doubt),
+                None => *value = measured.value_of(&outcome),
+            }
+        }
+        run
+    }
+
+    /// Names a run in a message.
+    fn label(&self, run: &StudyRun) -> String {
+        let sweep = &self.sweeps[run.sweep];
+        format!("{} at {}, seed {}", sweep.name, sweep.value_at(sweep.points[run.point].x), run.seed)
+    }
 }
 
 impl Experiment {
     /// The number of seeds to run. A cluster of a thousand nodes needs only one.
     fn seeds(&self, asked: u64) -> u64 {
         match self {
-            Experiment::Scenario(_) | Experiment::ReadsAfterWrites(..) => asked,
+            Experiment::Scenario(_) | Experiment::File(_) | Experiment::ReadsAfterWrites(..) => asked,
             Experiment::Model(_) => 1,
             Experiment::Cluster(setting) => asked.min((NODES_PER_POINT / setting.nodes as u64).max(1)),
         }
@@ -230,6 +272,9 @@ impl Experiment {
         let options = RunOptions { seed, detail: Detail::Measures, ..RunOptions::default() };
         match self {
             Experiment::Scenario(scenario) => Ok(Outcome::Run(Box::new(play(study, scenario, options)?))),
+            Experiment::File(source) => {
+                Ok(Outcome::Run(Box::new(play(study, &source.scenario_for(seed).scenario, options)?)))
+            }
             Experiment::ReadsAfterWrites(scenario, after) => {
                 Ok(Outcome::Value(staleness::stale_after(&play(study, scenario, options)?, *after)))
             }
@@ -258,6 +303,34 @@ impl Outcome {
 }
 
 impl StudyResults {
+    /// What limits the meaning of the figures, each with its label: `not tested` or `not judged`.
+    pub fn gaps(&self) -> Vec<(&'static str, String)> {
+        let mut gaps = Vec::new();
+        let total = self.runs.len();
+        let without_faults = self.runs.iter().filter(|run| run.lacks_faults).count();
+        if without_faults > 0 {
+            let text =
+                format!("faults: {without_faults} of {total} runs had none; --random-faults draws some");
+            gaps.push(("not tested", text));
+        }
+        let doubts: Vec<_> = self.runs.iter().filter_map(|run| Some((run, run.doubt.as_ref()?))).collect();
+        if let Some((run, doubt)) = doubts.first() {
+            let text =
+                format!("in {} of {total} runs, such as {}: {doubt}", doubts.len(), self.plan.label(run));
+            gaps.push(("not judged", text));
+        }
+        gaps
+    }
+
+    /// Why the study is inconclusive, if so many runs lack values.
+    pub fn why_inconclusive(&self) -> Option<String> {
+        let unjudged = self.runs.iter().filter(|run| run.doubt.is_some()).count() as u64;
+        let runs = Tally { judged: self.runs.len() as u64 - unjudged, unjudged };
+        // No floor is so low that a study without any value passes.
+        let is_inconclusive = runs.is_below(self.plan.min_judged) || runs.judged == 0 && unjudged > 0;
+        is_inconclusive.then(|| too_little_judged(runs, "runs", self.plan.min_judged))
+    }
+
     /// Mean and confidence interval of one outcome at one point.
     pub fn estimate(&self, sweep: usize, point: usize, outcome: usize) -> Option<Estimate> {
         let here = self.runs.iter().filter(|run| (run.sweep, run.point) == (sweep, point));
@@ -313,18 +386,18 @@ impl StudyResults {
         let names = heading.len();
         heading.extend(self.outcomes_of(number).map(|outcome| self.plan.outcomes[outcome].axis.to_string()));
         let mut rows = vec![heading];
-        for (address, point) in sweep.points.iter().enumerate() {
+        for (position, point) in sweep.points.iter().enumerate() {
             let mut row = vec![sweep.value_at(point.x)];
-            row.extend(values.get(address).into_iter().flatten().cloned());
+            row.extend(values.get(position).into_iter().flatten().cloned());
             row.extend(has_series.then(|| point.series.to_string()));
             row.extend(self.outcomes_of(number).map(|outcome| {
-                let Some(estimate) = self.estimate(number, address, outcome) else {
+                let Some(estimate) = self.estimate(number, position, outcome) else {
                     return "no value".to_owned();
                 };
                 let interval =
                     self.interval(outcome, estimate).map(|text| format!(" {text}")).unwrap_or_default();
                 let mean = self.rounded(outcome, estimate.mean);
-                format!("{mean}{interval}{}", self.runs_without_value(number, address, outcome))
+                format!("{mean}{interval}{}", self.runs_without_value(number, position, outcome))
             }));
             rows.push(row);
         }
@@ -368,9 +441,9 @@ impl StudyResults {
     fn points_csv(&self) -> String {
         let mut text = "sweep,series,value,outcome,runs,mean,low,high,least,most\n".to_owned();
         for (number, sweep) in self.plan.sweeps.iter().enumerate() {
-            for (address, point) in sweep.points.iter().enumerate() {
+            for (position, point) in sweep.points.iter().enumerate() {
                 for (outcome, measured) in self.plan.outcomes.iter().enumerate() {
-                    let Some(estimate) = self.estimate(number, address, outcome) else { continue };
+                    let Some(estimate) = self.estimate(number, position, outcome) else { continue };
                     let Estimate { runs, mean, half_width, least, most } = estimate;
                     // No value can be below zero.
                     let bounds = [(mean - half_width).max(0.0), mean + half_width];

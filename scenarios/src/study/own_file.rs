@@ -7,13 +7,14 @@ use std::str::FromStr;
 use squall_scenario_format::amount::Unit;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
+use squall_scenario_format::programs::Additions;
 use squall_scenario_format::scenario_error::closest_name;
 use squall_scenario_format::variants::chosen_entry;
 use squall_sim::{Rate, Size, Span};
 use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
-use crate::catalog::LoadedScenario;
+use crate::catalog::{LoadedScenario, Source};
 use crate::measures::{AllMeasures, MEASURES, current_name, key_measures, measure_by_name};
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
@@ -72,12 +73,15 @@ pub fn plan_of_file(
     found: &LoadedScenario,
     variations: &[Variation],
     measures: &[String],
+    additions: &Additions,
 ) -> Result<StudyPlan, String> {
     let Some((first, others)) = variations.split_first() else {
         return Err("a study of a file needs --vary, such as --vary links.latency=1ms,10ms".to_owned());
     };
     let mut file: Table = toml::from_str(&found.text).map_err(|error| error.to_string())?;
-    file.remove("expect");
+    for demand in ["expect", "covers", "reaches"] {
+        file.remove(demand);
+    }
     let axis = Axis::of(&first.values);
     let (mut points, mut other_values, mut scenarios) = (Vec::new(), Vec::new(), Vec::new());
     for series in combinations(others) {
@@ -87,13 +91,17 @@ pub fn plan_of_file(
                 set(&mut text, place, value)?;
             }
             let label: Vec<String> = series.iter().map(|(place, value)| format!("{place} {value}")).collect();
-            let scenario = read(&found.name, &text, &label, first, value)?;
+            let varied = read(&found.name, &text, &label, first, value)?;
             other_values.push(series.iter().map(|(_, value)| (*value).to_owned()).collect());
-            scenarios.push(scenario.clone());
+            let mut scenario = varied.scenario.clone();
+            scenario.add(additions);
+            scenarios.push(scenario);
+            let source =
+                Source::File(Box::new(varied)).with(additions.clone()).map_err(|error| error.to_string())?;
             points.push(Point {
                 series: Cow::Owned(label.join(", ")),
                 x: axis.numbers.as_ref().map_or(number as f64, |numbers| numbers[number]),
-                experiment: Experiment::Scenario(Box::new(scenario)),
+                experiment: Experiment::File(Box::new(source)),
             });
         }
     }
@@ -113,10 +121,11 @@ pub fn plan_of_file(
         name: found.name.clone(),
         title: if title.is_empty() { found.name.clone() } else { title.clone() },
         method: format!("{}\nThe expectations of the file are not judged.", found.scenario.about.trim()),
-        command: format!("squall study {}{vary}{measure}", found.name),
+        command: format!("squall study {}{vary}{measure}{}", found.name, additions.options()),
         sweeps: vec![sweep],
         others: (others.iter().map(|other| other.place.clone()).collect(), other_values),
         outcomes: outcomes(measures, &scenarios)?,
+        min_judged: scenarios[0].min_judged_percent(),
     })
 }
 
@@ -126,16 +135,15 @@ fn read(
     series: &[String],
     first: &Variation,
     value: &str,
-) -> Result<Scenario, String> {
+) -> Result<LoadedScenario, String> {
     let text = toml::to_string(text).map_err(|error| error.to_string())?;
-    let mut scenario = Scenario::read(name, &text, &AllMeasures).map_err(|error| {
+    let scenario = Scenario::read(name, &text, &AllMeasures).map_err(|error| {
         let others: String = series.iter().map(|label| format!(" and {label}")).collect();
         // The line is one of a text that the user has never seen.
         let suggestion = error.suggestion.map(|word| format!("; did you mean `{word}`?")).unwrap_or_default();
         format!("with {} {value}{others}: {}{suggestion}", first.place, error.message)
     })?;
-    scenario.covers.clear();
-    Ok(scenario)
+    Ok(LoadedScenario { name: name.to_owned(), text, scenario, recording: None })
 }
 
 /// Every choice of one value for each variation.

@@ -31,6 +31,10 @@ pub(super) fn render(results: &StudyResults, figures: &[(usize, usize, String)])
         results.seeds,
         escaped(&study.command)
     );
+    let verdict = results.why_inconclusive().map(|reason| ("inconclusive", reason));
+    for (label, gap) in verdict.into_iter().chain(results.gaps()) {
+        let _ = writeln!(text, "<p><b>{}</b> {}</p>", capitalised(label), escaped(&gap));
+    }
     for (number, (sweep, outcome, svg)) in figures.iter().enumerate() {
         let (axis, measured) = (&study.sweeps[*sweep].axis, &study.outcomes[*outcome]);
         let _ = write!(

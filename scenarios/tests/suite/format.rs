@@ -106,3 +106,14 @@ fn no_error_speaks_of_the_program() {
         Scenario::read("wrong.toml", &format!("{BASE}[[clients]]\nname = \"x\"\nrate = 20\n"), &AllMeasures);
     assert!(misplaced.expect_err("it is refused").to_string().contains("belongs in `work`"));
 }
+
+#[test]
+fn many_keys_get_a_hint_unless_the_interval_of_digests_is_set() {
+    let warnings = |text: &str| {
+        let scenario = Scenario::read("many.toml", text, &AllMeasures);
+        scenario.expect("it is valid").warnings(text)
+    };
+    let many = "node = [{ name = 'a', keys = 200000 }]";
+    assert!(warnings(many)[0].text.contains("digest_every"));
+    assert_eq!(warnings(&format!("{many}\nobserve.digest_every = '60s'")), []);
+}

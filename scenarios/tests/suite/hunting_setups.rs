@@ -219,3 +219,40 @@ fn work_that_waits_for_an_orphaned_lock_has_stopped_only_if_the_lock_has_no_leas
         assert_eq!(run["measures"]["stopped-loops"], loops, "{run}");
     }
 }
+
+#[test]
+fn a_hunt_names_what_the_simulated_clients_of_any_workload_have_suffered() {
+    for (work, measures) in [
+        ("kind = 'appends'", &["lost-writes"][..]),
+        ("kind = 'registers', reads = 0.5", &["stale-reads", "non-linearizable-keys"]),
+        ("kind = 'rate-limits', limit = 5, lease = '1s'", &["rate-limit-violations"]),
+    ] {
+        let folder = project(&[&crate::verdicts::split_brain(work)]);
+        let output =
+            squall(&folder, &["hunt", "s.toml", "--seeds", "1..2", "--out", "out", "--junit", "hunt.xml"]);
+        let said = text(&output);
+        assert_eq!(output.status.code(), Some(0), "{said}");
+        let summary: Value = serde_json::from_str(&read(folder.path().join("out/hunt.json"))).expect("JSON");
+        let anomalies = summary["anomalies"].as_array().expect("a list");
+        for measure in measures {
+            assert!(said.contains(&format!("2 with {measure}")), "{said}");
+            assert!(anomalies.iter().any(|it| it["measure"] == *measure && it["count"] == 2), "{summary}");
+            assert!(read(folder.path().join("hunt.xml")).contains(&format!("seen: {measure}")));
+        }
+    }
+}
+
+#[test]
+fn healthy_nodes_converge_beside_a_service_that_keeps_writing() {
+    let service =
+        "program = [{ background = true, run = 'redis-cli -h a -r -1 -i 0.03 incr n > /dev/null' }]";
+    let far_replica = "zone = [{ name = 'east', machines = ['a'] }, { name = 'west', machines = ['b'] }]\n\
+        route = [{ between = ['east', 'west'], link = { latency = '40ms' } }]";
+    let sites = "site = [{ name = 'fra', nodes = ['a'], latency = '40ms' }, { name = 'nyc', nodes = ['x'] }]";
+    for setup in [&[PAIR, far_replica][..], &[sites]].into_iter().filter(|_| has("redis-cli --version")) {
+        let folder = project(&[setup, &[service, "faults.duration = '2s'"]].concat());
+        let run = report(folder, &["s.toml", "--no-replay-check"]);
+        assert_eq!((&run["failures"], &run["harms"]), (&json!([]), &json!([])), "{setup:?}");
+        assert!(run["measures"]["acknowledged-writes"].as_u64() > Some(30), "{run}");
+    }
+}

@@ -25,6 +25,7 @@ mod hunting;
 mod hunting_setups;
 mod importing;
 mod inspectors;
+mod judged_share;
 mod lasting_faults;
 mod linux;
 mod loads;

@@ -282,6 +282,16 @@ impl<'a> Calls<'a> {
         nodes.find(|node| full.contains(node.name.as_str()) && evicts(*node)).map(|node| node.name.as_str())
     }
 
+    /// Whether a write is known to have been executed. A server does not answer a client that has gone, so a write may
+    /// have run without any reply. Only the node's own log of writes shows that.
+    pub(super) fn has_run(&self, call: &Call<'_>) -> bool {
+        let has_run_unanswered = call.is_write()
+            && call.reply.is_none()
+            && call.arrived.is_some()
+            && self.lineage.shows_write(&call.execution);
+        call.has_written || has_run_unanswered
+    }
+
     /// When the last fault, order, restart and failover were over.
     pub(super) fn calm(&self) -> Mono {
         let faults = self.record.injected_faults.iter().map(|fault| fault.until.unwrap_or(fault.from));
@@ -312,9 +322,9 @@ impl<'a> Calls<'a> {
     }
 
     /// What the command's script may do, if any program has sent its text.
-    pub(super) fn script(&self, command: &Command) -> Option<Script> {
+    pub(super) fn script(&self, command: &Command) -> Option<&'a Script> {
         let sha: &Bytes = command.words.get(1)?;
-        self.record.programs.iter().find_map(|program| program.traffic.scripts.get(sha).copied())
+        self.record.programs.iter().find_map(|program| program.traffic.scripts.get(sha))
     }
 
     pub(super) fn time(&self, at: Mono) -> Seconds {

@@ -6,6 +6,7 @@ use squall_clock::{Mono, Nanos};
 use squall_scenario_format::amount::Amount;
 use squall_sim::OpId;
 
+use super::judged::Tallies;
 use crate::observed_run::ObservedRun;
 
 #[derive(Clone, Debug, Default)]
@@ -14,6 +15,8 @@ pub struct Findings {
     pub programs: Vec<ProgramFindings>,
     /// The anomalies of all programs, with the gravest kinds first.
     pub anomalies: Vec<Anomaly>,
+    /// How many cases the checkers could and could not decide, in all programs together.
+    pub tallies: Tallies,
     /// The number of activities that stopped while another program took their place. The caller has to count them
     /// as excuses.
     pub standby_consumers: usize,

@@ -9,7 +9,9 @@ use squall_sim::{Action, Answer, FinalData, OpId, Outcome};
 
 use super::calls::{Call, Calls, Key, add_operation, grouped};
 use super::findings::{Anomaly, Findings, counted};
+use super::judged::Question;
 use super::lineage::Fate;
+use crate::traffic::claims::texts;
 use crate::traffic::queues::Job;
 use crate::traffic::{Access, shown};
 
@@ -51,7 +53,10 @@ pub(super) fn check(
     stranded: &BTreeSet<OpId>,
     findings: &mut Findings,
 ) {
-    let mut lives = lives(calls, &queues(calls, findings), retries);
+    let queues = queues(calls, findings);
+    let dropped = dropped_from_scripted_queues(calls, &queues);
+    count_judged(calls, &queues, &dropped, findings);
+    let mut lives = lives(calls, &queues, retries);
     if calls.evicting_node().is_some() {
         find_evicted(calls, &mut lives);
     }
@@ -88,7 +93,7 @@ pub(super) fn check(
         by_put.insert(OpId(id), life);
     }
     let report = check_deliveries(&history, &data);
-    let missing = report.missing.iter().map(|id| by_put[id]);
+    let missing = report.missing.iter().map(|id| by_put[id]).chain(&dropped);
     let how = |life: &&Life<'_, '_>| match (life.dropped, life.missed) {
         (Some(pop), _) => (pop.program, ["popped but never got", "", LOST_POP]),
         (None, Some(_)) => (life.puts[0].program, ["lost", " to eviction", EVICTED]),
@@ -110,6 +115,78 @@ pub(super) fn check(
             ["got", " that had been delivered before", REPEATED],
         );
     }
+}
+
+/// The jobs that a script has queued, and that were popped for a reply that never arrived. Such queues are not among the
+/// `followed` ones, so a job counts only if its payload was an argument of exactly one call, and nobody got it later. That
+/// spares the tokens with which scripts wake a consumer, and the jobs that a script queues again.
+fn dropped_from_scripted_queues<'c, 'a>(
+    calls: &'c Calls<'a>,
+    followed: &BTreeSet<Bytes>,
+) -> Vec<Life<'c, 'a>> {
+    let mut lives = Vec::new();
+    for pop in calls.all.iter().filter(|call| call.pops() && !call.is_lost() && is_reply_lost(calls, call)) {
+        for job in pop.jobs_taken().into_iter().filter(|job| !followed.contains(&job.queue)) {
+            let carries_job = |call: &&Call<'_>| {
+                let is_received =
+                    || call.answered.and(call.result()).is_some_and(|it| texts(it).contains(&&job.name));
+                call.words.contains(&job.name) || is_received()
+            };
+            let carriers: Vec<&Call<'a>> = calls.all.iter().filter(carries_job).collect();
+            if let [put] = carriers[..]
+                && put.is_foreign_script()
+                && put.is_confirmed
+                && put.words.contains(&job.name)
+            {
+                let puts = vec![put];
+                lives.push(Life {
+                    job,
+                    puts,
+                    deliveries: Vec::new(),
+                    dropped: Some(pop),
+                    stranded: None,
+                    missed: None,
+                });
+            }
+        }
+    }
+    lives
+}
+
+/// Counts the events by which a job can be lost. One is judged if it has hit one of the `followed` queues, or is the pop of
+/// a `dropped` job. The lost reply of a script that takes jobs is left to the checker of stranded jobs.
+fn count_judged(
+    calls: &Calls<'_>,
+    followed: &BTreeSet<Bytes>,
+    dropped: &[Life<'_, '_>],
+    findings: &mut Findings,
+) {
+    let mut consumed = followed.clone();
+    for call in calls.all.iter().filter(|call| call.is_write()) {
+        consumed.extend(call.polled_queues());
+        if call.is_foreign_script() && calls.script(call).is_some_and(|script| script.takes_jobs) {
+            consumed.extend(call.keys.iter().cloned());
+        }
+    }
+    for call in calls.all.iter().filter(|call| call.has_written) {
+        let may_put = call.is_foreign_script() || !call.jobs_put().is_empty();
+        let is_lost_put = may_put && call.is_confirmed && call.is_lost();
+        let is_lost_pop = call.pops() && !call.is_lost() && is_reply_lost(calls, call);
+        if !is_lost_put && !is_lost_pop {
+            continue;
+        }
+        if let Some(queue) = call.keys.iter().find(|key| consumed.contains(*key)) {
+            let is_reported = dropped.iter().any(|life| life.dropped.is_some_and(|pop| pop.id == call.id));
+            findings.tallies.count(Question::Jobs, followed.contains(queue) || is_reported, 1);
+        }
+    }
+}
+
+/// Whether a fault has kept the reply from the program. One that is under way when the program ends is not lost by a
+/// fault.
+fn is_reply_lost(calls: &Calls<'_>, call: &Call<'_>) -> bool {
+    let ended = calls.record.programs[call.program].ended;
+    call.answered.is_none() && call.replied.is_some_and(|at| ended.since(at).as_secs() > 0)
 }
 
 /// Marks the jobs that were evicted with their queue:
@@ -159,7 +236,7 @@ fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
     let mut unseen = BTreeSet::new();
     let mut doubts = Vec::new();
     for call in &calls.all {
-        let is_unseen = call.answered.is_none() && call.result().is_some();
+        let is_unseen = call.result().is_some() && is_reply_lost(calls, call);
         let place = (call.program, call.connection, call.keys.first());
         match call.name {
             "lrange" | "zrange" | "zrangebyscore" | "smembers" if is_unseen => _ = unseen.insert(place),
@@ -175,6 +252,7 @@ fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
     }
     for ((program, noun, why), cases) in grouped(doubts, |doubt| *doubt) {
         findings.not_judged(program, cases.len(), noun, why);
+        findings.tallies.count(Question::Jobs, false, cases.len());
     }
 }
 
@@ -293,6 +371,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
     };
     for (program, pops) in grouped(calls.all.iter().filter(is_unseen), |call| call.program) {
         findings.not_judged(program, pops.len(), "pop", "without a reply may have lost a job");
+        findings.tallies.count(Question::Jobs, false, pops.len());
     }
     queues
 }
@@ -326,11 +405,7 @@ fn lives<'c, 'a>(
             })
         };
         if is_take {
-            // A reply that is under way when the program ends is not lost by a fault.
-            let is_dropped = !call.is_lost()
-                && call
-                    .replied
-                    .is_some_and(|at| calls.record.programs[call.program].ended.since(at).as_secs() > 0);
+            let is_dropped = !call.is_lost() && is_reply_lost(calls, call);
             if call.answered.is_none() && !is_dropped {
                 continue;
             }

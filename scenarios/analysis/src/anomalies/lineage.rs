@@ -287,14 +287,6 @@ impl<'a> Lineage<'a> {
         execution.may_have_written && execution.term.is_some_and(|(node, _)| self.tracks[node].is_exact)
     }
 
-    /// Whether the data after an execution differs from that before, if both have a digest.
-    pub(super) fn has_changed_data(&self, execution: &Execution<'_>) -> Option<bool> {
-        let track = self.tracks.get(execution.term?.0)?;
-        let before = track.versions.partition_point(|it| it.at < execution.at).checked_sub(1)?;
-        let after = track.count_until(execution.at).checked_sub(1).filter(|after| *after > before)?;
-        Some(track.versions[before].digest? != track.versions[after].digest?)
-    }
-
     /// Why a term's writes since a time are gone: who took over, and how the term ended.
     pub(super) fn end_of(&self, (node, first): Term<'_>, since: Mono) -> Vec<Step> {
         let track = &self.tracks[node];

@@ -21,7 +21,8 @@ use squall_suite::patterns::has_lock_name;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
-use crate::traffic::{Access, shown};
+use super::judged::Question;
+use crate::traffic::{Access, Script, shown};
 
 const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and \
     a lease can end while its holder stands still. A fencing token protects the resource.";
@@ -46,10 +47,17 @@ pub(super) fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
         ("eval" | "evalsha", Some(Value::Integer(1) | Value::Simple(_))) if call.keys.len() == 1 => {
             call.has_written
                 && lease(call).is_some()
-                && calls.script(call).is_some_and(|script| script.takes_lock && script.only_sets)
+                && calls
+                    .script(call)
+                    .is_some_and(|script| script.only_sets && may_set_exclusively(script, call))
         }
         _ => false,
     }
+}
+
+/// Whether a script sets its key only if that is absent. It may have NX in its text, or pass it on from its arguments.
+fn may_set_exclusively(script: &Script, call: &Call<'_>) -> bool {
+    script.takes_lock || call.option("NX").is_some()
 }
 
 /// The value that marks the holder. A script is expected in the form `EVALSHA sha 1 key token milliseconds`.
@@ -57,23 +65,29 @@ fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
     taken.command.words.get(if taken.access == Access::Script { 4 } else { 2 })
 }
 
-/// The time for which the call takes the lock. A script has it in milliseconds, after the token.
+/// The time for which the call takes the lock. A script has it in milliseconds, after the token or after PX.
 pub(super) fn lease(call: &Call<'_>) -> Option<Nanos> {
-    if call.access == Access::Script { call.duration(5, 1e6) } else { call.time_to_live() }
+    if call.access != Access::Script {
+        return call.time_to_live();
+    }
+    call.duration(call.option("PX").map_or(5, |at| at + 1), 1e6)
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let taken: BTreeSet<_> =
         calls.all.iter().filter(|call| acquires(calls, call)).flat_map(|call| &call.keys).collect();
-    let uses = calls.all.iter().filter(|call| call.is_write()).flat_map(|call| {
+    let may_take = |call: &Call<'_>, key: &Bytes| {
         let is_scripted = call.is_foreign_script() && call.keys.len() <= 2;
-        let takes_lock = is_scripted && calls.script(call).is_some_and(|script| script.takes_lock);
-        let taken = &taken;
-        call.keys
-            .iter()
-            .filter(move |key| taken.contains(key) || takes_lock || is_scripted && has_lock_name(key))
-            .map(move |key| (key, call))
-    });
+        let is_exclusive = || calls.script(call).is_some_and(|script| may_set_exclusively(script, call));
+        is_scripted && (has_lock_name(key) || is_exclusive())
+    };
+    let writes = || {
+        let writes = calls.all.iter().filter(|call| call.is_write());
+        writes.flat_map(|call| call.keys.iter().map(move |key| (key, call)))
+    };
+    let scripted: BTreeSet<_> =
+        writes().filter(|(key, call)| may_take(call, key)).map(|(key, _)| key).collect();
+    let uses = writes().filter(|(key, _)| taken.contains(key) || scripted.contains(key));
     let gets = calls.all.iter().filter(|call| call.name == "get").flat_map(|call| &call.keys);
     let gets = grouped(gets.filter(|key| taken.contains(key)), |key| *key);
     let mut holds = Vec::new();
@@ -85,7 +99,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         // A lock at several independent primaries, as in Redlock, is held by a majority. Two grants at single
         // nodes would be mistaken for two holders.
         if !taken.contains(key) || uses.iter().any(|(_, call)| call.home != uses[0].1.home) {
-            unread.push(uses[0].1.program);
+            // A key that nobody releases marks something as done, as the ID of a payment does.
+            if has_lock_name(key) || uses.iter().any(|(_, call)| may_release(calls, call)) {
+                unread.push(uses[0].1.program);
+                findings.tallies.count(Question::Locks, false, 1);
+            }
             continue;
         }
         let own = holds_of(calls, uses.iter().map(|(_, call)| *call));
@@ -97,6 +115,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         if is_cache && !has_lock_name(key) {
             continue;
         }
+        findings.tallies.count(Question::Locks, true, 1);
         let asked_until = uses.last().map_or(Mono(0), |(_, call)| call.sent);
         if let Some(orphan) = own.last().filter(|hold| hold.is_orphaned_at(calls, asked_until)) {
             let why =
@@ -120,6 +139,18 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         findings.not_judged(program, locks.len(), "lock", "taken by a script, or at several primaries");
     }
     report_overlaps(calls, &holds, &intervals, findings);
+}
+
+/// Whether the call deletes its key, or is a script that may do so.
+fn deletes(calls: &Calls<'_>, call: &Call<'_>) -> bool {
+    matches!(call.name, "del" | "unlink" | "getdel" | "delex" | "delifeq")
+        || call.access == Access::Script && calls.script(call).is_none_or(|script| script.deletes)
+}
+
+/// Whether the call may release a lock. A script that both takes and deletes a key, as that of a rate limiter may, holds
+/// nothing between two calls.
+fn may_release(calls: &Calls<'_>, call: &Call<'_>) -> bool {
+    deletes(calls, call) && calls.script(call).is_none_or(|script| !script.takes_lock)
 }
 
 /// Reports each overlap under the program that took the lock second. The `holder` of an interval is the
@@ -184,8 +215,7 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
             continue;
         }
         let is_script = call.access == Access::Script;
-        let deletes = matches!(call.name, "del" | "unlink" | "getdel" | "delex" | "delifeq")
-            || is_script && calls.script(call).is_none_or(|script| script.deletes);
+        let deletes = deletes(calls, call);
         // Several threads of one process may use the lock, so a token identifies the hold better than the
         // process does.
         let by_token = call.words.iter().skip(3).find_map(|word| of_token.get(&(process, Some(word))));

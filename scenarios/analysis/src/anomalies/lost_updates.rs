@@ -16,6 +16,7 @@ use squall_suite::patterns::has_lock_name;
 
 use super::calls::{Call, Calls, Key, grouped};
 use super::findings::{Anomaly, Findings, counted};
+use super::judged::Question;
 use super::reads::{returned, written};
 use crate::traffic::{Access, shown};
 
@@ -43,10 +44,12 @@ struct Update<'c, 'a> {
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
+    name_updates_by_scripts(calls, findings);
     let mut lost = Vec::new();
     for uses in uses_by_place(calls).values() {
         let by_process = grouped(uses, |it| process_of(calls, it.call));
         let updates: Vec<Update<'_, '_>> = by_process.values().flat_map(|own| updates(own)).collect();
+        findings.tallies.count(Question::Updates, true, updates.len());
         // The writes that depend on the value before them, in the order of their execution.
         let increments =
             uses.iter().filter(|it| it.call.name.contains("incr") || it.call.name.contains("decr"));
@@ -82,6 +85,35 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             conclusion: CONCLUSION,
             operations: lost.iter().map(|[.., write]| write.id).collect(),
         });
+    }
+}
+
+/// Reports as not judged the scripts that may have overwritten an update: their process has read the key, and another one
+/// has written it since. A script that reads by itself is taken to check the value, as a compare-and-set does.
+fn name_updates_by_scripts(calls: &Calls<'_>, findings: &mut Findings) {
+    // For each key, the processes that have read it, and whether another process has written it since.
+    let mut readers = BTreeMap::<Key<'_>, BTreeMap<Process, bool>>::new();
+    let mut doubtful = Vec::new();
+    for call in &calls.all {
+        let process = process_of(calls, call);
+        if call.access == Access::Read && returned(call).is_some() {
+            for key in call.all_keys() {
+                readers.entry(key).or_default().insert(process, false);
+            }
+        } else if call.has_written {
+            let is_blind = calls.script(call).is_some_and(|script| script.writes_blindly);
+            for key in call.all_keys() {
+                let Some(readers) = readers.get_mut(&key) else { continue };
+                if readers.remove(&process) == Some(true) && is_blind {
+                    doubtful.push(call.program);
+                }
+                readers.values_mut().for_each(|is_outdated| *is_outdated = true);
+            }
+        }
+    }
+    findings.tallies.count(Question::Updates, false, doubtful.len());
+    for (program, writes) in grouped(doubtful, |program| *program) {
+        findings.not_judged(program, writes.len(), "write", "of a script may have overwritten an update");
     }
 }
 

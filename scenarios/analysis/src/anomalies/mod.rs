@@ -2,7 +2,8 @@
 //! results, and the module `traffic` defines the terms of the record.
 //!
 //! A checker can fail in two ways: it can accuse a correct program, or miss real harm. Where the traffic
-//! cannot decide a case, the checker reports it as not judged.
+//! cannot decide a case, the checker reports it as not judged. It also counts how many of its cases it could decide
+//! (`judged`), so that a run in which it was mostly blind does not pass.
 //!
 //! # Terms
 //!
@@ -31,13 +32,17 @@
 
 mod calls;
 mod findings;
+mod identity;
 mod jobs;
+mod judged;
 mod lineage;
 mod locks;
 mod lost_updates;
 mod outages;
 mod reads;
+mod reenactment;
 mod retries;
+mod script_retries;
 mod silence;
 mod skipped_entries;
 mod stranded;
@@ -51,6 +56,7 @@ use squall_scenario_format::file::Scenario;
 use crate::observed_run::ObservedRun;
 use calls::{Calls, grouped};
 pub use findings::{Anomaly, Findings};
+pub use judged::{Question, Tallies, Tally};
 
 /// Judges a run, and compares it with the run without faults if the record has one.
 pub fn find(scenario: &Scenario, record: &ObservedRun<'_>) -> Findings {
@@ -89,9 +95,16 @@ fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
         let mut unread: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for connection in &program.traffic.connections {
             let is_program = calls.record.programs.iter().any(|other| other.machine == connection.peer);
-            if let Some(what) = connection
-                .unreadable
-                .or((is_program && connection.is_tapped).then_some("a server that is no [[node]]"))
+            let is_other_server = is_program && connection.is_tapped && connection.unreadable.is_none();
+            let is_node = calls.scenario.nodes.iter().any(|node| node.get_ref().name == connection.peer);
+            // Traffic of other protocols, such as HTTP, can hide no harm to the data in Redis.
+            if is_node || is_other_server {
+                let is_read =
+                    is_node && connection.unreadable.is_none() && program.traffic.full_since.is_none();
+                findings.tallies.count(Question::Connections, is_read, 1);
+            }
+            if let Some(what) =
+                connection.unreadable.or(is_other_server.then_some("a server that is no [[node]]"))
             {
                 unread.entry((&connection.peer, connection.port, what)).or_default().push(connection);
             }

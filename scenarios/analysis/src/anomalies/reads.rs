@@ -12,6 +12,7 @@ use squall_sim::{Action, Answer, Fault, Operation, Outcome};
 
 use super::calls::{Call, Calls, Key, add_operation, grouped};
 use super::findings::{Anomaly, Findings, counted};
+use super::judged::Question;
 use crate::traffic::{Access, elements, pairs};
 
 const CONCLUSION: &str = "The write was acknowledged before the read began, but the node that answered \
@@ -79,7 +80,9 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             registers.write(call);
         } else if registers.read(call) {
             findings.count(call.program, "reads", 1);
+            findings.tallies.count(Question::Reads, true, 1);
         } else {
+            findings.tallies.count(Question::Reads, false, 1);
             doubtful.push(call);
         }
     }

@@ -2,6 +2,7 @@
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, counted};
+use super::judged::Question;
 use super::lineage::Fate;
 
 const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group \
@@ -34,6 +35,9 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             let why = format!("may have been evicted: {node} came near its maxmemory");
             findings.not_judged(program, writes.len() - lost.len() - unknown, "write", &why);
         }
+        let judged = if evicting.is_some() { lost.len() } else { writes.len() - unknown };
+        findings.tallies.count(Question::Writes, true, judged);
+        findings.tallies.count(Question::Writes, false, writes.len() - judged);
         let Some(first) = lost.first() else { continue };
         findings.count(program, "lost-writes", lost.len());
         let times = || lost.iter().filter_map(|call| call.answered);

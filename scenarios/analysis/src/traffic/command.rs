@@ -2,6 +2,7 @@
 //! words are keys.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
@@ -30,7 +31,13 @@ pub struct Command {
     pub name: &'static str,
     /// The name and the arguments. A script's text is replaced by its SHA-1, and secrets are left out.
     pub(crate) words: Vec<Bytes>,
+    /// The originals of the words that were shortened, each with its position. They are kept only for writes, and only
+    /// while the record has room for them.
+    pub(super) long_words: Vec<(usize, Bytes)>,
     pub keys: Vec<Bytes>,
+    /// The positions of the first and the last command of its transaction. Commands of other connections may lie
+    /// between them.
+    pub(super) transaction: Option<RangeInclusive<usize>>,
     pub access: Access,
     /// A hash by which a retry is recognized. It is equal for equal commands in equal transactions.
     pub(crate) fingerprint: u64,
@@ -68,9 +75,12 @@ pub enum Access {
 }
 
 /// What a script may do, by the commands that its text quotes.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Script {
+    pub(crate) text: Bytes,
     pub(crate) writes: bool,
+    /// Whether the script may replace a string or a field without having read it.
+    pub(crate) writes_blindly: bool,
     pub(crate) deletes: bool,
     pub(crate) takes_jobs: bool,
     pub(crate) takes_lock: bool,
@@ -88,10 +98,17 @@ impl Script {
         };
         let rows = quoted.iter().filter_map(|word| CommandTable::shared().command(word));
         let mut writes = rows.filter(|row| row.command.flags.has(Flag::Write)).peekable();
+        // A script that takes the name of a command from a variable may call any. Its writes would otherwise be overlooked.
+        let mut calls = (0..text.len()).filter_map(|at| text[at..].strip_prefix(b"call("));
+        let has_unknown_call =
+            calls.any(|rest| !matches!(rest.trim_ascii_start().first(), Some(b'"' | b'\'')));
         Script {
-            writes: writes.peek().is_some(),
+            text: Bytes::copy_from_slice(text),
+            writes: writes.peek().is_some() || has_unknown_call,
             only_sets: writes
                 .all(|row| matches!(row.full_name.as_str(), "set" | "setnx" | "expire" | "pexpire")),
+            writes_blindly: (has_unknown_call || has("set setex psetex mset hset hmset"))
+                && !has("get mget hget hmget hgetall exists nx"),
             deletes: has("del unlink"),
             takes_jobs: has("lpop rpop lmpop lmove rpoplpush spop zpopmin zpopmax zmpop xreadgroup")
                 || has("zrange zrangebyscore") && has("zrem")
@@ -143,6 +160,62 @@ impl Command {
             _ => None,
         };
         command
+    }
+
+    /// A command that a script has called.
+    pub(crate) fn called_by_script(args: Args<'_>) -> Command {
+        Command::parse(args, |_, _| {})
+    }
+
+    /// Keeps the originals of a write's shortened words if they fit into `room`, and returns their size.
+    pub(super) fn keep_long_words(&mut self, args: Args<'_>, room: usize) -> usize {
+        if !matches!(self.access, Access::Write | Access::Script) {
+            return 0;
+        }
+        // The text of a script is kept once, by its SHA-1. Secrets lie beyond the recorded words.
+        let first = if self.name == "eval" { 2 } else { 1 };
+        let recorded = args.iter().enumerate().take(self.words.len()).skip(first);
+        let long: Vec<(usize, &[u8])> = recorded.filter(|(_, word)| word.len() > WORD_BYTES_MAX).collect();
+        let bytes = long.iter().map(|(_, word)| word.len()).sum();
+        if bytes > room {
+            return 0;
+        }
+        self.long_words = long.into_iter().map(|(at, word)| (at, Bytes::copy_from_slice(word))).collect();
+        bytes
+    }
+
+    /// The words as the program has sent them, as far as they were kept.
+    pub(crate) fn whole_words(&self) -> Vec<Bytes> {
+        let mut words = self.words.clone();
+        for (at, word) in &self.long_words {
+            words[*at] = word.clone();
+        }
+        words
+    }
+
+    /// Whether each execution adds to a value, as an increment, a push or an append does.
+    pub(crate) fn accumulates(&self) -> bool {
+        match self.name {
+            "xadd" | "ts.add" => self.option("*").is_some(),
+            "zadd" => self.option("INCR").is_some(),
+            "bitfield" => self.option("INCRBY").is_some(),
+            "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" | "json.arrinsert" | "cf.add"
+            | "topk.add" | "tdigest.add" => true,
+            name => ["incr", "decr", "append", "multby"].iter().any(|part| name.contains(part)),
+        }
+    }
+
+    /// The key, and the field or member within it, that a write stores or adds to. Two such writes with different
+    /// targets leave two records.
+    pub(crate) fn target(&self) -> Option<(&Bytes, Option<&Bytes>)> {
+        let part = match self.name {
+            "hset" | "hsetnx" | "hmset" | "hincrby" | "hincrbyfloat" => self.words.get(2),
+            "sadd" | "zadd" | "zincrby" => self.words.last(),
+            "set" | "setex" | "psetex" | "setnx" | "json.set" => None,
+            _ if self.accumulates() => None,
+            _ => return None,
+        };
+        Some((self.keys.first()?, part))
     }
 
     /// The position of a keyword.
@@ -291,7 +364,7 @@ fn shortened(word: &[u8]) -> Bytes {
 
 /// Shortens the words of a reply, and turns maps and sets into arrays, as in RESP2. Returns the reply's size
 /// in memory.
-pub(super) fn normalize(value: &mut Value) -> usize {
+pub(crate) fn normalize(value: &mut Value) -> usize {
     match value {
         Value::Bulk(word) if word.len() > WORD_BYTES_MAX => *word = shortened(word),
         Value::Verbatim { text, .. } => *value = Value::Bulk(shortened(text.as_bytes())),

@@ -14,7 +14,9 @@ use squall_sim::AcceptorTap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::command::normalize;
-use super::{Access, Command, Connection, HTTP, SharedTraffic, Subscription, Traffic, elements};
+use super::{
+    Access, Command, Connection, HTTP, LONG_WORD_BYTES_MAX, SharedTraffic, Subscription, Traffic, elements,
+};
 
 /// A larger value is not worth the memory of a second copy.
 const BUFFER_BYTES_MAX: usize = 16 << 20;
@@ -63,7 +65,6 @@ struct Reader {
     confirmed: usize,
     /// Whether the server has sent a push of RESP3. From then on, no plain array is a message.
     has_pushes: bool,
-    has_retried_script: bool,
 }
 
 impl ConnectionLog {
@@ -166,23 +167,6 @@ impl ConnectionLog {
     /// The program has closed its end.
     pub fn closed(&self, at: Mono) {
         self.update_if_open(|connection| connection.closed = Some(at));
-        self.update(|reader, traffic| {
-            let unanswered = reader.waiting.iter().chain(reader.replies.in_flight.iter().map(|(_, it)| it));
-            let scripts =
-                unanswered.map(|it| &traffic.commands[*it]).filter(|it| it.access == Access::Script);
-            traffic.abandoned_scripts.extend(scripts.map(|script| script.fingerprint));
-            Ok(())
-        });
-    }
-
-    /// The name of the peer, if the program has just resent a script whose reply was lost. The caller then
-    /// has that node's data digested, which shows whether the retry changes it again.
-    pub fn take_retried_script(&self) -> Option<String> {
-        let mut reader = self.reader.borrow_mut();
-        if !std::mem::take(&mut reader.has_retried_script) {
-            return None;
-        }
-        Some(self.traffic.borrow().connections[reader.connection].peer.clone())
     }
 }
 
@@ -307,11 +291,13 @@ impl Reader {
                 let members = self.transaction.take().unwrap_or_default();
                 let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
                 let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
+                let positions = members.first().zip(members.last()).map(|(first, last)| *first..=*last);
                 let mut cleared = BTreeSet::new();
                 let mut removed = BTreeSet::new();
                 for member in members {
                     let member = &mut traffic.commands[member];
                     member.fingerprint = mix(whole, member);
+                    member.transaction.clone_from(&positions);
                     if let ([key], Some(element)) = (&member.keys[..], member.words.last()) {
                         // LREM undoes only the push of the element that it names.
                         let place = (key.clone(), element.clone());
@@ -333,7 +319,8 @@ impl Reader {
                 }
             }
         }
-        self.has_retried_script |= traffic.abandoned_scripts.contains(&command.fingerprint);
+        traffic.long_word_bytes +=
+            command.keep_long_words(args, LONG_WORD_BYTES_MAX - traffic.long_word_bytes);
         let words: usize = command.words.iter().map(|word| 2 * size_of::<Bytes>() + word.len()).sum();
         traffic.reserve(sent, size_of::<Command>() + words);
         traffic.commands.push(command);

@@ -33,7 +33,7 @@ pub(crate) mod queues;
 mod routines;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -42,10 +42,13 @@ use squall_scenario_format::file::Scenario;
 
 use activity::Activity;
 pub use command::{Access, Command};
-pub(crate) use command::{Script, elements, pairs, shown};
+pub(crate) use command::{Script, elements, normalize, pairs, shown};
 
 /// The most memory that one program's record may take. Later traffic is reported as not judged.
 const RECORD_BYTES_MAX: usize = 512 << 20;
+
+/// The most memory for the originals of one program's long words. Without them, a retry may stay unclear.
+const LONG_WORD_BYTES_MAX: usize = 64 << 20;
 
 /// Messages show that a subscriber does not read only while they keep arriving at least this often.
 const ARRIVALS_APART_MAX: Nanos = Nanos::from_secs(10);
@@ -73,8 +76,6 @@ pub struct Traffic {
     pub(crate) scripts: BTreeMap<Bytes, Script>,
     /// When the record became too large.
     pub(crate) full_since: Option<Mono>,
-    /// The fingerprints of scripts whose connection ended before their reply.
-    abandoned_scripts: BTreeSet<u64>,
     /// For the SHA-1 of each missing script, the time since which NOSCRIPT has been the reply.
     missing_scripts: BTreeMap<Bytes, Mono>,
     /// The waker of a task that waits for the next reply. It is woken and removed when a server writes to the
@@ -82,6 +83,8 @@ pub struct Traffic {
     pub reply_waker: Option<std::task::Waker>,
     /// An estimate of the memory that the record takes.
     bytes: usize,
+    /// The size of the originals of shortened words, which have a limit of their own.
+    long_word_bytes: usize,
 }
 
 /// A connection that the program has opened.
@@ -188,9 +191,6 @@ impl Traffic {
     /// missing.
     fn script_answered(&mut self, at: Mono, position: usize) {
         let command = &mut self.commands[position];
-        if command.error().is_none() && self.connections[command.connection].closed.is_none() {
-            self.abandoned_scripts.remove(&command.fingerprint);
-        }
         let Some(sha) = command.words.get(1) else { return };
         if command.error().is_some_and(|error| error.starts_with("NOSCRIPT")) {
             let since = *self.missing_scripts.entry(sha.clone()).or_insert(at);
@@ -231,6 +231,12 @@ impl Traffic {
         last.filter(|it| self.abandoned(it).is_none())
             .filter_map(Command::due)
             .any(|due| now.since(due).as_secs() > 0)
+    }
+
+    /// The commands of the transaction to which a command belongs, or else that command alone.
+    pub(crate) fn transaction_of<'a>(&'a self, command: &'a Command) -> Vec<&'a Command> {
+        let Some(positions) = command.transaction.clone() else { return vec![command] };
+        self.commands[positions].iter().filter(|member| member.connection == command.connection).collect()
     }
 
     /// The number of the process that ran at this time.

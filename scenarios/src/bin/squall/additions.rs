@@ -28,6 +28,10 @@ pub struct GuestArguments {
     /// Fail on harm, such as doubled writes or two holders of a lock, as `strict = true` in the file does.
     #[arg(long, help_heading = None)]
     strict: bool,
+    /// The share of the programs' traffic that the checkers must be able to judge where the verdict depends on it. Below
+    /// that, the result is inconclusive. Default: `min_judged` of the file, or else 80.
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=100), help_heading = None)]
+    min_judged: Option<u8>,
 }
 
 pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
@@ -36,16 +40,20 @@ pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
 }
 
 impl GuestArguments {
-    pub fn add_to(&self, source: Source) -> Result<Source, String> {
+    pub fn additions(&self) -> Additions {
         let in_zones = self.exec_in.iter().cloned().map(|(zone, command)| (Some(zone), command));
         let programs = self.exec.clone().map(|command| (None, command)).into_iter().chain(in_zones).collect();
-        let additions = Additions {
+        Additions {
             programs,
             binaries: self.server.clone(),
             invents_faults: self.random_faults,
             strict: self.strict,
-        };
-        source.with(additions).map_err(|error| error.to_string())
+            min_judged: self.min_judged,
+        }
+    }
+
+    pub fn add_to(&self, source: Source) -> Result<Source, String> {
+        source.with(self.additions()).map_err(|error| error.to_string())
     }
 }
 

@@ -71,7 +71,7 @@ const EXAMPLES: &str = "Examples:
 
 Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked;
 a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network;
-7 a run has tested nothing, or a test suite is inconclusive.";
+7 inconclusive: nothing was tested, or too little could be judged.";
 
 #[derive(Subcommand)]
 enum Command {

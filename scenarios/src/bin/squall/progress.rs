@@ -40,6 +40,13 @@ impl Progress {
         })
     }
 
+    /// The same for the first of `total` runs.
+    pub fn show_first_run(total: usize) -> Progress {
+        Progress::with_text(move |_, elapsed| {
+            format!("playing the first of {total} runs, for {elapsed:.0} s now")
+        })
+    }
+
     /// `report` gets the seconds of the run, and the seconds that have passed in reality.
     #[allow(clippy::disallowed_methods, reason = "people wait in real time")]
     fn with_text(report: impl Fn(f64, f64) -> String + Send + 'static) -> Progress {

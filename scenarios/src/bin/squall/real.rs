@@ -278,7 +278,7 @@ fn finished(report: &Report) -> FinishedRun {
         failures: report.failures.iter().map(|failure| failure.text.clone()).collect(),
         panicked: false,
         halt: None,
-        tested_nothing: false,
+        tested_nothing: report.nothing_tested.is_some(),
         replay: Some(report.replay_command()),
     }
 }

@@ -251,7 +251,7 @@ struct ScenarioRuns {
 
 impl ScenarioRuns {
     fn add(&mut self, shown: &str, report: &Report, detail: Detail) {
-        if detail != Detail::Verdict && report.halt.is_none() {
+        if detail != Detail::Verdict && report.has_figures {
             self.figures.add(report);
         }
         self.excuses.add(report.seed, &report.measures.excuses);
@@ -295,7 +295,9 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
     let mut line = StatusLine::default();
     let mut by_scenario: Vec<ScenarioRuns> = sources.iter().map(|_| ScenarioRuns::default()).collect();
     let (mut early, mut next) = (BTreeMap::new(), 0);
+    let mut first_run = Some(Progress::show_first_run(total));
     run_parallel(arguments.jobs, runs.enumerate(), &StopSignal::default(), work, |(number, run)| {
+        first_run.take().into_iter().for_each(Progress::end);
         early.insert(number, run);
         while let Some((scenario, played)) = early.remove(&next) {
             next += 1;
@@ -320,6 +322,7 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
         done += 1;
         line.show(&format!("{done} of {total} runs, {failed} failed"));
     });
+    first_run.into_iter().for_each(Progress::end);
     line.clear();
     let mut rest = &by_scenario[..];
     for series in series {

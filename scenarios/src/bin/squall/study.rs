@@ -4,13 +4,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use squall_scenarios::catalog::load;
+use squall_scenario_format::programs::Additions;
+use squall_scenarios::catalog::{Source, load};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::{STUDIES, StudyPlan, Variation, conduct, find, plan_of_file};
 
-use crate::progress::StatusLine;
-use crate::{EXIT_FAILED, EXIT_INVALID, exit_with_error, print_text};
+use crate::additions::GuestArguments;
+use crate::progress::{Progress, StatusLine};
+use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text, print_warnings};
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
@@ -33,12 +35,15 @@ pub struct StudyArguments {
     /// Number of runs at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
+    #[command(flatten)]
+    guests: GuestArguments,
 }
 
 const EXAMPLES: &str = "Examples:
   squall study replication-lag --seeds 20 --jobs 2
   squall study ./mine.toml --vary links.latency=1ms,10ms,40ms --measure lost-writes,failover
   squall study ./mine.toml --vary server.cluster-node-timeout=1000,5000 --vary clients.work.rate=10,100
+  squall study ./setup.toml --vary sentinel.config.down-after-milliseconds=1000,5000 --random-faults
 
 Places: links.latency, server.repl-timeout, fault.1.for (the first fault), clients.w.work.rate (the group w),
 clients.work.rate (all groups).";
@@ -63,9 +68,15 @@ pub fn run(arguments: StudyArguments) -> ExitCode {
         return exit_with_error(EXIT_INVALID, &error);
     }
     let mut line = StatusLine::default();
+    let mut first_run = None;
     let results = conduct(plan, arguments.seeds.max(1), arguments.jobs, &stop, |done, total| {
+        first_run.take().into_iter().for_each(Progress::end);
+        if done == 0 {
+            first_run = Some(Progress::show_first_run(total));
+        }
         line.show(&format!("{name}: {done} of {total} runs"));
     });
+    first_run.into_iter().for_each(Progress::end);
     line.clear();
     if stop.is_requested() {
         return exit_with_error(EXIT_INVALID, &"the study was interrupted; nothing was written");
@@ -73,16 +84,32 @@ pub fn run(arguments: StudyArguments) -> ExitCode {
     if let Err(error) = results.write(&directory) {
         return exit_with_error(EXIT_INVALID, &format!("{}: {error}", directory.display()));
     }
+    let why_inconclusive = results.why_inconclusive().filter(|_| results.failed_runs.is_empty());
+    if let Some(reason) = &why_inconclusive {
+        print_text(&format!("{name}: INCONCLUSIVE: {reason}\n"));
+    }
+    for (label, gap) in results.gaps() {
+        print_text(&format!("{label} {gap}\n"));
+    }
     print_text(&format!("{}\n", results.to_table()));
     print_text(&format!("{}\n", directory.join("index.html").display()));
     for failed in &results.failed_runs {
         eprintln!("squall: {failed}");
     }
-    if results.failed_runs.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(EXIT_FAILED) }
+    match why_inconclusive {
+        Some(_) => ExitCode::from(EXIT_INCONCLUSIVE),
+        None if results.failed_runs.is_empty() => ExitCode::SUCCESS,
+        None => ExitCode::from(EXIT_FAILED),
+    }
 }
 
 fn plan(name: &str, arguments: &StudyArguments) -> Result<StudyPlan, String> {
+    let additions = arguments.guests.additions();
     match find(name) {
+        Some(_) if arguments.vary.is_empty() && additions != Additions::default() => Err(format!(
+            "a built-in study takes no{}; that is for a scenario with --vary",
+            additions.options()
+        )),
         Some(study) if arguments.vary.is_empty() => Ok(study.plan()),
         None if arguments.vary.is_empty() && !name.contains(['/', '.']) && load(name).is_err() => {
             let known: Vec<&str> = STUDIES.iter().map(|study| study.name).collect();
@@ -90,7 +117,8 @@ fn plan(name: &str, arguments: &StudyArguments) -> Result<StudyPlan, String> {
         }
         _ => {
             let found = load(name).map_err(|error| error.to_string())?;
-            plan_of_file(&found, &arguments.vary, &arguments.measure)
+            print_warnings(&Source::File(Box::new(found.clone())));
+            plan_of_file(&found, &arguments.vary, &arguments.measure, &additions)
         }
     }
 }

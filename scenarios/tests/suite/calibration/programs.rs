@@ -141,6 +141,55 @@ fn of_retries() -> Vec<Calibration> {
     ]
 }
 
+/// Scripts whose reply is lost, and which are sent again.
+fn of_retried_scripts() -> Vec<Calibration> {
+    let retried = |script: &str| {
+        let command = format!("EVAL {} 0", script.replace(' ', "~"));
+        deaf().program(&format!("1100 a {command}; 1500 a close; 1500 a {command}"))
+    };
+    let once = |work: &str| format!("if redis.call('sadd','known',7) == 1 then {work} end");
+    let book = "redis.call('incrby','balance',5)";
+    let note_time = "redis.call('set','last',table.concat(redis.call('time')))";
+    let count = |field: &str| format!("redis.call('hincrby','statistics','{field}',1)");
+    let limit = "if redis.call('incr','window') == 1 then redis.call('expire','window',9) end";
+    vec![
+        retried(&format!("{note_time} {}", once(book))),
+        retried(&format!("{note_time} {book}")).exactly("doubled-writes", 1),
+        retried(&once(&format!("{book} {} else {}", count("booked"), count("refused")))),
+        retried(&format!("{} {}", count("calls"), once(book))).exactly("possibly-doubled-writes", 1),
+        retried("redis.call('set','n',(redis.call('get','n') or 0)+1)").exactly("doubled-writes", 1),
+        retried(limit).exactly("doubled-writes", 1),
+        // The operator's write is in no program's traffic, so the re-enacted script replies differently.
+        retried("return redis.call('incr','n')")
+            .send(500, "a", "SET n 9")
+            .exactly("possibly-doubled-writes", 1),
+    ]
+}
+
+/// The reply to the tenth of twenty writes is lost.
+fn of_reworded_retries() -> Vec<Calibration> {
+    let after = |command: &str, next: &str| {
+        let write = |at: u64, value: String| format!("{at} a {}", command.replace('@', &value));
+        let earlier =
+            (1..=10).map(|number| write(50 + 100 * number, format!("{number}/first{}", number * 7_919)));
+        let later =
+            (12..=20).map(|number| write(600 + 100 * number, format!("{number}/first{}", number * 7_919)));
+        let steps = earlier.chain(["1500 a close".to_owned(), write(1_700, next.to_owned())]).chain(later);
+        deaf().program(&steps.collect::<Vec<_>>().join("; "))
+    };
+    vec![
+        after("RPUSH l @", "10/second").exactly("doubled-writes", 1),
+        after("RPUSH l @", "11/second"),
+        after("SADD s @", "10/second").exactly("doubled-writes", 1),
+        after("SET k @", "10/second"),
+        after("SET @ v", "10/second1").exactly("doubled-writes", 1),
+        after("SET @ v", "10/second1/failed"),
+        deaf()
+            .program("1100 a RPUSH l at-1100; 1500 a close; 1500 a RPUSH l at-1500")
+            .exactly("possibly-doubled-writes", 1),
+    ]
+}
+
 fn of_reads_and_locks() -> Vec<Calibration> {
     let hashes = "100 a HSET h f 1; 500 a HSET h f 2; 600 b HGETALL h; \
                   1000 a DEL h; 1100 b HGET h f; 1500 b HGET h f";
@@ -344,6 +393,7 @@ fn of_doubts() -> Vec<Calibration> {
     let renew =
         "EVAL return~redis.call('get','leader')==ARGV[1]~and~redis.call('pexpire','leader',500) 1 leader s";
     let take = "EVAL return~redis.call('set',KEYS[1],ARGV[1],'NX','PX',ARGV[2])~or~0 1 order";
+    let mark = "100 a EVAL return~redis.call('set',KEYS[1],1,'NX') 1 order";
     let named = |calibration: Calibration| calibration.exactly("unjudged-traffic", 1);
     vec![
         lasting(4)
@@ -367,7 +417,9 @@ fn of_doubts() -> Vec<Calibration> {
             .program("100 a RPUSH q x y z; 3500 a RPUSH q w")
             .service("300+200*3 a LPOP q"),
         named(lasting(1).alone().program("0 a RPUSH q x; 100 a EVAL return~redis.call('lpop',ARGV[1]) 0 q")),
-        named(lasting(1).alone().program("100 a EVAL return~redis.call('set',KEYS[1],1,'NX') 1 order")),
+        // A key that a script sets with NX may be a lock only if somebody releases it.
+        lasting(1).alone().program(mark),
+        named(lasting(1).alone().program(&format!("{mark}; 200 a DEL order"))),
         named(deaf().program("100 a RPUSH q x; 1100 a LRANGE q 0 9; 1100 a LTRIM q 10 -1; 1300 a close")),
         named(
             lasting(3)
@@ -384,6 +436,8 @@ pub(super) fn all() -> Vec<Calibration> {
         of_writes(),
         of_clusters(),
         of_retries(),
+        of_retried_scripts(),
+        of_reworded_retries(),
         of_reads_and_locks(),
         of_jobs(),
         of_silence(),

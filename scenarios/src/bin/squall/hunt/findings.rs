@@ -18,7 +18,7 @@ pub fn finished_run(source: &Source, result: &SeedResult) -> FinishedRun {
     let mut failures = result.failures.clone();
     let harm = result.harm.iter().map(|harm| &harm.text);
     failures.extend(harm.filter(|text| !result.failures.contains(text)).cloned());
-    failures.extend(result.inconclusive.clone());
+    failures.extend(result.inconclusive.iter().map(|(_, reason)| reason.clone()));
     FinishedRun {
         scenario: source.name().to_owned(),
         seed: result.seed,

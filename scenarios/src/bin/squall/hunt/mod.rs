@@ -15,10 +15,11 @@ use clap::Args;
 use squall_scenarios::Replayed;
 use squall_scenarios::catalog::Source;
 use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
-use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json, write_junit};
+use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
 use squall_scenarios::run::seeds::{Seeds, Shard};
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_sim::Span;
+use squall_sim::junit::render_named;
 
 use self::timer::HuntTimer;
 use crate::additions::{GuestArguments, exit_status};
@@ -51,7 +52,8 @@ pub struct HuntArguments {
     /// Save hunt.json, and a folder for each kind of failure or harm: its page and, for harm, a shrunk scenario.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Write the results as JUnit XML, one case per seed. A seed that did harm is a failed case.
+    /// Write the results as JUnit XML, one case per seed. A seed that did harm is a failed case. What was seen, not
+    /// judged or not tested follows as skipped cases.
     #[arg(long, value_name = "FILE.xml")]
     junit: Option<PathBuf>,
     /// Print the result as JSON.
@@ -127,7 +129,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         return exit_with_error(EXIT_INVALID, &format!("no seed could run; `{replay}` says why"));
     }
     // A hunt without seeds is no surprise after ^C, or for a shard whose part of the range is empty.
-    if summary.is_inconclusive() && (summary.seeds > 0 || timer.is_over()) {
+    if summary.why_inconclusive().is_some() && (summary.seeds > 0 || timer.is_over()) {
         return ExitCode::from(EXIT_INCONCLUSIVE);
     }
     ExitCode::SUCCESS
@@ -136,6 +138,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
 /// Finds the scenario, checks that the results can be written, and lets ^C request `cancel`.
 fn prepare(arguments: &mut HuntArguments, cancel: &StopSignal) -> Result<Source, String> {
     let source = crate::find_one(&arguments.scenario).map_err(|error| error.to_string())?;
+    crate::print_warnings(&source);
     if source.lacks_faults() {
         eprintln!("{}: it has no faults, so each seed draws some", arguments.scenario);
         arguments.guests.random_faults = true;
@@ -167,7 +170,9 @@ fn write_results(
     }
     if let Some(path) = &arguments.junit {
         cases.sort_by_key(|case| case.seed);
-        write_junit(path, &cases)?;
+        let mut cases: Vec<_> = cases.iter().map(FinishedRun::junit_case).collect();
+        cases.extend(summary.junit_cases(source));
+        std::fs::write(path, render_named(&cases))?;
     }
     Ok(())
 }

@@ -30,9 +30,12 @@ pub fn summary_text(source: &Source, summary: &HuntSummary, timer: &HuntTimer) -
     for part in &not_tested {
         let _ = writeln!(text, "  not tested {part}");
     }
-    if summary.inconclusive.count > 0 && !summary.is_inconclusive() {
+    if summary.inconclusive.count > 0 && !summary.has_tested_nothing() {
         let Occurrences { count, seed, text: reason } = &summary.inconclusive;
         let _ = writeln!(text, "  not tested anything in {count} seeds, such as seed {seed}: {reason}");
+    }
+    for Occurrences { count, seed, text: part } in summary.not_judged.values() {
+        let _ = writeln!(text, "  not judged in {count} seeds, such as seed {seed}: {part}");
     }
     if summary.failovers > 0 {
         let under_traffic = summary.failovers_under_traffic;
@@ -50,7 +53,8 @@ pub fn summary_text(source: &Source, summary: &HuntSummary, timer: &HuntTimer) -
 }
 
 fn headline(source: &Source, summary: &HuntSummary) -> String {
-    let verdict = if summary.is_inconclusive() { "INCONCLUSIVE: " } else { "" };
+    let why_inconclusive = summary.why_inconclusive();
+    let verdict = if why_inconclusive.is_some() { "INCONCLUSIVE: " } else { "" };
     let mut text =
         format!("{}: {verdict}{} seeds, {} failed", source.name(), summary.seeds, summary.failed());
     if summary.harmed > 0 {
@@ -58,6 +62,15 @@ fn headline(source: &Source, summary: &HuntSummary) -> String {
     }
     if summary.inconclusive.count > 0 {
         let _ = write!(text, ", {} tested nothing", summary.inconclusive.count);
+    }
+    let seen: Vec<String> =
+        summary.seen().map(|(measure, seeds)| format!("{} with {measure}", seeds.count)).collect();
+    if !seen.is_empty() {
+        let _ = write!(text, "; {}", seen.join(", "));
+    }
+    // If nothing was tested, the first row of the summary has the reason.
+    if let Some(reason) = why_inconclusive.filter(|_| !summary.has_tested_nothing()) {
+        let _ = write!(text, "\n{reason}");
     }
     text + "\n\n"
 }
@@ -114,9 +127,7 @@ fn write_findings(text: &mut String, source: &Source, summary: &HuntSummary) {
         let _ =
             writeln!(text, "\n  {label:<10} {what}\n             {seeds}; {}", source.replay_command(seed));
     };
-    for (measure, seen) in
-        summary.anomalies.iter().filter(|(measure, _)| !summary.harm.contains_key(*measure))
-    {
+    for (measure, seen) in summary.seen() {
         let seeds = format!("{} seeds with `{measure}`, which [[expect]] can bound", seen.count);
         write_entry("seen", &seen.text, seeds, seen.seed);
     }

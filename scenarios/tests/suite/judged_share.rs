@@ -1,0 +1,124 @@
+//! What could not be judged or measured is named, and makes a run, a hunt or a study inconclusive if it is much.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "hunts and studies write real files")]
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::guests::{has, project, report, squall, text};
+
+/// A program with these steps, whose replies are lost from 1 s to 1.4 s.
+fn deaf_program(steps: &str, more: &str) -> TempDir {
+    let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
+    project(&format!(
+        "[[program]]\nname = 'p'\nrun = '{run}'\nenv.STEPS = '{steps}'\n[faults]\njitter = '0s'\nduration = '3s'\n\
+         [[fault]]\nat = '1s'\nfor = '400ms'\nfault = 'cut'\nfrom = ['a']\nto = ['p']\n{more}"
+    ))
+}
+
+/// The increment after the lost reply may be a retry, or the next one.
+const UNCLEAR_RETRY: &str = "150+100*10 a INCR n; 1500 a close; 1600+100*5 a INCR n";
+
+fn read(folder: &TempDir, name: &str) -> String {
+    std::fs::read_to_string(folder.path().join(name)).expect("the file was written")
+}
+
+#[test]
+fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
+    if !has("python3 -V") {
+        return;
+    }
+    let bound = |limit: u64| format!("[[expect]]\nmeasure = 'doubled-writes'\nat_most = {limit}");
+    for (more, options, reason) in [
+        (String::new(), &[][..], Value::Null),
+        (String::new(), &["--strict"], json!("too-little-judged")),
+        (String::new(), &["--strict", "--min-judged", "0"], Value::Null),
+        (bound(0), &[], json!("too-little-judged")),
+        (bound(1), &["--strict"], Value::Null),
+    ] {
+        let arguments = [&["scenario.toml", "--no-replay-check"], options].concat();
+        let run = report(deaf_program(UNCLEAR_RETRY, &more), &arguments);
+        assert_eq!(run["inconclusive"], reason, "{more} {options:?}");
+        assert_eq!(run["passed"], reason.is_null(), "{}", run["failures"]);
+        assert_eq!(run["judged"]["doubled-writes"], json!({ "judged": 0, "of": 1 }));
+    }
+}
+
+#[test]
+fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
+    if !has("python3 -V") {
+        return;
+    }
+    let folder = deaf_program(&format!("{UNCLEAR_RETRY}; 2500 a PING; 2600 a close; 2700 a MONITOR"), "");
+    let hunt = ["hunt", "scenario.toml", "--seeds", "1", "--junit", "hunt.xml", "--min-judged"];
+    let output = squall(&folder, &[&hunt[..], &["50"]].concat());
+    let said = text(&output);
+    assert_eq!(output.status.code(), Some(7), "{said}");
+    for part in [
+        "INCONCLUSIVE",
+        "0 of 1 writes that may be retries",
+        "not judged in 1 seeds, such as seed 1: p: 1 conn",
+    ] {
+        assert!(said.contains(part), "{part}\n{said}");
+    }
+    let junit = read(&folder, "hunt.xml");
+    assert!(junit.contains("errors=\"1\"") && junit.contains("p: 1 connection"), "{junit}");
+    assert_eq!(squall(&folder, &[&hunt[..], &["0"]].concat()).status.code(), Some(0));
+}
+
+#[test]
+fn a_study_has_no_value_for_what_was_not_judged() {
+    if !has("python3 -V") {
+        return;
+    }
+    let study = ["study", "./scenario.toml", "--vary", "links.latency=1ms", "--seeds", "1", "--measure"];
+    let output = squall(
+        deaf_program(UNCLEAR_RETRY, ""),
+        &[&study[..], &["doubled-writes,acknowledged-writes"]].concat(),
+    );
+    let said = text(&output);
+    assert_eq!(output.status.code(), Some(7), "{said}");
+    let row = said.lines().find(|line| line.contains("no value")).unwrap_or_else(|| panic!("{said}"));
+    assert!(row.ends_with(" 14") && said.contains("not judged in 1 of 1 runs"), "{said}");
+}
+
+#[test]
+fn a_study_has_no_value_for_a_program_that_cannot_start() {
+    if !has("true") {
+        return;
+    }
+    for background in [false, true] {
+        let folder = project(&format!("[[program]]\nrun = './missing'\nbackground = {background}"));
+        let vary = ["--vary", "links.latency=1ms", "--seeds", "2", "--measure", "lost-writes"];
+        let output = squall(&folder, &[&["study", "./scenario.toml"], &vary[..]].concat());
+        let said = text(&output);
+        assert!(
+            output.status.code() == Some(1) && said.contains("no value") && !said.contains('±'),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn a_study_says_that_it_had_no_faults_or_draws_some() {
+    let folder = project("[[clients]]\nwork.rate = 5");
+    let study = [
+        "study",
+        "./scenario.toml",
+        "--vary",
+        "links.latency=1ms",
+        "--seeds",
+        "4",
+        "--measure",
+        "lost-writes",
+    ];
+    let calm = text(&squall(&folder, &[&study[..], &["--out", "calm"]].concat()));
+    let gap = "faults: 4 of 4 runs had none";
+    assert!(
+        calm.contains(gap) && calm.contains(" 0 ± 0") && read(&folder, "calm/index.html").contains(gap),
+        "{calm}"
+    );
+    let drawn = text(&squall(&folder, &[&study[..], &["--out", "drawn", "--random-faults"]].concat()));
+    assert!(drawn.contains('±') && !drawn.contains("had none") && !drawn.contains(" 0 ± 0"), "{drawn}");
+    assert!(read(&folder, "drawn/index.html").contains("--random-faults"));
+}
