@@ -15,6 +15,7 @@ mod crash_points;
 mod crash_points_full_sync;
 mod crash_points_resharding;
 mod determinism;
+mod disguises;
 mod excuses;
 mod figures;
 mod first_steps;
