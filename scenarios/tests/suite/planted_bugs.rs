@@ -78,7 +78,10 @@ fn undetected_bugs_count_as_detected_last() {
     let text = score.to_string();
     let rows: Vec<&str> =
         text.lines().map(|line| line.split("  ").last().unwrap_or_default().trim()).collect();
-    assert_eq!(rows, ["3 of 3", "2 of 3", "1 of 3", "1 of 3", "1 of 3", "2 of 3", "median 30.0 s"]);
+    assert_eq!(
+        rows,
+        ["3 of 3", "2 of 3", "0 of 3", "0 of 3", "1 of 3", "1 of 3", "1 of 3", "2 of 3", "median 30.0 s"]
+    );
     score.results.push(result(None));
     assert_eq!(score.median(), None);
 }
