@@ -59,6 +59,12 @@ pub trait Host: Clone + 'static {
         None
     }
 
+    /// What an operator should know about the files of the last successful `configure_tls`, such as those that it has
+    /// ignored. Each entry is a line for the log.
+    fn tls_warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Like `connect`, over TLS. Completes after the handshake.
     fn connect_tls(
         &self,

@@ -69,7 +69,7 @@ pub struct TlsSettings {
     pub client_identity: Option<Identity>,
     /// A file with CA certificates, a directory of such files, or both; empty if unused.
     pub authorities_file: String,
-    /// A directory of files with CA certificates.
+    /// A directory of CA certificates, under the names that `openssl rehash` gives them.
     pub authorities_directory: String,
     /// Whether clients must send a certificate.
     pub client_certificates: ClientCertificates,

@@ -242,10 +242,11 @@ fn spawned_tasks_run_concurrently() {
     });
 }
 
-/// Settings with a self-signed certificate, written to the host's directory.
+/// Settings with a certificate and its CA, written to the host's directory.
 fn tls_settings(directory: &Path) -> TlsSettings {
     let key = rcgen::KeyPair::generate().expect("a key");
     let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
+    params.distinguished_name.push(rcgen::DnType::CommonName, "authority");
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     let issuer_key = rcgen::KeyPair::generate().expect("a key");
     let authority = params.self_signed(&issuer_key).expect("a certificate");

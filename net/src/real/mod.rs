@@ -28,6 +28,9 @@ pub use stream::RealStream;
 // For the simulator's TLS. They have types of rustls, so they are no stable interface.
 #[doc(hidden)]
 pub use tls::{certified_names, tls_server_config};
+// For `squall-server --check-certificate`. They are no stable interface.
+#[doc(hidden)]
+pub use tls::{Authorities, PeerRole};
 
 use crate::{Address, CertificateExpiry, DetachedStream, Endpoint, Host, TlsSettings};
 use tls::{SharedTlsConfigs, TlsConfigs};
@@ -147,14 +150,19 @@ impl Host for RealHost {
     fn configure_tls(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
         let (encryption, disk) = (self.shared.tls.clone(), self.shared.disk.clone());
         async move {
-            let prepared = disk.run_blocking(move |directory| TlsConfigs::load(directory, &settings)).await?;
             let now = i64::try_from(wall_us() / 1_000_000).unwrap_or(i64::MAX);
+            let prepared =
+                disk.run_blocking(move |directory| TlsConfigs::load(directory, &settings, now)).await?;
             encryption.replace(prepared, now)
         }
     }
 
     fn certificate_expiry(&self) -> Option<CertificateExpiry> {
         self.shared.tls.expiry()
+    }
+
+    fn tls_warnings(&self) -> Vec<String> {
+        self.shared.tls.warnings()
     }
 
     fn connect_tls(

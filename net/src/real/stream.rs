@@ -76,6 +76,11 @@ impl Socket {
 
 impl Stream for RealStream {
     fn peer(&self) -> String {
+        if let Socket::Tls(stream) = &self.socket
+            && let Some(peer) = stream.failed_peer()
+        {
+            return tcp_name(Some(Ok(peer)));
+        }
         match self.socket.tcp() {
             Ok(stream) => tcp_name(stream.map(TcpStream::peer_addr)),
             Err(stream) => unix_name(stream),

@@ -2,24 +2,24 @@
 //! file.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use pkcs8::der::{Document, SecretDocument};
-use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use x509_parser::time::ASN1Time;
 
+use super::authorities::Authorities;
+use super::chain::{self, PeerRole};
+use super::invalid_setting;
 use super::keys::{self, KeyError};
-use super::verifier::Authorities;
-use super::{chain, invalid_setting};
-use crate::{Identity, TlsSettings};
+use super::x509::Certificate;
+use crate::Identity;
 
 /// For comparison: a bundle of all public CAs takes a quarter of a megabyte.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -29,6 +29,10 @@ const ENCRYPTED_KEY_LABEL: &str = "ENCRYPTED PRIVATE KEY";
 
 /// Editors on Windows begin a file with it. Where files were joined, it also stands between them.
 const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// OpenSSL reads certificates under these labels too, and the first may forbid uses of its certificate. Passing over them
+/// would lift that ban.
+const FOREIGN_CERTIFICATE_LABELS: [&str; 2] = ["TRUSTED CERTIFICATE", "X509 CERTIFICATE"];
 
 /// The keys that can sign, for messages.
 const OWN_KEYS: &str = "RSA of 2048 to 4096 bits, ECDSA on P-256, P-384 or P-521, and Ed25519";
@@ -43,7 +47,8 @@ pub(super) struct LoadedIdentity {
 #[derive(Clone)]
 pub(super) struct OwnCertificate {
     file: PathBuf,
-    encoded: CertificateDer<'static>,
+    /// The certificate, and the intermediates that are sent with it.
+    chain: Vec<CertificateDer<'static>>,
     pub expiry: i64,
     /// When the first of its issuers expires, as far as the files have them.
     pub expiry_of_issuers: Option<i64>,
@@ -53,11 +58,22 @@ impl OwnCertificate {
     /// Refuses a certificate that has expired, unless it is in use already: then it must not keep other settings from
     /// changing.
     pub fn check_replacement_of(&self, in_use: &[OwnCertificate], now: i64) -> io::Result<()> {
-        if now <= self.expiry || in_use.iter().any(|known| known.encoded == self.encoded) {
+        if now <= self.expiry || in_use.iter().any(|known| known.chain[0] == self.chain[0]) {
             return Ok(());
         }
         let time = ASN1Time::from_timestamp(self.expiry).map_err(|error| file_error(&self.file, error))?;
         Err(file_error(&self.file, format!("the certificate expired on {time}")))
+    }
+
+    /// A warning, if a server with the same CA certificates as this one would refuse the certificate in that role.
+    pub fn warning(&self, authorities: &Authorities, role: PeerRole, now: i64) -> Option<String> {
+        let refusal =
+            chain::check(&self.chain[0], &self.chain[1..], &authorities.certificates, role, now).err()?;
+        let file = self.file.display();
+        Some(format!(
+            "Servers with the same CA certificates refuse '{file}' from a {}: {refusal}",
+            role.name()
+        ))
     }
 }
 
@@ -71,14 +87,12 @@ pub(super) fn load_identity(
         return Err(invalid_setting("a certificate and its private key are needed, as files in PEM format"));
     }
     let file = directory.join(&identity.certificate_file);
-    let mut shown = read_certificates(&file)?;
-    let encoded = shown.first().cloned();
-    let encoded = encoded.ok_or_else(|| file_error(&file, "there is no certificate in it, in PEM format"))?;
+    let mut shown = read_chain(&file)?;
     let parsed =
-        chain::parse(&encoded).ok_or_else(|| file_error(&file, "its first certificate is damaged"))?;
+        Certificate::parse(&shown[0]).ok_or_else(|| file_error(&file, "its first certificate is damaged"))?;
     let key_file = directory.join(&identity.key_file);
     let key = read_private_key(&key_file, &identity.key_password)?;
-    let key = keys::load(key, parsed.public_key(), provider).map_err(|error| match error {
+    let key = keys::load(key, &parsed.key(), provider).map_err(|error| match error {
         KeyError::Unsupported => {
             file_error(&key_file, format!("the key is not supported; supported are {OWN_KEYS}"))
         }
@@ -86,56 +100,58 @@ pub(super) fn load_identity(
             file_error(&key_file, format!("it is not the key of the certificate '{}'", file.display()))
         }
     })?;
-    let known: Vec<_> = shown[1..].iter().chain(&authorities.certificates).collect();
-    let issuers: Vec<_> = chain::issuers(&encoded, &known).into_iter().cloned().collect();
-    let expiry = parsed.validity().not_after.timestamp();
-    let expiry_of_issuers = issuers.iter().filter_map(chain::expiry).min();
+    let intermediates: Vec<_> = shown[1..].iter().filter_map(|encoded| Certificate::parse(encoded)).collect();
+    let known: Vec<_> = intermediates.iter().chain(&authorities.certificates).collect();
+    let issuers = chain::own_issuers(&parsed, &known);
+    let expiry_of_issuers = issuers.iter().map(|issuer| issuer.not_after).min();
     // As in OpenSSL, a file with more than one certificate is the whole chain. Peers have the root themselves.
     if shown.len() == 1 {
-        let is_root =
-            |issuer: &CertificateDer<'_>| chain::parse(issuer).is_some_and(|it| chain::is_self_issued(&it));
-        shown.extend(issuers.into_iter().filter(|issuer| !is_root(issuer)));
+        shown.extend(issuers.iter().filter(|it| !it.is_self_issued()).map(|issuer| issuer.encoded.clone()));
     }
-    let certificate = OwnCertificate { file, encoded: encoded.clone(), expiry, expiry_of_issuers };
+    let certificate =
+        OwnCertificate { file, chain: shown.clone(), expiry: parsed.not_after, expiry_of_issuers };
     Ok(LoadedIdentity { certified: CertifiedKey::new(shown, key), certificate })
 }
 
-pub(super) fn load_authorities(directory: &Path, settings: &TlsSettings) -> io::Result<Authorities> {
-    let mut roots = RootCertStore::empty();
-    let mut all = Vec::new();
-    if !settings.authorities_file.is_empty() {
-        let file = directory.join(&settings.authorities_file);
-        if add_authorities(&mut roots, &mut all, &file)? == 0 {
-            return Err(file_error(&file, "there is no authority's certificate in it that can be used"));
-        }
+/// The certificates of a file, of which there is at least one.
+pub(super) fn read_chain(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
+    let chain = decode_certificates(file, &read_file(file)?)?;
+    if chain.is_empty() {
+        return Err(file_error(file, "there is no certificate in it, in PEM format"));
     }
-    if !settings.authorities_directory.is_empty() {
-        let named = directory.join(&settings.authorities_directory);
-        let mut found = 0;
-        for file in files_in(&named).map_err(|error| file_error(&named, error))? {
-            found += add_authorities(&mut roots, &mut all, &file)?;
-        }
-        if found == 0 {
-            return Err(file_error(&named, "there is no authority's certificate in it that can be used"));
-        }
-    }
-    Ok(Authorities { roots: Arc::new(roots), certificates: all })
+    Ok(chain)
 }
 
-/// Adds the certificates of a file that can belong to a CA; returns their number.
-fn add_authorities(
-    roots: &mut RootCertStore,
-    all: &mut Vec<CertificateDer<'static>>,
-    file: &Path,
-) -> io::Result<usize> {
-    let certificates = read_certificates(file)?;
-    all.extend(certificates.iter().cloned());
-    let (added, _ignored) = roots.add_parsable_certificates(certificates);
-    Ok(added)
+/// The certificates of a CA file. One that cannot be read is an error, since OpenSSL might prefer it to those that can.
+pub(super) fn read_authorities(file: &Path) -> io::Result<Vec<Certificate>> {
+    let text = read_text(file)?;
+    // OpenSSL does not see a certificate behind these, so it must not be trusted.
+    let mut before_marks = text.match_indices(BYTE_ORDER_MARK).map(|(at, _)| &text[..at]);
+    let is_between_files =
+        |before: &str| before.is_empty() || before.ends_with("-----\n") || before.ends_with("-----\r\n");
+    if !before_marks.all(is_between_files) || text.contains("\r-----") {
+        return Err(file_error(
+            file,
+            "it has a stray byte-order mark, or lines that end without a line feed",
+        ));
+    }
+    let text = text.replace(BYTE_ORDER_MARK, "");
+    let is_there =
+        |label: &&str| text.lines().any(|line| line.starts_with(&format!("-----BEGIN {label}-----")));
+    if let Some(label) = FOREIGN_CERTIFICATE_LABELS.into_iter().find(is_there) {
+        return Err(file_error(
+            file,
+            format!("'BEGIN {label}' is not read; 'openssl x509 -in FILE' converts it"),
+        ));
+    }
+    let parse = |(index, encoded): (usize, &CertificateDer<'_>)| {
+        let malformed = || file_error(file, format!("its certificate {} is malformed", index + 1));
+        Certificate::parse(encoded).ok_or_else(malformed)
+    };
+    decode_certificates(file, &text)?.iter().enumerate().map(parse).collect()
 }
 
-fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let text = read_file(file)?;
+fn decode_certificates(file: &Path, text: &str) -> io::Result<Vec<CertificateDer<'static>>> {
     CertificateDer::pem_slice_iter(text.as_bytes())
         .collect::<Result<_, _>>()
         .map_err(|error| file_error(file, error))
@@ -176,31 +192,22 @@ fn read_private_key(file: &Path, password: &str) -> io::Result<PrivateKeyDer<'st
     Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec())))
 }
 
-/// The files in the directory that may hold a certificate, sorted by name.
-fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        if path.is_file() {
-            files.push(path);
-        }
-    }
-    files.sort_unstable();
-    Ok(files)
+fn read_file(file: &Path) -> io::Result<String> {
+    Ok(read_text(file)?.replace(BYTE_ORDER_MARK, ""))
 }
 
-fn read_file(file: &Path) -> io::Result<String> {
+fn read_text(file: &Path) -> io::Result<String> {
     let mut text = Vec::new();
     let opened = File::open(file).map_err(|error| file_error(file, error))?;
     opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut text).map_err(|error| file_error(file, error))?;
     if text.len() as u64 > FILE_BYTES_MAX {
         return Err(file_error(file, "it is too large for certificates or a key"));
     }
-    Ok(String::from_utf8_lossy(&text).replace(BYTE_ORDER_MARK, ""))
+    Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
 /// Names the file by its full path: a relative one starts at the host's directory, where few look for it.
-fn file_error(file: &Path, what: impl std::fmt::Display) -> io::Error {
+pub(super) fn file_error(file: &Path, what: impl std::fmt::Display) -> io::Error {
     let looked_for = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let hint = if file.is_relative() && !file.exists() { ". Relative paths start at 'dir'" } else { "" };
     invalid_setting(format!("'{}': {what}{hint}", looked_for.display()))

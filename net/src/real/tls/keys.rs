@@ -11,10 +11,9 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs1KeyDer, Private
 use tokio_rustls::rustls::sign::{Signer, SigningKey};
 use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 use x509_parser::prelude::FromDer;
-use x509_parser::signature_algorithm::RsaSsaPssParams;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
-use super::signatures::{Hash, KeyType};
+use super::signatures::{self, Hash, KeyType};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum KeyError {
@@ -51,8 +50,8 @@ pub(super) fn load(
     }
     let hashes = match &certified.algorithm.parameters {
         Some(parameters) => {
-            let parameters = RsaSsaPssParams::try_from(parameters).map_err(|_| KeyError::Unsupported)?;
-            vec![Hash::of_pss(&parameters).ok_or(KeyError::Unsupported)?]
+            let (hash, _) = signatures::pss_parameters(parameters).ok_or(KeyError::Unsupported)?;
+            vec![hash]
         }
         None => Hash::ALL.to_vec(),
     };

@@ -1,11 +1,12 @@
 //! TLS by rustls. [`SharedTlsConfigs`] holds the settings for new connections; [`files`] reads certificates and keys,
-//! [`suites`] parses the names of protocols and cipher suites, [`verifier`] decides which certificates are accepted,
-//! [`sessions`] stores sessions for resumption, and [`stream`] is a connection. [`chain`], [`signatures`], [`keys`] and
-//! [`key_exchange`] add what OpenSSL has and rustls lacks.
+//! [`authorities`] collects those of the CAs, [`suites`] parses the names of protocols and cipher suites, [`sessions`] stores
+//! sessions for resumption, and [`stream`] is a connection. [`verifier`] lets [`chain`] decide which certificates are
+//! accepted, and [`x509`] parses them. [`signatures`], [`keys`] and [`key_exchange`] add what OpenSSL has and rustls lacks.
 //!
 //! As in Redis, a server's name is not compared with its certificate: servers are reached at addresses that change.
 //! The certificate must come from a configured CA.
 
+mod authorities;
 mod chain;
 mod files;
 mod key_exchange;
@@ -15,6 +16,7 @@ mod signatures;
 mod stream;
 mod suites;
 mod verifier;
+mod x509;
 
 use std::io;
 use std::path::Path;
@@ -25,17 +27,19 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::{CertificateExpiry, ClientCertificates, TlsSettings};
 
+pub use authorities::Authorities;
+pub use chain::PeerRole;
 use files::OwnCertificate;
 pub(super) use stream::TlsSocket;
 pub use verifier::certified_names;
-use verifier::{Authorities, CertificateVerifier, ClientVerifier, ServerVerifier};
+use verifier::{ClientVerifier, ServerVerifier};
 
 /// The settings for new connections; empty until `Host::configure_tls` has succeeded. All listeners share them, so a
 /// renewed certificate takes effect on existing listeners.
@@ -52,6 +56,9 @@ pub(super) struct TlsConfigs {
     accept_timeout: Duration,
     /// The server's certificate, and that for outgoing connections if it is another.
     certificates: Vec<OwnCertificate>,
+    authorities: Arc<Authorities>,
+    /// What an operator should know about these files.
+    warnings: Vec<String>,
 }
 
 /// Who connects to a listener.
@@ -85,6 +92,10 @@ impl SharedTlsConfigs {
             client: certificates.get(1).map(|certificate| certificate.expiry),
             authority: certificates.iter().filter_map(|certificate| certificate.expiry_of_issuers).min(),
         })
+    }
+
+    pub fn warnings(&self) -> Vec<String> {
+        self.current().as_ref().map(|current| current.warnings.clone()).unwrap_or_default()
     }
 
     /// Changes the timeout of the current settings, if there are any.
@@ -121,11 +132,25 @@ impl SharedTlsConfigs {
 }
 
 impl TlsConfigs {
-    /// Reads all files that `settings` name; relative paths start at `directory`. Blocks on the disk.
-    pub fn load(directory: &Path, settings: &TlsSettings) -> io::Result<TlsConfigs> {
+    /// Reads all files that `settings` name; relative paths start at `directory`. Blocks on the disk. `now` is in
+    /// seconds since 1970.
+    pub fn load(directory: &Path, settings: &TlsSettings, now: i64) -> io::Result<TlsConfigs> {
         let mut provider = tokio_rustls::rustls::crypto::ring::default_provider();
         provider.kx_groups.push(&key_exchange::P521);
-        TlsConfigs::load_with(provider, directory, settings)
+        let mut configs = TlsConfigs::load_with(provider, directory, settings)?;
+        if settings.dials {
+            configs.warn_of_own_certificates(settings, now);
+        }
+        Ok(configs)
+    }
+
+    /// Servers that connect to each other usually have the same CAs, so this host can tell what the others will say.
+    fn warn_of_own_certificates(&mut self, settings: &TlsSettings, now: i64) {
+        let is_asked = settings.client_certificates != ClientCertificates::Ignored;
+        let as_server = self.certificates.first().map(|own| (own, PeerRole::Server));
+        let as_client = self.certificates.last().filter(|_| is_asked).map(|own| (own, PeerRole::Client));
+        let roles = as_server.into_iter().chain(as_client);
+        self.warnings.extend(roles.filter_map(|(own, role)| own.warning(&self.authorities, role, now)));
     }
 
     fn load_with(
@@ -136,12 +161,12 @@ impl TlsConfigs {
         let versions = suites::parse_versions(settings)?;
         suites::select_suites(&mut provider, settings, &versions)?;
         let provider = Arc::new(provider);
-        let authorities = Arc::new(files::load_authorities(directory, settings)?);
+        let authorities = Arc::new(Authorities::load(directory, settings)?);
         let loaded = files::load_identity(directory, &settings.identity, &authorities, &provider)?;
         let identity = loaded.certified;
         let mut certificates = vec![loaded.certificate];
         // Without a CA, the only server that can be recognised is this one.
-        let own = authorities.roots.is_empty().then(|| identity.cert[0].clone());
+        let own = authorities.is_empty().then(|| identity.cert[0].clone());
         if own.is_some() && settings.dials {
             return Err(invalid_setting(
                 "an authority is needed, a file or a directory, to believe other servers",
@@ -150,7 +175,7 @@ impl TlsConfigs {
         let identity = Arc::new(SingleCertAndKey::from(identity));
         // Each has its own session cache: a client without a certificate must not resume its session as a server.
         let accepting = |clients| server(settings, clients, &provider, &versions, &authorities, &identity);
-        let mutual = match authorities.roots.is_empty() {
+        let mutual = match authorities.is_empty() {
             true => None,
             false => Some(Arc::new(accepting(ClientCertificates::Required)?)),
         };
@@ -170,6 +195,8 @@ impl TlsConfigs {
             client: Arc::new(client),
             accept_timeout: stream::HANDSHAKE_TIMEOUT,
             certificates,
+            warnings: authorities.ignored().map(str::to_owned).collect(),
+            authorities,
         })
     }
 }
@@ -187,7 +214,7 @@ fn server(
     authorities: &Arc<Authorities>,
     identity: &Arc<SingleCertAndKey>,
 ) -> io::Result<ServerConfig> {
-    if asked != ClientCertificates::Ignored && authorities.roots.is_empty() {
+    if asked != ClientCertificates::Ignored && authorities.is_empty() {
         return Err(invalid_setting(
             "an authority is needed, a file or a directory, to believe clients' certificates",
         ));
@@ -195,17 +222,7 @@ fn server(
     let verifier: Arc<dyn ClientCertVerifier> = match asked {
         ClientCertificates::Ignored => Arc::new(NoClientAuth),
         ClientCertificates::Optional | ClientCertificates::Required => {
-            let roots = authorities.roots.clone();
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone());
-            let verifier = match asked {
-                ClientCertificates::Optional => verifier.allow_unauthenticated(),
-                _ => verifier,
-            };
-            let library = verifier.build().map_err(io::Error::other)?;
-            Arc::new(ClientVerifier {
-                webpki: library,
-                fallback: CertificateVerifier::new(authorities.clone(), provider),
-            })
+            Arc::new(ClientVerifier::new(authorities.clone(), asked == ClientCertificates::Required))
         }
     };
     let mut server = ServerConfig::builder_with_provider(provider.clone())
@@ -231,7 +248,7 @@ fn client(
     own: Option<CertificateDer<'static>>,
     identity: Arc<SingleCertAndKey>,
 ) -> io::Result<ClientConfig> {
-    let trust = ServerVerifier { verifier: CertificateVerifier::new(authorities.clone(), provider), own };
+    let trust = ServerVerifier { authorities: authorities.clone(), own };
     Ok(ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(versions)
         .map_err(io::Error::other)?

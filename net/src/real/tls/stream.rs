@@ -4,6 +4,7 @@
 
 use std::future::Future;
 use std::io::{self, IoSlice, Write};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::{self, Error};
+use tokio_rustls::rustls::{self, CertificateError, Error};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, TlsStream};
 
 use super::verifier;
@@ -26,19 +27,21 @@ pub(in crate::real) struct TlsSocket(State);
 enum State {
     Handshaking(Box<PendingHandshake>),
     Open(Box<TlsStream<TcpStream>>),
-    /// The handshake failed, and the error has been returned once.
-    Failed,
+    /// The handshake failed, and the error has been returned once. The address of the peer stays for the log.
+    Failed(Option<SocketAddr>),
 }
 
 struct PendingHandshake {
     handshake: Accept<TcpStream>,
     deadline: Pin<Box<Sleep>>,
+    peer: Option<SocketAddr>,
 }
 
 impl TlsSocket {
     pub fn accept(acceptor: TlsAcceptor, stream: TcpStream, timeout: Duration) -> TlsSocket {
         let deadline = Box::pin(tokio::time::sleep(timeout));
         TlsSocket(State::Handshaking(Box::new(PendingHandshake {
+            peer: stream.peer_addr().ok(),
             handshake: acceptor.accept(stream),
             deadline,
         })))
@@ -61,8 +64,13 @@ impl TlsSocket {
         match &self.0 {
             State::Handshaking(agreeing) => agreeing.handshake.get_ref(),
             State::Open(stream) => Some(stream.get_ref().0),
-            State::Failed => None,
+            State::Failed(_) => None,
         }
+    }
+
+    /// The address of a peer whose handshake has failed.
+    pub fn failed_peer(&self) -> Option<SocketAddr> {
+        if let State::Failed(peer) = self.0 { peer } else { None }
     }
 
     /// Registers the connection with the runtime of the current thread instead of the old one.
@@ -77,7 +85,7 @@ impl TlsSocket {
                 TlsStream::Server(stream) => stream.get_mut().0,
                 TlsStream::Client(stream) => stream.get_mut().0,
             }),
-            State::Failed => None,
+            State::Failed(_) => None,
         };
         if let Some(stream) = stream {
             // rustls keeps the old handle in its place, so the new one is a copy.
@@ -106,7 +114,7 @@ impl TlsSocket {
             match outcome {
                 Ok(stream) => self.0 = State::Open(Box::new(TlsStream::from(stream))),
                 Err(error) => {
-                    self.0 = State::Failed;
+                    self.0 = State::Failed(agreeing.peer);
                     return Poll::Ready(Err(handshake_error(error)));
                 }
             }
@@ -203,7 +211,7 @@ impl Write for NonBlockingWriter<'_> {
 fn handshake_error(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::InvalidData => {
-            io::Error::new(io::ErrorKind::PermissionDenied, format!("TLS: {error}"))
+            io::Error::new(io::ErrorKind::PermissionDenied, format!("TLS: {}", explained(error)))
         }
         _ => error,
     }
@@ -215,7 +223,17 @@ fn refusal(error: io::Error) -> io::Error {
         |error: &Error| matches!(error, Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType));
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()).is_some_and(is_plain) {
         true => io::Error::new(error.kind(), "there is no TLS at this port"),
-        false => error,
+        false => explained(error),
+    }
+}
+
+/// rustls shows the reason of a [`Refusal`](super::chain::Refusal) by `Debug`, inside two wrappers.
+fn explained(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
+        Some(Error::InvalidCertificate(CertificateError::Other(reason))) => {
+            io::Error::new(error.kind(), format!("invalid peer certificate: {reason}"))
+        }
+        _ => error,
     }
 }
 

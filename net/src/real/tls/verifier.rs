@@ -1,111 +1,39 @@
-//! Decides which certificates are accepted: those that a configured CA has signed, whatever name or address the
-//! server is reached by.
-//!
-//! rustls checks first. Each chain then gets a second check, [`chain`], which decides as OpenSSL does. A signature of the
-//! handshake that rustls rejects gets one by [`signatures`].
+//! Answers the questions of rustls about a peer: [`chain`] judges its certificates, whatever name or address it is reached
+//! by, and [`signatures`] its proof that it has the key. The verifiers of rustls itself are not used.
 
 use std::sync::Arc;
 
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
-use tokio_rustls::rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
 };
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
-use super::chain::{self, Purpose};
+use super::authorities::Authorities;
+use super::chain::{self, PeerRole};
 use super::signatures::{self, Algorithm, KeyType};
+use super::x509::Certificate;
 use crate::CertifiedNames;
 
-/// The configured CA certificates.
-#[derive(Debug)]
-pub(super) struct Authorities {
-    pub roots: Arc<RootCertStore>,
-    pub certificates: Vec<CertificateDer<'static>>,
+fn seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct CertificateVerifier {
-    authorities: Arc<Authorities>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl CertificateVerifier {
-    pub fn new(authorities: Arc<Authorities>, provider: &CryptoProvider) -> CertificateVerifier {
-        CertificateVerifier { authorities, algorithms: provider.signature_verification_algorithms }
-    }
-
-    /// The result of both checks. `first` is that of rustls's verifier.
-    fn reconsider(
-        &self,
-        first: Result<(), Error>,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-        purpose: Purpose,
-    ) -> Result<(), Error> {
-        let authorities = &self.authorities.certificates;
-        let Err(reason) = chain::check(certificate, intermediates, authorities, now, purpose, first.is_ok())
-        else {
-            return Ok(());
-        };
-        let Err(error) = first else { return Err(reason.into()) };
-        // Of a time or a purpose, rustls tells the details. Otherwise it may only have lacked an algorithm.
-        let has_details = matches!(
-            error,
-            Error::InvalidCertificate(
-                CertificateError::ExpiredContext { .. }
-                    | CertificateError::NotValidYetContext { .. }
-                    | CertificateError::InvalidPurposeContext { .. }
-            )
-        );
-        Err(if has_details { error } else { reason.into() })
-    }
-
-    fn verify_tls12(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-            .or_else(|_| verify_handshake(message, certificate, signature, Algorithm::of_tls12))
-    }
-
-    fn verify_tls13(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-            .or_else(|_| verify_handshake(message, certificate, signature, Algorithm::of_tls13))
-    }
-
-    fn schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes().into_iter().chain(signatures::further_schemes()).collect()
-    }
-}
-
-/// The second check of a handshake's signature.
+/// Without this signature, anybody who has seen a certificate could show it.
 fn verify_handshake(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signature: &DigitallySignedStruct,
     algorithm_of: fn(SignatureScheme, KeyType) -> Option<Algorithm>,
 ) -> Result<HandshakeSignatureValid, Error> {
-    let certificate = chain::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+    let certificate = Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
     let key_type = chain::key_type(&certificate)?;
     let algorithm = algorithm_of(signature.scheme, key_type).ok_or(CertificateError::BadSignature)?;
-    if !signatures::verify(certificate.public_key(), algorithm, message, signature.signature()) {
+    if !signatures::verify(&certificate.key(), algorithm, message, signature.signature()) {
         return Err(CertificateError::BadSignature.into());
     }
     Ok(HandshakeSignatureValid::assertion())
@@ -127,8 +55,8 @@ pub fn certified_names(certificate: &CertificateDer<'_>) -> Option<CertifiedName
 /// Verifies servers that this host connects to.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
-    pub verifier: CertificateVerifier,
-    /// This host's certificate, which is accepted as it is.
+    pub authorities: Arc<Authorities>,
+    /// This host's certificate if no CA is configured, so that `status` and the health checks recognise their own server.
     pub own: Option<CertificateDer<'static>>,
 }
 
@@ -144,12 +72,13 @@ impl ServerCertVerifier for ServerVerifier {
         if self.own.as_ref().is_some_and(|own| own == end_entity) {
             return Ok(ServerCertVerified::assertion());
         }
-        let CertificateVerifier { authorities, algorithms } = &self.verifier;
-        let verified = ParsedCertificate::try_from(end_entity).and_then(|certificate| {
-            let roots = &authorities.roots;
-            verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, algorithms.all)
-        });
-        self.verifier.reconsider(verified, end_entity, intermediates, now, Purpose::Server)?;
+        chain::check(
+            end_entity,
+            intermediates,
+            &self.authorities.certificates,
+            PeerRole::Server,
+            seconds(now),
+        )?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -159,7 +88,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls12(message, certificate, signature)
+        verify_handshake(message, certificate, signature, Algorithm::of_tls12)
     }
 
     fn verify_tls13_signature(
@@ -168,32 +97,38 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier.verify_tls13(message, certificate, signature)
+        verify_handshake(message, certificate, signature, Algorithm::of_tls13)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.verifier.schemes()
+        signatures::schemes()
     }
 }
 
-/// Verifies clients: first with rustls's verifier, then with the second check.
+/// Verifies the clients and the servers that connect to this host.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    pub webpki: Arc<dyn ClientCertVerifier>,
-    pub fallback: CertificateVerifier,
+    authorities: Arc<Authorities>,
+    /// The subjects of the CAs, by which a client with several certificates chooses one.
+    hints: Vec<DistinguishedName>,
+    is_certificate_required: bool,
+}
+
+impl ClientVerifier {
+    pub fn new(authorities: Arc<Authorities>, is_certificate_required: bool) -> ClientVerifier {
+        let subjects = authorities.certificates.iter().map(|authority| authority.subject.encoded.clone());
+        let hints = subjects.map(DistinguishedName::from).collect();
+        ClientVerifier { authorities, hints, is_certificate_required }
+    }
 }
 
 impl ClientCertVerifier for ClientVerifier {
-    fn offer_client_auth(&self) -> bool {
-        self.webpki.offer_client_auth()
-    }
-
     fn client_auth_mandatory(&self) -> bool {
-        self.webpki.client_auth_mandatory()
+        self.is_certificate_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.webpki.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -202,8 +137,13 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.webpki.verify_client_cert(end_entity, intermediates, now).map(drop);
-        self.fallback.reconsider(verified, end_entity, intermediates, now, Purpose::Client)?;
+        chain::check(
+            end_entity,
+            intermediates,
+            &self.authorities.certificates,
+            PeerRole::Client,
+            seconds(now),
+        )?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -213,7 +153,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.fallback.verify_tls12(message, certificate, signature)
+        verify_handshake(message, certificate, signature, Algorithm::of_tls12)
     }
 
     fn verify_tls13_signature(
@@ -222,10 +162,10 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.fallback.verify_tls13(message, certificate, signature)
+        verify_handshake(message, certificate, signature, Algorithm::of_tls13)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.fallback.schemes()
+        signatures::schemes()
     }
 }
