@@ -320,6 +320,15 @@ impl<H: Host, S: Stream> Future for Connection<H, S> {
                 if let (ConnectionKind::Client(id), Some(reason)) = (kind, socket::refusal(&error)) {
                     driver.turn(|node, now| node.client_refused(id, &reason, now));
                 }
+                if let ConnectionKind::Link(_) = kind
+                    && let Some(line) = driver.failed_handshakes.of_incoming(
+                        &connection.stream.peer(),
+                        &error,
+                        driver.host.now().mono,
+                    )
+                {
+                    crate::tls::warn(driver, &line);
+                }
                 // The kind of an error tells the cluster why a connection was not opened, and this one was.
                 driver.connection_closed(kind, &io::Error::other(error));
                 Poll::Ready(())

@@ -21,7 +21,7 @@ use crate::notify::{Either, Notify, select};
 use crate::shards::late_merge::LateMerge;
 use crate::shards::mailbox::{self, Mailboxes};
 use crate::timer::Timer;
-use crate::tls;
+use crate::tls::{self, FailedHandshakes};
 use crate::workers::{self, Lender, Workers};
 
 pub(crate) struct Driver<H: Host> {
@@ -44,6 +44,7 @@ pub(crate) struct Driver<H: Host> {
     pub disk_queues: DiskQueues<H>,
     pub timer: Timer,
     pub bus_watchdog: BusWatchdog,
+    pub failed_handshakes: FailedHandshakes,
     pause: Pause,
     exit: Exit,
     pub log: Box<dyn Fn(LogLine<'_>)>,
@@ -90,6 +91,7 @@ impl<H: Host> Driver<H> {
             disk_queues: DiskQueues::new(folder),
             timer: Timer::default(),
             bus_watchdog: BusWatchdog::default(),
+            failed_handshakes: FailedHandshakes::default(),
             pause: Pause::default(),
             exit: Exit::default(),
             log,
@@ -401,6 +403,13 @@ async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: Rc<Notify>, 
             driver.turn_after_pause(|node, now| node.link_opened(link, local, now)).await;
             Connection::new(driver, ConnectionKind::Link(link), notify, stream).await;
         }
-        Err(error) => driver.connection_closed(ConnectionKind::Link(link), &error),
+        Err(error) => {
+            if let Some(line) =
+                driver.failed_handshakes.of_outgoing(&call.address, &error, driver.host.now().mono)
+            {
+                tls::warn(&driver, &line);
+            }
+            driver.connection_closed(ConnectionKind::Link(link), &error);
+        }
     }
 }

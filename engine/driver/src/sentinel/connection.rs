@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use squall_net::Host;
+use squall_net::{Host, Stream};
 use squall_sentinel::ConnectionId;
 use tokio::io::AsyncWrite;
 use tokio_util::io::poll_read_buf;
@@ -53,21 +53,19 @@ pub(super) async fn serve<H: Host>(
     mut stream: H::Stream,
 ) {
     let mut input = BytesMut::new();
-    poll_fn(|cx| {
+    let outcome = poll_fn(|cx| {
         outgoing.notify.register(cx);
         loop {
             outgoing.notify.take_notification();
-            if flush(&mut stream, &outgoing, cx).is_err() {
-                return Poll::Ready(());
-            }
+            flush(&mut stream, &outgoing, cx)?;
             // The last reply before a close, such as an error, still has to reach the peer.
             if outgoing.notify.is_closed() {
                 let is_sent = outgoing.waiting.borrow().is_empty();
-                return if is_sent { Poll::Ready(()) } else { Poll::Pending };
+                return if is_sent { Poll::Ready(Ok(())) } else { Poll::Pending };
             }
             let unread = outgoing.waiting.borrow().len();
             if unread > STRANGERS_OUTPUT_BYTES_MAX && driver.inspect(|sentinel| sentinel.is_stranger(id)) {
-                return Poll::Ready(());
+                return Poll::Ready(Ok(()));
             }
             input.reserve(READ_BYTES_MAX);
             let mut room = (&mut input).limit(READ_BYTES_MAX);
@@ -75,12 +73,15 @@ pub(super) async fn serve<H: Host>(
                 Poll::Ready(Ok(count)) if count > 0 => {
                     driver.turn(|sentinel, now| sentinel.data(id, &mut input, now))
                 }
-                Poll::Ready(_) => return Poll::Ready(()),
+                Poll::Ready(end) => return Poll::Ready(end.map(drop)),
                 Poll::Pending => return Poll::Pending,
             }
         }
     })
     .await;
+    if let Err(error) = outcome {
+        driver.report_refusal(&stream.peer(), &error);
+    }
     driver.connection_ended(id);
 }
 

@@ -27,6 +27,7 @@ pub(super) struct Driver<H: Host> {
     scripts: RefCell<BTreeMap<ScriptId, Rc<Notify>>>,
     run_script: RunScript,
     log: Box<dyn Fn(LogLine<'_>)>,
+    failed_handshakes: tls::FailedHandshakes,
     exit_status: Cell<Option<i32>>,
     exit: Notify,
     is_listening: Cell<bool>,
@@ -51,6 +52,7 @@ impl<H: Host> Driver<H> {
             scripts: RefCell::default(),
             run_script,
             log,
+            failed_handshakes: tls::FailedHandshakes::default(),
             exit_status: Cell::new(None),
             exit: Notify::default(),
             is_listening: Cell::new(false),
@@ -164,6 +166,14 @@ impl<H: Host> Driver<H> {
         }
     }
 
+    /// Logs the error of a connection, if it is that of a TLS handshake.
+    pub fn report_refusal(&self, peer: &str, error: &std::io::Error) {
+        let now = self.host.now();
+        if let Some(line) = self.failed_handshakes.of_incoming(peer, error, now.mono) {
+            self.say(now, LogLevel::Warning, &line);
+        }
+    }
+
     fn fail(&self, message: &str) {
         self.say(self.host.now(), LogLevel::Warning, message);
         self.exit(1);
@@ -173,7 +183,7 @@ impl<H: Host> Driver<H> {
 /// Loads certificates and listens, then calls the sentinel at its deadlines.
 async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
     if driver.config.uses_tls()
-        && let Err(error) = driver.host.configure_tls(tls::tls_settings(&driver.config)).await
+        && let Err(error) = read_certificates(&driver).await
     {
         return driver.fail(&format!("TLS cannot be set up: {error}"));
     }
@@ -204,6 +214,11 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
     }
 }
 
+async fn read_certificates<H: Host>(driver: &Driver<H>) -> std::io::Result<()> {
+    let warn = |message: &str| driver.say(driver.host.now(), LogLevel::Warning, message);
+    tls::configure(&driver.host, &driver.config, warn).await
+}
+
 /// `tls-auto-reload-interval`: certificates may have been renewed. Where they cannot be read, the old ones stay.
 async fn reload_certificates<H: Host>(driver: Rc<Driver<H>>) {
     let period = Nanos::from_secs(driver.config.tls_auto_reload_interval_seconds);
@@ -211,7 +226,7 @@ async fn reload_certificates<H: Host>(driver: Rc<Driver<H>>) {
     loop {
         let next = driver.host.now().mono + period;
         driver.host.sleep_until(next).await;
-        let outcome = driver.host.configure_tls(tls::tls_settings(&driver.config)).await;
+        let outcome = read_certificates(&driver).await;
         let error = outcome.err().map(|error| error.to_string());
         // A lasting error is logged once, and not at each attempt.
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
@@ -260,7 +275,13 @@ async fn dial<H: Host>(
     };
     match select(outgoing.notify.closed_by_owner(), connecting).await {
         Either::Left(()) => {}
-        Either::Right(Err(_)) => driver.connection_ended(id),
+        Either::Right(Err(error)) => {
+            let now = driver.host.now();
+            if let Some(line) = driver.failed_handshakes.of_outgoing(&address, &error, now.mono) {
+                driver.say(now, LogLevel::Warning, &line);
+            }
+            driver.connection_ended(id);
+        }
         Either::Right(Ok(stream)) => {
             let (peer, local) = (stream.peer(), stream.local());
             driver.turn(|sentinel, now| sentinel.connected(id, &peer, &local, now));

@@ -62,3 +62,4 @@ mod start;
 mod status;
 mod tls_expiry;
 mod tls_like_redis;
+mod tls_refusals;

@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use crate::harness::{path_text, words};
+use crate::harness::{path_text, run, words};
 
 pub const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
 pub const P384: &str = "ec -pkeyopt ec_paramgen_curve:P-384";
@@ -59,6 +59,15 @@ impl Pki {
         let read = |name: &str| fs::read_to_string(self.file(name)).expect("a file");
         let text: String = files.iter().map(|name| format!("{prefix}{}", read(name.as_ref()))).collect();
         fs::write(self.file(target), text).expect("written");
+    }
+
+    /// Whether redis-cli is served at a port. It trusts `root`, and shows the certificate `name`.
+    pub fn is_served(&self, port: u16, root: &str, name: &str) -> bool {
+        let [root, certificate, key] = [format!("{root}.crt"), format!("{name}.crt"), format!("{name}.key")]
+            .map(|file| self.file(&file));
+        let port = port.to_string();
+        let words = ["--tls", "--cacert", &root, "--cert", &certificate, "--key", &key, "-p", &port, "PING"];
+        run("redis-cli", &words, b"").stdout.starts_with(b"PONG")
     }
 
     /// The parameters of a server with the certificate `name`, as pairs of a name and a value.

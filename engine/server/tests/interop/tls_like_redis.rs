@@ -27,15 +27,6 @@ impl TlsServer {
         assert_eq!(self.set(pairs), Value::Simple("OK".into()), "{:?}", self.program);
     }
 
-    /// Whether redis-cli is served. It trusts `root`, and shows the certificate `name`.
-    fn serves(&self, pki: &Pki, root: &str, name: &str) -> bool {
-        let [root, certificate, key] =
-            [format!("{root}.crt"), format!("{name}.crt"), format!("{name}.key")].map(|file| pki.file(&file));
-        let port = self.port.to_string();
-        let words = ["--tls", "--cacert", &root, "--cert", &certificate, "--key", &key, "-p", &port, "PING"];
-        run("redis-cli", &words, b"").stdout.starts_with(b"PONG")
-    }
-
     /// What `openssl s_client` has agreed on with the server.
     fn cipher(&self, options: &[&str]) -> Option<String> {
         let address = format!("127.0.0.1:{}", self.port);
@@ -75,6 +66,8 @@ fn acceptable_clients(pki: &Pki) -> Vec<String> {
         ("ed", P256, VERSION_1, ""),
         ("p256", P256, AUTHORITY, ""),
         ("p256", P256, "certificatePolicies=critical,1.2.3.4", ""),
+        ("p256", P256, "crlDistributionPoints=critical,URI:http://crl.test/", ""),
+        ("p256", P256, "nsCertType=critical,client", ""),
     ];
     for root in ["p256", "p384", "p521", "rsa"] {
         cases.extend(["-sha256", "-sha384", "-sha512"].map(|hash| (root, P256, LEAF, hash)));
@@ -91,8 +84,8 @@ fn acceptable_clients(pki: &Pki) -> Vec<String> {
     names
 }
 
-/// Makes `name.crt` with a certificate of version 1, which rustls leaves to the second check, and the intermediates that
-/// lead to the root `p256`. Each of them has its extensions and its options of signing.
+/// Makes `name.crt` with a certificate of version 1, and the intermediates that lead to the root `p256`.
+/// Each of them has its extensions and its options of signing.
 fn below(pki: &Pki, name: &str, intermediates: &[(&str, &str)]) -> String {
     let mut issuer = "p256".to_owned();
     let mut files = Vec::new();
@@ -134,13 +127,16 @@ fn unacceptable_clients(pki: &Pki) -> Vec<String> {
         ("forged-pss", "false-rsa", VERSION_1, LONG_SALT),
         ("expired", "p521", LEAF, "-days -1"),
         ("for-servers", "p521", "extendedKeyUsage=serverAuth", ""),
+        ("for-any-purpose", "p256", "extendedKeyUsage=serverAuth,anyExtendedKeyUsage", ""),
+        ("typed-for-servers", "p256", "nsCertType=server", ""),
+        ("for-encipherment", "p256", "keyUsage=keyEncipherment", ""),
         ("unknown-extension", "p521", "1.2.3.4=critical,ASN1:NULL", ""),
         ("foreign-name", "constrained", "subjectAltName=DNS:b.test", ""),
     ] {
         pki.issue(name, issuer, P256, extensions, signing);
         names.push(name.to_owned());
     }
-    // rustls would accept these. Two of the issuers are configured.
+    // Two of the issuers are configured.
     pki.issue("pinned", "p256", P256, LEAF, "");
     pki.issue("last-authority", "p256", P256, &format!("{AUTHORITY},pathlen:0"), "");
     pki.join("all.crt", "", &["all.crt", "pinned.crt", "last-authority.crt"]);
@@ -154,6 +150,36 @@ fn unacceptable_clients(pki: &Pki) -> Vec<String> {
     }
     pki.join("foreign-name.crt", "", &["foreign-name.crt", "constrained.crt"]);
     names
+}
+
+/// Adds intermediates with constraints to `all.crt`, and makes a client below each. Returns the names of the clients that
+/// are acceptable, and of the others.
+fn clients_of_configured_issuers(pki: &Pki) -> [Vec<String>; 2] {
+    let with = |extensions: &str| format!("{AUTHORITY}\n{extensions}");
+    let limited = |subtree: &str| with(&format!("nameConstraints=critical,permitted;{subtree}"));
+    let policies = with("policyConstraints=critical,requireExplicitPolicy:5\ninhibitAnyPolicy=critical,0");
+    let acceptable = vec![
+        ("app.team.test", limited("DNS:team.test"), LEAF),
+        ("uri", limited("URI:team.test"), "subjectAltName=URI:spiffe://team.test/app"),
+        ("mail", limited("email:team.test"), "subjectAltName=email:app@team.test"),
+        ("policy", policies, LEAF),
+    ];
+    let unacceptable = vec![
+        ("admin.other.test", limited("DNS:team.test"), LEAF),
+        ("other-uri", limited("URI:team.test"), "subjectAltName=URI:spiffe://other.test/app"),
+        ("of-a-client", VERSION_1.to_owned(), LEAF),
+        ("of-an-unmarked-issuer", "keyUsage=keyCertSign".to_owned(), LEAF),
+        ("of-an-issuer-for-servers", with("extendedKeyUsage=serverAuth"), LEAF),
+        ("of-an-unknown-extension", with("1.2.3.4=critical,ASN1:NULL"), LEAF),
+    ];
+    let make = |(name, of_issuer, of_client): (&str, String, &str)| {
+        let issuer = format!("issuer-{name}");
+        pki.issue(&issuer, "p256", P256, &of_issuer, "");
+        pki.issue(name, &issuer, P256, of_client, "");
+        pki.join("all.crt", "", &["all.crt".to_owned(), format!("{issuer}.crt")]);
+        name.to_owned()
+    };
+    [acceptable, unacceptable].map(|cases| cases.into_iter().map(make).collect())
 }
 
 #[test]
@@ -170,7 +196,10 @@ fn the_same_clients_are_let_in() {
         &[(&format!("{AUTHORITY},pathlen:1"), "-sha512"), (AUTHORITY, "")],
     ));
     pki.issue("pss-key", "p256", RSA_PSS, LEAF, "");
-    let refused = unacceptable_clients(&pki);
+    let mut refused = unacceptable_clients(&pki);
+    let [acceptable, unacceptable] = clients_of_configured_issuers(&pki);
+    accepted.extend(acceptable);
+    refused.extend(unacceptable);
     pki.issue("server", "p256", P256, LEAF, "");
     let servers = start_both(&pki, "all");
     let mut wrong = Vec::new();
@@ -178,13 +207,13 @@ fn the_same_clients_are_let_in() {
         for protocol in PROTOCOLS {
             server.must_set(&["tls-protocols", protocol]);
             for name in accepted.iter().chain(&refused) {
-                if server.serves(&pki, "p256", name) != accepted.contains(name) {
+                if pki.is_served(server.port, "p256", name) != accepted.contains(name) {
                     wrong.push(format!("{:?} {protocol} {name}", server.program));
                 }
             }
         }
         // rustls asks for such a key only in TLS 1.3, which is the last of the protocols.
-        assert!(server.serves(&pki, "p256", "pss-key"), "{:?}", server.program);
+        assert!(pki.is_served(server.port, "p256", "pss-key"), "{:?}", server.program);
     }
     assert_eq!(wrong, [""; 0]);
     for cause in ["'CN=below-a-leaf-0' may not sign certificates", "unknown critical extension 1.2.3.4"] {
@@ -226,7 +255,7 @@ fn the_same_files_make_a_server() {
             let protocols = if name == "pss" { &PROTOCOLS[1..] } else { &PROTOCOLS[..] };
             for protocol in protocols {
                 server.must_set(&["tls-protocols", protocol]);
-                if !server.serves(&pki, "root", "server") {
+                if !pki.is_served(server.port, "root", "server") {
                     wrong.push(format!("{:?} {protocol} {name}, for redis-cli", server.program));
                 }
                 // Squall as the client, with the same certificate. The status 2 means that it got no answer.

@@ -32,6 +32,11 @@ pub enum Invocation {
         arguments: Vec<String>,
         is_sentinel: bool,
     },
+    /// A role, the file of a certificate, and the arguments of a server.
+    CheckCertificate {
+        arguments: Vec<String>,
+        is_sentinel: bool,
+    },
     /// Or why it is not one.
     Backup(Result<backup::Command, String>),
     HealthCheck(ServerAddress, Expected),
@@ -61,6 +66,10 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
         "status" | "--status" => return server_address::read(rest).map(Invocation::Status),
         "--check" if wants_help => return help(help::CHECK),
         "--check" => return Ok(Invocation::CheckConfiguration { arguments: rest.to_vec(), is_sentinel }),
+        "--check-certificate" if wants_help => return help(help::CHECK_CERTIFICATE),
+        "--check-certificate" => {
+            return Ok(Invocation::CheckCertificate { arguments: rest.to_vec(), is_sentinel });
+        }
         "--health-check" => {
             return server_address::read(rest).map(|server| Invocation::HealthCheck(server, Expected::Life));
         }

@@ -15,15 +15,8 @@ use crate::{command_line, directories, log, sentinel, server_address};
 
 /// Prints the faults, and returns whether there are none.
 pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
-    let (config, mut faults) = match of_sentinel(arguments, is_sentinel) {
-        Some(checked) => checked,
-        None => {
-            let mut standard_input = None;
-            let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
-            let (config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
-            (config, errors.iter().map(ToString::to_string).collect())
-        }
-    };
+    let (config, mut faults) = read(arguments, is_sentinel);
+    let mut notes = config.ignored_lines.clone();
     faults.extend(of_files(&config));
     let of_host = RealHost::run(&config.dir, async |host| {
         let mut faults = Vec::new();
@@ -32,6 +25,7 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         {
             faults.push(format!("TLS: {error}"));
         }
+        notes.extend(host.tls_warnings());
         if Path::new(&config.dir).is_dir() {
             faults.extend(squall_server::check_layout(host.disk(), &config, crate::cores()).await.err());
         }
@@ -43,7 +37,7 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
     for fault in &faults {
         log::say_plainly(fault);
     }
-    for note in &config.ignored_lines {
+    for note in &notes {
         log::say_plainly(&format!("no fault: {note}"));
     }
     log::say_plainly(&match faults.len() {
@@ -52,6 +46,16 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         count => format!("{name}: {count} faults"),
     });
     Ok(faults.is_empty())
+}
+
+/// The configuration of a server or a Sentinel, and the errors in it.
+pub fn read(arguments: &[String], is_sentinel: bool) -> (Config, Vec<String>) {
+    of_sentinel(arguments, is_sentinel).unwrap_or_else(|| {
+        let mut standard_input = None;
+        let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
+        let (config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
+        (config, errors.iter().map(ToString::to_string).collect())
+    })
 }
 
 /// The configuration and the errors of a Sentinel's file. `None` if it is none: that needs `--sentinel`, or a `sentinel` line.

@@ -12,6 +12,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
 
   status [HOST:PORT]   how a running server is, and what is wrong with it; status --help tells more
   --check FILE         all faults of a configuration, with its directories, certificates and ports
+  --check-certificate client|server CERTIFICATE FILE
+                       whether a server with that configuration accepts a peer's certificate, and why not
 
   --sentinel FILE      a Sentinel instead of a server, with a sentinel.conf; also if the program is started under the
                        name redis-sentinel, valkey-sentinel or squall-sentinel
@@ -97,3 +99,21 @@ server that uses it runs with the same FILE. A file with `sentinel` lines is che
 Run it as the user of the server: sudo -u squall squall-server --check /etc/squall/squall.conf
 
 Exit status: 0 without a fault, 1 otherwise.";
+
+pub const CHECK_CERTIFICATE: &str = "\
+Whether a server would accept a peer's certificate, and why not. Nothing is started and nothing is changed.
+
+Usage: squall-server --check-certificate client|server CERTIFICATE [FILE | -] [--PARAMETER VALUE ...]
+
+  client               the peer connects to the server, as clients and replicas do
+  server               the server connects to the peer, such as its primary
+  CERTIFICATE          a PEM file with the peer's certificate, followed by the intermediates that the peer sends
+  FILE, --PARAMETER    the configuration of the server or Sentinel: its tls-ca-cert-file and tls-ca-cert-dir are used
+
+It also names each file of tls-ca-cert-dir that is ignored.
+
+Exit status: 0 if the certificate is accepted, 1 if it is refused, 2 if a file or the configuration cannot be read.
+
+Examples:
+  squall-server --check-certificate client alice.crt /etc/squall/squall.conf
+  squall-server --check-certificate server primary.crt --tls-ca-cert-file ca.crt";

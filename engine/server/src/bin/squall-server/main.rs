@@ -2,6 +2,7 @@
 //! signals, daemon mode, allocator. The node decides everything about data and clients.
 #![forbid(unsafe_code)]
 
+mod certificate_check;
 mod check;
 mod client;
 mod cluster_lock;
@@ -61,6 +62,9 @@ fn main() -> ExitCode {
         }
         Ok(Invocation::CheckConfiguration { arguments, is_sentinel }) => {
             return exit_code(config_check::run(&arguments, is_sentinel));
+        }
+        Ok(Invocation::CheckCertificate { arguments, is_sentinel }) => {
+            return certificate_check::run(&arguments, is_sentinel);
         }
         Ok(Invocation::HealthCheck(server, expected)) => {
             return exit_code(health::check(&server, expected).map(|()| true));
