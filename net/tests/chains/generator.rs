@@ -180,6 +180,7 @@ impl Chain {
     fn limit_path_lengths(&mut self) {
         for depth in self.some() {
             let length = self.dice.pick(&[0, 0, 0, 0, 1, 1, 1, 2, 3, 0xff]);
+            self.exceptions.extend((length == 0xff).then_some(MALFORMED));
             self.certificates[depth].set(extensions::basic_constraints(true, Some(length)));
         }
     }
@@ -364,7 +365,11 @@ impl Chain {
                     self.certificates[0].not_after = dice.pick(&times);
                 }
             },
-            _ if count > 0 => damage_extension(dice, &mut self.certificates[depth].extensions),
+            _ if count > 0 => {
+                damage_extension(dice, &mut self.certificates[depth].extensions);
+                // A changed byte may also leave a readable extension with an odd name or another key usage.
+                self.exceptions.extend([INCOMPARABLE, SERVER_KEY_USAGE]);
+            }
             _ => {}
         }
         self.exceptions.push(MALFORMED);
