@@ -404,8 +404,10 @@ async fn dial<H: Host>(driver: Rc<Driver<H>>, link: LinkId, notify: Rc<Notify>, 
             Connection::new(driver, ConnectionKind::Link(link), notify, stream).await;
         }
         Err(error) => {
-            if let Some(line) =
-                driver.failed_handshakes.of_outgoing(&call.address, &error, driver.host.now().mono)
+            // A replica logs by itself what keeps it from its primary.
+            if !matches!(link, LinkId::Primary(_))
+                && let Some(line) =
+                    driver.failed_handshakes.of_outgoing(&call.address, &error, driver.host.now().mono)
             {
                 tls::warn(&driver, &line);
             }
