@@ -106,8 +106,8 @@ class Vitest {
         plugin.isInTest = false;
         return body.apply(this, parameters);
       }
-      // Vitest reads from the text of a function which fixtures it needs.
-      return Object.assign(own, body, { toString: () => body.toString() });
+      // Vitest reads which fixtures a function needs from its text, and from properties that are not enumerable.
+      return Object.assign(Object.setPrototypeOf(own, body), { toString: () => body.toString() });
     };
     // The versions pass the body at different positions. Before version 4, the context of a test is a function too.
     const isBody = (it) => typeof it === 'function' && !it.task;
