@@ -4,7 +4,13 @@
 // JavaScript has no hook for calls, so the code is changed after all compilers have had their turn. The body of each
 // function moves into an arrow function, which keeps `this`, `arguments` and `super`. No line is added:
 //
-//     function f(a) { BODY }   becomes   function f(a) { return __squall.call("5e0c:7", this, (a) => { BODY }, a) }
+//     function f(a) { BODY }
+//
+// becomes
+//
+//     function f(a) { return __squall.call("5e0c:7", this, scope, (a, scope = __squall.scope()) => { BODY }, a) }
+//
+// Through `scope`, a closure knows the call that has created it.
 
 const FUNCTIONS = new Set(['FunctionDeclaration', 'FunctionExpression', 'ArrowFunctionExpression']);
 // Babel, TypeScript, swc, esbuild and Istanbul add these to a file. They are no part of the project.
@@ -17,7 +23,9 @@ const EXPORT_HELPER =
   /^(__export|_export|__vite_ssr_exportName__)\(|^Object\.defineProperty\((__vite_ssr_exports__|exports),\s*['"]\w+['"],\s*\{\s*enumerable/;
 const CALLBACK_NAME = /^_?(cb|callback|done|next|fn|\w+(Cb|Callback))$/;
 // A function whose text is sent to a browser or to another process finds no tracker there.
-const TRACKER = '(globalThis.__squall??{call:(k,r,f,...a)=>f(...a),steps:(k,r,g)=>g})';
+const TRACKER = '(globalThis.__squall??{call:(k,r,s,f,...a)=>f(...a),steps:(k,r,g)=>g})';
+const OWN_SCOPE = '__squallScope=globalThis.__squall?.scope()';
+const OUTER_SCOPE = 'typeof __squallScope=="object"?__squallScope:void 0';
 
 let acorn;
 
@@ -103,16 +111,17 @@ class Instrumenter {
 
     // In a constructor, and in the arrow functions in it, reading `this` before `super()` throws.
     const hasReceiver = node.type === 'ArrowFunctionExpression' ? parent.type === 'PropertyDefinition' : !isConstructor;
-    const common = `"${key}",${hasReceiver ? 'this' : 'void 0'},${node.async ? 'async ' : ''}`;
+    const common = `"${key}",${hasReceiver ? 'this' : 'void 0'}`;
+    const modifier = node.async ? 'async ' : '';
     // The parameters are passed on, or a `var` of the same name in the body would hide them.
     const names = [...new Set(node.params.flatMap(boundNames))];
     const passed = names.map((it) => `,${it}`).join('');
-    let opening = `${TRACKER}.call(${common}(${names})=>`;
+    let opening = `${TRACKER}.call(${common},${OUTER_SCOPE},${modifier}(${[...names, OWN_SCOPE]})=>`;
     let closing = `${passed})`;
     if (node.generator) {
       // An arrow function cannot yield.
       const readsArguments = /\barguments\b/.test(this.text(body));
-      opening = `yield*${TRACKER}.steps(${common}function*(${readsArguments ? '' : names})`;
+      opening = `yield*${TRACKER}.steps(${common},${modifier}function*(${readsArguments ? '' : names})`;
       closing = readsArguments ? '.apply(this,arguments))' : `.call(this${passed}))`;
     }
     if (body.type !== 'BlockStatement') {

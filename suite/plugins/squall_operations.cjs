@@ -67,18 +67,34 @@ class Tracker {
     return [context, context.operation?.isOpen ? context.operation : undefined];
   }
 
-  /** Each instrumented function calls this with its key, its `this`, its body and its arguments. */
-  call(key, receiver, body, ...parameters) {
+  /** Each instrumented function keeps this for the closures that it creates. */
+  scope() {
+    return this.context.getStore();
+  }
+
+  /**
+   * The context for a closure that was created in `scope`. A queue or a pool runs it in the context of its own loop. If the
+   * operation that has handed it over is still waiting, the work is part of that operation, and no background work.
+   */
+  contextFor(scope) {
+    const [outer, open] = this.current();
+    const isHandedOver = !open && !outer.isTest && scope?.operation?.isOpen;
+    return isHandedOver ? [scope, scope.operation] : [outer, open];
+  }
+
+  /** Each instrumented function calls this with its key, its `this`, the scope around it, its body and its arguments. */
+  call(key, receiver, scope, body, ...parameters) {
     const callee = this.sources.functionOf(key);
     if (callee.role === 'test') return this.callTest(callee, body, parameters);
     if (callee.role === 'fake') return this.callFake(callee, body, parameters);
-    const [outer, open] = this.current();
     if (callee.role === 'retry') {
+      const [outer, open] = this.current();
       if (open || !this.isInBody) return body(...parameters);
       // If each attempt were an operation, a write that the helper repeats would not be seen as doubled.
       return this.perform(this.begin(outer), callee, body, parameters);
     }
 
+    const [outer, open] = this.contextFor(scope);
     const subjects = outer.chain.length === 0 || !open?.id ? subjectsOf(receiver, parameters) : [];
     if (outer.chain.length === 0) findMocks(subjects, this.mocks);
     const isLoop = this.loops.has(callee.name);
@@ -142,7 +158,7 @@ class Tracker {
       };
       if (unfinished?.operation?.isOpen) return this.perform(unfinished, {}, advance, []);
       // Within an operation, the commands count as those of the function that drives the generator.
-      return this.current()[1]?.id ? generator[method](value) : this.call(key, receiver, advance);
+      return this.current()[1]?.id ? generator[method](value) : this.call(key, receiver, undefined, advance);
     };
     const steps = { next: step('next'), throw: step('throw'), return: step('return') };
     return { [Symbol.asyncIterator in generator ? Symbol.asyncIterator : Symbol.iterator]: () => steps };

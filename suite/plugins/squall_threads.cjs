@@ -23,9 +23,10 @@ function markCommands({ settings, root, redirects, channelName }) {
   };
   const clients = new Clients(settings, tracker);
   clients.reset(redirects);
-  // The text of an instrumented function can be run in a thread, so it has to find these two.
-  const call = (_key, _receiver, body, ...parameters) => body(...parameters);
-  Object.defineProperty(globalThis, '__squall', { value: { clients, call, steps: (_key, _receiver, steps) => steps } });
+  // The text of an instrumented function can be run in a thread, so it has to find these.
+  const call = (_key, _receiver, _scope, body, ...parameters) => body(...parameters);
+  const steps = (_key, _receiver, generator) => generator;
+  Object.defineProperty(globalThis, '__squall', { value: { clients, call, steps, scope() {} } });
   const compile = Module.prototype._compile;
   Module.prototype._compile = function (code, file, ...rest) {
     return compile.call(this, patchClient(file, code), file, ...rest);
