@@ -101,11 +101,11 @@ class Tracker {
     if (open || isLoop || !this.isInBody) {
       if (open && !open.id && !isLoop) this.identify(open, callee.name, subjects);
       // A loop that calls itself again would otherwise give each round other frames.
-      const above = !open && isLoop ? this.loopsOf(outer).filter((it) => it !== callee) : outer.chain;
-      const chain = above.length < CHAIN_LENGTH_MAX ? [...above, callee] : above;
+      const above = !open && isLoop ? this.loopsOf(outer).filter((it) => it.key !== key) : outer.chain;
+      const chain = above.length < CHAIN_LENGTH_MAX ? [...above, callOf(callee)] : above;
       return this.context.run({ operation: open, chain }, body, ...parameters);
     }
-    const context = this.begin(outer, callee);
+    const context = this.begin(outer, callOf(callee));
     this.identify(context.operation, callee.name, subjects);
     return this.perform(context, callee, body, parameters);
   }
@@ -393,6 +393,11 @@ class Tracker {
   noteUninstrumented([file, error]) {
     this.noteUnjudged(file, 0, wellFormed(`it could not be instrumented: ${error}`), 0);
   }
+}
+
+/** An entry of a chain. It stands for one call of the function, so that `Sources.frames` can note where that was made. */
+function callOf({ key, name, file, start }) {
+  return { key, name, file, start, site: undefined };
 }
 
 function subjectsOf(receiver, parameters) {

@@ -114,12 +114,17 @@ class Sources {
   /** For each of the functions, from the outermost on: its name, its file, and the line at which it stands. */
   frames(chain) {
     const calls = this.stack().filter((call) => call.role === 'project' && call.key);
-    return chain.map(({ key, name, file, start }, depth) => {
+    return chain.map((entry, depth) => {
+      const { key, name, file, start } = entry;
+      const callee = chain[depth + 1];
       // After an `await`, a caller is on the stack only if it awaits its callee.
       let call = calls.find((it) => it.key === key);
       // Babel moves the body of an async function out of it.
-      if (depth === chain.length - 1) call ??= calls.find((it) => it.file === file.record.file);
-      return [name, file.record.name, call?.line ?? file.sourceLine(start)];
+      if (!callee) call ??= calls.find((it) => it.file === file.record.file);
+      const line = call?.line ?? file.sourceLine(start);
+      // All requests of one call need the same line in its caller, or they would look like those of two calls.
+      if (callee && callee.site?.caller !== entry) callee.site = { caller: entry, line };
+      return [name, file.record.name, callee?.site.line ?? line];
     });
   }
 
