@@ -2,7 +2,9 @@
 // Patches ioredis, iovalkey and node-redis for `squall test`: each command gets a marker that says where it comes from, and
 // connections to other servers are led to the proxy or counted. `src/session/wire.rs` reads the markers.
 
+const { AsyncResource } = require('async_hooks');
 const net = require('net');
+const { setTimeout: sleep } = require('timers/promises');
 const tls = require('tls');
 
 const MARKER_START = '*2\r\n$6\r\nSQUALL\r\n';
@@ -20,14 +22,19 @@ const PATCHES = [
 const CONNECTOR =
   /\/built\/connectors\/(StandaloneConnector|SentinelConnector\/index)\.js$|\/client\/dist\/lib\/client\/socket\.js$/;
 // An alias in package.json gives a package another folder, such as `ioredis4`.
-const CLIENT_PACKAGE = /\/(io(redis|valkey)[^/]*\/built|@(redis|valkey)\/client\/dist)\//;
+const CLIENT_PACKAGE =
+  /\/(io(redis|valkey)[^/]*\/built\/|@(redis|valkey)\/client\/dist\/|node_modules\/redis[-v\d]*\/(index\.js$|lib\/))/;
+// Before version 4, one module of node-redis has the client and opens its connections.
+const CALLBACK_CLIENT = /^function RedisClient ?\(/m;
+const MULTI_METHODS = ['exec', 'EXEC', 'exec_atomic', 'exec_batch', 'exec_transaction'];
 
 /** The code of a library's module, changed if it is one of those that have to be patched. */
 function patchClient(file, code) {
   if (!CLIENT_PACKAGE.test(file)) return code;
-  if (CONNECTOR.test(file)) {
-    return code.replace(/require\("(?:node:)?(net|tls)"\)/g, '(globalThis.__squall?.clients.$1 ?? $&)');
-  }
+  const redirected = () =>
+    code.replace(/require\(["'](?:node:)?(net|tls)["']\)/g, '(globalThis.__squall?.clients.$1 ?? $&)');
+  if (CONNECTOR.test(file)) return redirected();
+  if (CALLBACK_CLIENT.test(code)) return `${redirected()}\n;globalThis.__squall?.clients.patchCallbackClient(exports);`;
   const method = PATCHES.find(([pattern]) => pattern.test(file))?.[1];
   return method ? `${code}\n;globalThis.__squall?.clients.${method}(exports);` : code;
 }
@@ -40,7 +47,7 @@ class Clients {
     this.pipelines = new WeakMap();
     this.lastPipeline = 0;
     // The clients get these in place of the modules of Node.js, so that no other connection is touched.
-    const plain = (options) => this.connect(net, options);
+    const plain = (...parameters) => this.connect(net, optionsOf(...parameters));
     this.net = { ...net, connect: plain, createConnection: plain };
     this.tls = { ...tls, connect: (options) => this.connect(tls, options) };
     this.reset(false);
@@ -68,6 +75,8 @@ class Clients {
     }
     this.hasRedirected = true;
     const socket = net.connect({ host: proxyHost, port: proxyPort, noDelay: true, signal: options.signal });
+    // The oldest versions of node-redis connect the same socket again, to the address that they were given.
+    socket.connect = () => net.Socket.prototype.connect.call(socket, proxyPort, proxyHost);
     if (transport === tls) socket.once('connect', () => socket.emit('secureConnect'));
     let login = '';
     return rewriteCommands(socket, (text) =>
@@ -180,15 +189,109 @@ class Clients {
       return [marker(origin) + first, ...rest];
     };
   }
+
+  /** node-redis before version 4. A command passes through here again when it leaves the offline queue, or is resent. */
+  patchCallbackClient({ RedisClient: { prototype }, Multi }) {
+    const origins = new WeakMap();
+    let pipeline;
+    const track = (client, callback) => {
+      const origin = this.origin('node-redis', pipeline);
+      if (!callback) {
+        // A callback of the plugin's own would keep the client from throwing or emitting the error.
+        if (origin.operation) this.tracker.awaitReply(whenIdle(client));
+        return [origin, callback];
+      }
+      let noteReply;
+      this.tracker.awaitReply(new Promise((resolve) => (noteReply = resolve)));
+      // The client would call it in the context of whoever has opened the connection.
+      const bound = AsyncResource.bind(function (...values) {
+        noteReply();
+        return callback.apply(this, values);
+      });
+      origins.set(bound, origin);
+      return [origin, bound];
+    };
+
+    const name = prototype.internal_send_command ? 'internal_send_command' : 'send_command';
+    const send = prototype[name];
+    prototype[name] = function (command, words, callback, ...rest) {
+      if (typeof command === 'object') {
+        let origin = origins.get(command);
+        if (!origin) [origin, command.callback] = track(this, command.callback);
+        origins.set(command, origin);
+        return withMarker(this, origin, () => send.call(this, command));
+      }
+      // Older versions make an object for the command later, and pass its words and its callback again.
+      const isValid = Array.isArray(words) && (!callback || typeof callback === 'function');
+      if (!isValid) return send.call(this, command, words, callback, ...rest);
+      let origin = origins.get(callback || words);
+      const own = [...words];
+      if (!origin) {
+        if (!callback && typeof own.at(-1) === 'function') callback = own.pop();
+        [origin, callback] = track(this, callback);
+      }
+      origins.set(own, origin);
+      return withMarker(this, origin, () => send.call(this, command, own, callback, ...rest));
+    };
+
+    for (const method of MULTI_METHODS.filter((it) => Multi.prototype[it])) {
+      const execute = Multi.prototype[method];
+      Multi.prototype[method] = function (...parameters) {
+        const outer = pipeline;
+        pipeline ??= {};
+        try {
+          return execute.apply(this, parameters);
+        } finally {
+          pipeline = outer;
+        }
+      };
+    }
+  }
+}
+
+/** The oldest versions of node-redis pass a port and a host, or a path, to `net.createConnection`. */
+function optionsOf(first, host) {
+  if (typeof first === 'object') return first;
+  return Number.isNaN(Number(first)) ? { path: first } : { port: first, host };
+}
+
+/** Calls `send`, and puts a marker before the first thing that it writes for a node-redis before version 4. */
+function withMarker(client, origin, send) {
+  // Since version 2, the client collects the writes of a pipeline before it passes them to the socket.
+  const writer = client.write ? client : client.stream;
+  const before = writer.write;
+  // If the command is refused, its callback may send another one at once, which must not get both markers.
+  const write = before.unmarked ?? before;
+  const marking = (text, ...rest) => {
+    const marked = marker(origin) + text;
+    origin.resent = true;
+    writer.write = write;
+    return write.call(writer, marked, ...rest);
+  };
+  writer.write = Object.assign(marking, { unmarked: write });
+  try {
+    return send();
+  } finally {
+    writer.write = before;
+  }
+}
+
+/** Resolves when a node-redis before version 4 waits for no reply. */
+async function whenIdle(client) {
+  do await sleep(1);
+  while (client.command_queue.length > 0 && !client.stream.destroyed);
 }
 
 /** Passes what is written with markers through `rewrite`, as Latin-1, which keeps all bytes. */
 function rewriteCommands(socket, rewrite) {
-  const { write } = socket;
-  socket.write = function (chunk, ...rest) {
+  const { write, connect } = socket;
+  const rewriting = function (chunk, ...rest) {
     const text = Buffer.from(chunk).toString('latin1');
     return write.call(this, text.startsWith(MARKER_START) ? Buffer.from(rewrite(text), 'latin1') : chunk, ...rest);
   };
+  socket.write = rewriting;
+  // Node.js puts its own `write` back if the socket is connected again.
+  socket.connect = (...parameters) => Object.assign(connect.apply(socket, parameters), { write: rewriting });
   return socket;
 }
 
