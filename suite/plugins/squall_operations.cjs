@@ -9,10 +9,11 @@ const EventEmitter = require('events');
 const http = require('http');
 // Tests may replace the global timers with fakes.
 const { setTimeout: sleep } = require('timers/promises');
-const { types } = require('util');
+const { inspect, types } = require('util');
 const { CLIENT_PACKAGE, Clients } = require('./squall_clients.cjs');
 const { Effects, describe, findMocks, isError, isMachinery, isOpaque, wellFormed } = require('./squall_results.cjs');
 
+const { nextTick } = process;
 // An operation waits this long for the commands that it has sent without awaiting them.
 const SETTLING_MILLISECONDS_MAX = 50;
 // Deeper recursion adds nothing to a finding.
@@ -33,6 +34,14 @@ class Operation {
     this.pendingReplies = 0;
     // Once its function has returned, it waits for a `promise`, a `thenable`, a `callback`, a `step` or its `replies`.
     this.awaits = undefined;
+    this.promise = undefined;
+  }
+
+  /** An operation stays open for a moment after its function has ended, and then waits for no work that it has queued. */
+  isWaiting() {
+    if (!this.isOpen || this.awaits === 'replies') return false;
+    // There is no other way to read the state of a promise at once.
+    return !this.promise || /^[^{]*\{\s*<pending>/.test(inspect(this.promise, { depth: 0, customInspect: false }));
   }
 }
 
@@ -43,6 +52,7 @@ class Tracker {
     this.clients = new Clients(settings, this);
     this.context = new AsyncLocalStorage();
     this.open = new Set();
+    this.active = undefined;
     this.reset({}, () => {});
     this.trackWebRequests();
     this.trackErrorEvents();
@@ -69,17 +79,29 @@ class Tracker {
 
   /** Each instrumented function keeps this for the closures that it creates. */
   scope() {
-    return this.context.getStore();
+    const context = this.context.getStore();
+    if (context?.operation?.id && !context.operation.isBackground) this.noteActive(context);
+    return context;
+  }
+
+  /** Remembers the context until all promise callbacks have run that its code has set off. */
+  noteActive(context) {
+    if (!this.active) Promise.resolve().then(() => nextTick(() => (this.active = undefined)));
+    this.active = context;
   }
 
   /**
-   * The context for a closure that was created in `scope`. A queue or a pool runs it in the context of its own loop. If the
-   * operation that has handed it over is still waiting, the work is part of that operation, and no background work.
+   * The context for a function that was created in `scope`. A queue or a pool runs a job in the context of its own loop. If
+   * the operation that has handed it over is still waiting, the job is part of that operation, and no background work.
    */
   contextFor(scope) {
     const [outer, open] = this.current();
-    const isHandedOver = !open && !outer.isTest && scope?.operation?.isOpen;
-    return isHandedOver ? [scope, scope.operation] : [outer, open];
+    if (open || outer.isTest) return [outer, open];
+    if (scope?.operation?.isWaiting()) return [scope, scope.operation];
+    // A job that is plain data has no scope. If a loop wakes before any timer or socket had a turn, the operation has woken it.
+    const waker = this.active?.operation;
+    const hasWoken = outer.chain.length > 0 && waker?.pendingReplies === 0 && waker.isWaiting();
+    return hasWoken ? [{ operation: waker, chain: this.active.chain.slice(0, 1) }, waker] : [outer, open];
   }
 
   /** Each instrumented function calls this with its key, its `this`, the scope around it, its body and its arguments. */
@@ -94,10 +116,10 @@ class Tracker {
       return this.perform(this.begin(outer), callee, body, parameters);
     }
 
-    const [outer, open] = this.contextFor(scope);
+    const isLoop = this.loops.has(callee.name);
+    const [outer, open] = isLoop ? this.current() : this.contextFor(scope);
     const subjects = outer.chain.length === 0 || !open?.id ? subjectsOf(receiver, parameters) : [];
     if (outer.chain.length === 0) findMocks(subjects, this.mocks);
-    const isLoop = this.loops.has(callee.name);
     if (open || isLoop || !this.isInBody) {
       if (open && !open.id && !isLoop) this.identify(open, callee.name, subjects);
       // A loop that calls itself again would otherwise give each round other frames.
@@ -232,6 +254,7 @@ class Tracker {
 
   followPromise(operation, promise) {
     operation.awaits = 'promise';
+    operation.promise = promise;
     const followed = promise.then(
       (value) => this.settle(operation, { value })?.then(() => value) ?? value,
       (error) => this.settle(operation, RAISED)?.then(() => Promise.reject(error)) ?? Promise.reject(error),

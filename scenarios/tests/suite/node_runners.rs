@@ -95,7 +95,8 @@ fn assert_finds_the_race_of_the_bank(manifest: &str, imports: &str, line: &str) 
 #[test]
 fn vitest_is_judged_with_the_lines_of_typescript() {
     if has(PACKAGES) {
-        let imports = "import { afterEach, describe, it } from 'vitest';";
+        // Vitest reads the parameters of an `afterAll` in another way than those of other hooks.
+        let imports = "import { afterAll, afterEach, describe, it } from 'vitest'; afterAll(() => {});";
         assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
     }
 }
@@ -209,6 +210,52 @@ fn only_a_failure_that_is_reported_in_no_way_is_silent() {
     if has(PACKAGES) {
         let result = result(mocha_project(REPORTS, REPORTS_TEST), &["--only", "silent-failure"], MOCHA);
         assert_findings(&result, &["silent-failure:Store.hide"]);
+    }
+}
+
+const QUEUE: &str = r"const jobs = [];
+let wake;
+(async function serve() {
+  for (;;) {
+    if (jobs.length === 0) await new Promise((resolve) => (wake = resolve));
+    const { work, resolve, reject } = jobs.shift();
+    await (work.db ? store(work.db) : work()).then(resolve, reject);
+  }
+})();
+const enqueue = (work) => new Promise((resolve, reject) => wake(jobs.push({ work, resolve, reject })));
+exports.hide = (db) => enqueue(async () => void (await db.set('a', 1).catch(() => {})));
+exports.tell = (db) => enqueue(async () => void (await db.set('b', 1)));
+const store = async (db) => void (await db.set('c', 1).catch(() => {}));
+exports.submit = (db) => enqueue({ db });
+exports.detach = async (db) => void enqueue(() => db.set('d', 1).catch(() => {}));
+";
+const QUEUE_TEST: &str = r"for (const name of ['hide', 'tell', 'submit']) it(name, () => app[name](db));
+it('detach', () => app.detach(db).then(() => new Promise((resolve) => setTimeout(resolve, 100))));
+";
+
+#[test]
+fn a_job_whose_caller_waits_must_not_fail_silently() {
+    if has(PACKAGES) {
+        let result = result(mocha_project(QUEUE, QUEUE_TEST), &["--only", "silent-failure"], MOCHA);
+        assert_findings(&result, &["silent-failure:hide", "silent-failure:submit"]);
+    }
+}
+
+/// After a `then`, as after a compiled `await`, the decorator is no longer on the stack.
+const DECORATED: &str = r"const logged = (original) =>
+  function wrapper(db) {
+    return original(db);
+  };
+exports.add = logged(function add(db) {
+  return db.get('sum').then((sum) => db.set('sum', Number(sum) + 1));
+});
+";
+
+#[test]
+fn a_decorator_is_not_blamed_for_the_function_in_it() {
+    if has(PACKAGES) {
+        let result = result(mocha_project(DECORATED, "it('adds', () => app.add(db));"), RACES, MOCHA);
+        assert_findings(&result, &["race:add"]);
     }
 }
 
