@@ -65,6 +65,18 @@ fn only_hashed_names_of_the_directory_count_and_the_log_names_the_others() {
     let ignored = ["ca/old.crt.retired'", "ca/stray.crt'", "ca/00000000.0'"];
     let (status, said) = check();
     assert!(status == Some(0) && ignored.iter().all(|file| said.contains(file)), "{said}");
+    // As in OpenSSL, a colon separates directories, and is no part of a name.
+    let verdict = |list: &str| {
+        squall(&format!(
+            "--check-certificate client {} --dir {} --tls-ca-cert-dir {list}",
+            pki.file("good.crt"),
+            pki.file("")
+        ))
+        .0
+    };
+    fs::create_dir(pki.file("empty")).expect("a folder");
+    std::os::unix::fs::symlink("ca", pki.file("at-17:00")).expect("a link");
+    assert_eq!([verdict("empty:ca"), verdict("at-17:00")], [Some(0), Some(2)]);
     let [_redis, server] = [Program::Redis, Program::Squall].map(|program| {
         let port = free_port();
         let server = start(program, &[], &options(port));
@@ -90,6 +102,9 @@ fn a_certificate_can_be_checked_without_a_server() {
     pki.openssl("x509 -in root.crt -addreject clientAuth -out banned.crt");
     pki.join("banned.crt", "", &["banned.crt", "root.crt"]);
     pki.join("hidden.crt", "# retired\n\u{feff}", &["root.crt"]);
+    pki.join("zero.crt", "\0\n", &["root.crt"]);
+    let root = fs::read_to_string(pki.file("root.crt")).expect("it has been made");
+    pki.join("glued.crt", root.trim_end(), &["team.crt"]);
     for (role, file, authorities, status, text) in [
         ("client", "good", "root", 0, "good.crt: accepted from a client"),
         ("server", "chain", "root", 0, "chain.crt: accepted from a server"),
@@ -99,6 +114,8 @@ fn a_certificate_can_be_checked_without_a_server() {
         ("client", "absent", "root", 2, "absent.crt"),
         ("client", "good", "banned", 2, "'BEGIN TRUSTED CERTIFICATE' is not read"),
         ("client", "good", "hidden", 2, "stray byte-order mark"),
+        ("client", "good", "zero", 2, "zero byte"),
+        ("client", "good", "glued", 2, "a line break is missing"),
         ("guest", "good", "root", 2, "Usage"),
     ] {
         let configuration = pki.file("squall.conf");

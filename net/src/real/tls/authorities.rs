@@ -35,7 +35,10 @@ impl Authorities {
         }
         if !settings.authorities_directory.is_empty() {
             let named = directory.join(&settings.authorities_directory);
-            authorities.add_directory(&named)?;
+            // OpenSSL reads the setting as a list, so it would never look into a directory with a colon in its name.
+            for name in settings.authorities_directory.split(':').filter(|name| !name.is_empty()) {
+                authorities.add_directory(&directory.join(name))?;
+            }
             if authorities.is_empty() {
                 let why =
                     "there is no authority's certificate in it under the name that 'openssl rehash' gives it";
@@ -110,7 +113,7 @@ impl Authorities {
             return;
         } else if of_file.iter().any(|known| known.subject == *subject) {
             // OpenSSL does not look into the directory for a subject that it knows already.
-            "tls-ca-cert-file has another one with that subject".to_owned()
+            "tls-ca-cert-file or an earlier directory has another one with that subject".to_owned()
         } else {
             return self.certificates.push(certificate);
         };

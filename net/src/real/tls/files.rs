@@ -135,6 +135,20 @@ pub(super) fn read_authorities(file: &Path) -> io::Result<Vec<Certificate>> {
             "it has a stray byte-order mark, or lines that end without a line feed",
         ));
     }
+    // OpenSSL takes a zero byte for the end of the file.
+    if text.contains('\0') {
+        return Err(file_error(file, "it has a zero byte, so it is damaged or not in PEM format"));
+    }
+    // The second certificate would be overlooked, and its clients refused without a hint.
+    if text.contains("----------BEGIN ") {
+        return Err(file_error(
+            file,
+            "a line break is missing before a 'BEGIN', where two files were joined",
+        ));
+    }
+    if text.contains("Proc-Type: 4,ENCRYPTED") {
+        return Err(file_error(file, "it has a key in an old form of encryption; a CA file needs no key"));
+    }
     let text = text.replace(BYTE_ORDER_MARK, "");
     let is_there =
         |label: &&str| text.lines().any(|line| line.starts_with(&format!("-----BEGIN {label}-----")));

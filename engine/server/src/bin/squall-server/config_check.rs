@@ -16,7 +16,7 @@ use crate::{command_line, directories, log, sentinel, server_address};
 /// Prints the faults, and returns whether there are none.
 pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
     let (config, mut faults) = read(arguments, is_sentinel);
-    let mut notes = config.ignored_lines.clone();
+    let mut warnings = Vec::new();
     faults.extend(of_files(&config));
     let of_host = RealHost::run(&config.dir, async |host| {
         let mut faults = Vec::new();
@@ -25,7 +25,7 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         {
             faults.push(format!("TLS: {error}"));
         }
-        notes.extend(host.tls_warnings());
+        warnings.extend(host.tls_warnings());
         if Path::new(&config.dir).is_dir() {
             faults.extend(squall_server::check_layout(host.disk(), &config, crate::cores()).await.err());
         }
@@ -37,7 +37,10 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
     for fault in &faults {
         log::say_plainly(fault);
     }
-    for note in &notes {
+    for warning in &warnings {
+        log::say_plainly(&format!("warning: {warning}"));
+    }
+    for note in &config.ignored_lines {
         log::say_plainly(&format!("no fault: {note}"));
     }
     log::say_plainly(&match faults.len() {
