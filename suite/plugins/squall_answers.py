@@ -23,6 +23,8 @@ STATE_DEPTH = 3
 PLAIN_MODULES = {"decimal", "datetime", "uuid", "fractions"}
 # The objects of these change with each request or lost connection, and tell a caller nothing.
 MACHINERY = {*CLIENTS, "fakeredis", "logging", "socket", "ssl", "threading", "_thread", "asyncio", "unittest", "random"}
+SIGNAL_MODULES = {"threading", "queue", "_queue", "asyncio", "_asyncio"}
+SIGNAL_METHODS = ("is_set", "qsize", "done")
 NO_DATA = (type, types.ModuleType, types.FunctionType, types.MethodType)
 SEQUENCES = (list, tuple, collections.deque)
 # A redirect and a cookie are how a web application reports an error on the next page.
@@ -94,6 +96,11 @@ class Describer:
 def attributes_of(value: Any) -> dict[str, Any] | None:
     """None for an object that has no readable data of its own."""
     kind = type(value)
+    # An event, a future or a queue of the standard library is a usual way to hand over an error.
+    if str(kind.__module__).partition(".")[0] in SIGNAL_MODULES:
+        signals = {name: str(getattr(value, name)()) for name in SIGNAL_METHODS if hasattr(kind, name)}
+        if signals:
+            return signals
     if issubclass(kind, NO_DATA) or str(kind.__module__).partition(".")[0] in MACHINERY:
         return None
     attributes = None

@@ -305,7 +305,7 @@ class Tracker {
       operation: operation.id,
       result: hasRaised ? null : (text ?? describe(value)),
       effects: operation.effects.summary(),
-      is_opaque: Boolean(isUnknown) || isOpaque(value),
+      is_opaque: Boolean(isUnknown) || isOpaque(value) || operation.effects.mayHideError(),
     });
   }
 

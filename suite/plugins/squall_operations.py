@@ -91,6 +91,9 @@ class Tracker:
         self.target: str | None = None
         self.report: Callable[..., Any] = lambda event, **details: None
         self.calls: Counter[str] = Counter()
+        # The context managers that have been entered, by the identity of their object or generator. Each has its
+        # operation, which goes on when it is left, and the description of the value that it has given.
+        self.entered: dict[int, tuple[Operation, tuple[str | None, bool]]] = {}
         # Tells the operations of a process that the test has forked from those of its parent.
         self.process_suffix = ""
         self.forks = 0
@@ -137,7 +140,12 @@ class Tracker:
         if any(caller.f_code.co_name in FIXTURE_METHODS for caller in callers):
             return None
         is_below_project = any(self.sources.kind_of(caller.f_code) is Kind.PROJECT for caller in callers)
-        operation = self.begin(self.sources, name, frame, is_background=current is not None or is_below_project)
+        if context_manager_of(frame, "exit") in self.entered:
+            operation, _ = self.entered[context_manager_of(frame, "exit")]
+            operation.frame = frame
+            CURRENT.set(operation)
+        else:
+            operation = self.begin(self.sources, name, frame, is_background=current is not None or is_below_project)
         frame.f_trace_lines = False
         return functools.partial(self.on_event, operation, current)
 
@@ -204,16 +212,23 @@ class Tracker:
             if not (has_yielded and is_awaiting(frame, value)):
                 if CURRENT.get() is operation:
                     CURRENT.set(outer)
-                self.end(operation, value, has_raised=not has_yielded and not instruction.startswith("RETURN_"))
+                self.end(operation, frame, value, has_raised=not has_yielded and not instruction.startswith("RETURN_"))
         # The frame keeps this function if None is returned.
         return None
 
-    def end(self, operation: Operation, result: Any, has_raised: bool) -> None:
+    def end(self, operation: Operation, frame: FrameType, result: Any, has_raised: bool) -> None:
         operation.frame = None
         operation.library_call = None
         # A fork has a copy of the operation in which it was made, but only its parent ends that.
         if operation.has_sent and os.getpid() == operation.process:
             text, is_opaque = (None, False) if has_raised else describe_result(result)
+            _, given = self.entered.pop(context_manager_of(frame, "exit"), (None, None))
+            if given is not None and not has_raised:
+                text, is_opaque = given
+            # What a context manager reads on entry and writes on exit is one cycle, into which another client can get.
+            elif not has_raised and context_manager_of(frame, "enter"):
+                self.entered[context_manager_of(frame, "enter")] = (operation, (text, is_opaque))
+                return
             self.report("end", operation=operation.id, result=text, is_opaque=is_opaque, effects=operation.effects())
         operation.arguments = {}
 
@@ -330,6 +345,17 @@ def stack_of(sources: Sources, frame: FrameType | None) -> Iterator[FrameType]:
         if is_test_function(sources, frame.f_code):
             return
         frame = frame.f_back
+
+
+def context_manager_of(frame: FrameType, step: str) -> int:
+    """The identity of the context manager that this call enters or exits, according to `step`. Otherwise zero."""
+    names = (f"__{step}__", f"__a{step}__")
+    if frame.f_code.co_name in names:
+        return id(next(iter(arguments_of(frame).values()), frame))
+    caller = frame.f_back
+    is_generator = frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR)
+    is_of_contextlib = caller is not None and caller.f_globals.get("__name__") == "contextlib"
+    return id(frame) if is_generator and is_of_contextlib and caller and caller.f_code.co_name in names else 0
 
 
 def is_test_function(sources: Sources, code: CodeType) -> bool:

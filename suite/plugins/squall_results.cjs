@@ -13,6 +13,7 @@ const OBJECTS_MAX = 500;
 const MACHINERY_CLASS =
   /^(Redis|Commander|Cluster|RedisClient\w*|RedisCluster|RedisSentinel|_?RedisMock|Stream|Server|Console|\w*Logger|Pino|Timeout|\w*Pool|Promise)$/;
 const MACHINERY_ATTRIBUTE = /^(_?log|_?logger|_events|_eventsCount|_maxListeners)$/;
+const CATCH_INTO_PRIVATE_FIELD = /catch\b[^}]{0,200}this\.#(?!log)/;
 
 const isObject = (value) => typeof value === 'object' && value !== null;
 const ownValue = (object, name) => Object.getOwnPropertyDescriptor(object, name)?.value;
@@ -37,6 +38,10 @@ function isError(value) {
 /** The names and values of the attributes that can be read safely. */
 function attributesOf(object) {
   if (!isObject(object) || isMachinery(object) || ArrayBuffer.isView(object)) return [];
+  // Node.js keeps this state private, and its own getters run no code of the project.
+  if (ownValue(classesOf(object)[0] ?? {}, 'name') === 'AbortController') {
+    return [['signal', { aborted: object.signal.aborted }]];
+  }
   const names = Object.keys(object).filter((name) => !MACHINERY_ATTRIBUTE.test(name));
   return names.slice(0, ENTRIES_MAX).map((name) => [name, ownValue(object, name)]);
 }
@@ -127,6 +132,12 @@ class Effects {
       return isCollection ? [[subject, object]] : attributesOf(object).map(([name, it]) => [`${subject}.${name}`, it]);
     });
     return new Map(named.map(([name, value]) => [name, describe(value)]));
+  }
+
+  /** Whether the receiver or an argument may keep an error in a private field, which nothing here can read. */
+  mayHideError() {
+    const catchesIntoField = (it) => CATCH_INTO_PRIVATE_FIELD.test(Function.prototype.toString.call(it));
+    return this.subjects.some(([, it]) => isObject(it) && !isMachinery(it) && classesOf(it).some(catchesIntoField));
   }
 
   summary() {

@@ -221,7 +221,7 @@ def notes(forks: bool) -> list[str]:
 def lacks_bytecode(module: Any) -> bool:
     if type(module) is not type(sys):
         return False
-    cached = vars(module).get("__cached__")
+    cached = str(vars(module).get("__cached__") or "")
     # What this start has written is newer than the plugins, and is thrown away.
     return bool(cached) and (not os.path.exists(cached) or os.path.getmtime(cached) >= os.path.getmtime(__file__))
 

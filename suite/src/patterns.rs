@@ -55,6 +55,10 @@ pub fn has_lock_name(key: &[u8]) -> bool {
     })
 }
 
+pub(crate) fn has_cache_name(key: &Key) -> bool {
+    key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache")
+}
+
 /// Whether the request creates the key only if it is missing, as one takes a lock.
 pub(crate) fn claims(request: &Request, key: &Key) -> bool {
     request.commands.iter().filter(|command| command.keys.contains(key)).any(|command| {
@@ -229,8 +233,11 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         let expires = operation.after.as_ref().and_then(|data| data.get(key)).is_some_and(|it| it.has_ttl());
         let mut later = recording.requests[*position..].iter().filter(|it| it.label.operation.is_some());
         let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
-        let has_cache_name = key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache");
-        has_cache_name || !overwrites && (expires || is_invalidated)
+        // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban.
+        let mut commands = recording.requests_of(operation).flat_map(|request| &request.commands);
+        let wants_value =
+            commands.any(|it| it.access != Access::Write && it.name != "exists" && it.keys.contains(key));
+        has_cache_name(key) || wants_value && !overwrites && (expires || is_invalidated)
     };
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
 }

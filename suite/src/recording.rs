@@ -277,6 +277,15 @@ impl Request {
         self.changes.iter().find(|change| change.key == *key)
     }
 
+    /// The strings that it has written again with the value that they had, as one does to renew a TTL.
+    pub(crate) fn keys_rewritten(&self) -> impl Iterator<Item = &Key> {
+        let sets = self
+            .commands
+            .iter()
+            .filter(|it| matches!(it.name, "set" | "setex" | "psetex") && it.found_something());
+        sets.flat_map(|command| &command.keys).filter(|key| self.change_of(key).is_none())
+    }
+
     /// Whether a script was missing, so that the request has done nothing and will be sent again.
     pub(crate) fn is_void(&self) -> bool {
         self.data_commands().next().is_some() && self.data_commands().all(Command::lacked_script)

@@ -260,6 +260,53 @@ def reply(token):
 }
 
 #[test]
+fn locks_context_managers_renewals_and_marks_hide_no_bug() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import contextlib, json
+def run_alone():
+    if db.get('busy'):
+        return False
+    db.set('busy', 1, ex=30)
+    db.delete('busy')
+    return True
+@contextlib.contextmanager
+def cart():
+    items = json.loads(db.get('cart') or '[]')
+    yield items
+    db.set('cart', json.dumps(items))
+def renew():
+    session = db.get('session')
+    if session:
+        db.set('session', session, ex=60)
+def log_out():
+    db.delete('session')
+def ban():
+    with contextlib.suppress(redis.RedisError):
+        if not db.exists('banned'):
+            db.set('banned', 1, nx=True, ex=3600)
+"#;
+    let tests = r#"
+def test_all():
+    app.run_alone()
+    with app.cart() as items:
+        items.append('book')
+    app.db.set('session', 'ada', ex=60)
+    app.renew()
+    app.log_out()
+    app.ban()
+"#;
+    let result = result(project(app, tests), &[], "pytest");
+    assert_eq!(
+        ids(&result),
+        ["silent-failure:ban", "race:cart", "race:run_alone", "race:renew"],
+        "{result:#}"
+    );
+}
+
+#[test]
 fn commands_that_get_no_fault_are_named_and_are_no_pass() {
     if !has(&format!("{PYTEST} && command -v redis-cli && command -v redis-server")) {
         return;

@@ -166,16 +166,16 @@ impl Plan {
     /// Adds a target for each other source line that writes the key of this race.
     fn add_rivals(&self, race: &Candidate, place: &str, targets: &mut BTreeMap<Identity, Target>) {
         let Candidate { recording, point, .. } = race;
-        let (Some(operation), Some(write), Some(change)) =
-            (recording.operation_of(point.request), point.partner, point.raced_change(recording))
+        let (Some(operation), Some(write), Some(key)) =
+            (recording.operation_of(point.request), point.partner, point.raced_key(recording))
         else {
             return;
         };
         // Whoever fills a cache may overwrite another client's entry, since either of the two is right.
-        if cache_fills(recording, operation).contains(&change.key) {
+        if cache_fills(recording, operation).contains(key) {
             return;
         }
-        let rivals = self.writers.rivals(recording, operation, &recording.requests[write], change);
+        let rivals = self.writers.rivals(recording, operation, &recording.requests[write], key);
         for (line, writers) in rivals.into_iter().take(RIVAL_LINES_MAX) {
             let target =
                 targets.entry((Call::Any, Kind::RaceWithOther, format!("{place}\n{line}"))).or_default();

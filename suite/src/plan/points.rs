@@ -9,7 +9,7 @@ use super::consumers::consumer_points;
 use super::races::{expiry_points, race_points};
 use super::writers::Writer;
 use crate::command::Access;
-use crate::data::{Change, Key};
+use crate::data::Key;
 use crate::finding::Rule;
 use crate::mask::{is_generated, is_time, tokens};
 use crate::patterns::{claims, has_lock_name, id_counters};
@@ -35,6 +35,8 @@ pub(crate) enum Kind {
     RaceWithNext,
     /// As `Race`, but the second client is another call of the suite that writes the key.
     RaceWithOther,
+    /// The neighbour finds a lock free, and a second client takes it before the request does.
+    LockCheck,
     /// The key expires between the neighbour, which finds it, and the request.
     Expiry,
     /// A later operation invalidates the key before the request fills it.
@@ -70,6 +72,7 @@ impl Kind {
             | Kind::Pause
             | Kind::RaceWithNext
             | Kind::RaceWithOther
+            | Kind::LockCheck
             | Kind::Expiry
             | Kind::StaleFill => &[Rule::Race],
             Kind::Unlock => &[Rule::ForeignUnlock],
@@ -82,7 +85,9 @@ impl Kind {
     pub(crate) fn fault_name(self) -> &'static str {
         match self {
             Kind::MissingTtl | Kind::Crash => "crash",
-            Kind::Race | Kind::RaceWithNext | Kind::RaceWithOther | Kind::StaleFill => "second client",
+            Kind::Race | Kind::RaceWithNext | Kind::RaceWithOther | Kind::LockCheck | Kind::StaleFill => {
+                "second client"
+            }
             Kind::Expiry => "expiry",
             Kind::Pause | Kind::Unlock => "pause",
             Kind::LostReply => "lost reply",
@@ -105,10 +110,12 @@ impl Point {
         Point { kind: Kind::RaceWithOther, rival: Some(Arc::clone(rival)), ..self.clone() }
     }
 
-    /// In a race of one operation: its change of the key that it has read.
-    pub(crate) fn raced_change<'a>(&self, recording: &'a Recording) -> Option<&'a Change> {
+    /// In a race of one operation: the key that it reads and then writes.
+    pub(crate) fn raced_key<'a>(&self, recording: &'a Recording) -> Option<&'a Key> {
         let write = &recording.requests[self.partner?];
-        recording.requests[self.neighbour].keys_read().find_map(|key| write.change_of(key))
+        let is_written =
+            |key: &&Key| write.change_of(key).is_some() || write.keys_rewritten().any(|it| it == *key);
+        recording.requests[self.neighbour].keys_read().find(is_written)
     }
 
     /// The same point in another recording of the test.
@@ -219,7 +226,7 @@ fn unlock_points(recording: &Recording) -> Vec<Point> {
     let mut points = Vec::new();
     for (position, request) in recording.requests.iter().enumerate() {
         for change in &request.changes {
-            if change.creates() && claims(request, &change.key) {
+            if change.creates() && (claims(request, &change.key) || has_lock_name(&change.key.name)) {
                 taken.insert(&change.key, position);
             } else if change.deletes()
                 && let Some(taken_at) = taken.remove(&change.key)

@@ -31,11 +31,18 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     let mut points = Vec::new();
     for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
         // The earliest moment is the best, since the second client then finds the data as it was recorded.
-        let hold = first_write_after(recording, operation, cycle.read).unwrap_or(cycle.write);
+        let hold =
+            first_write_after(recording, operation, cycle.read).map_or(cycle.write, |it| it.min(cycle.write));
         points.push(Point { partner: Some(cycle.write), ..Point::between(Kind::Race, hold, cycle.read) });
         let guards = transients.iter().filter(|it| it.created < cycle.read && hold < it.deleted);
         let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));
         points.extend(leases.map(|lease| Point::between(Kind::Pause, hold, cycle.read).on(&lease.key)));
+    }
+    for lock in transients.iter().filter(|lock| !claims(&recording.requests[lock.created], &lock.key)) {
+        let checks = cycles.iter().filter(|cycle| *cycle.key == lock.key && cycle.write == lock.created);
+        points.extend(
+            checks.map(|cycle| Point::between(Kind::LockCheck, cycle.write, cycle.read).on(&lock.key)),
+        );
     }
     for later in followers(recording, number) {
         points.extend(race_with_next(recording, operation, later, &cycles));
@@ -75,9 +82,8 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
     let mut cycles = Vec::new();
     for &position in &operation.requests {
         let request = &recording.requests[position];
-        for change in &request.changes {
-            let read = last_read.remove(&change.key);
-            cycles.extend(read.map(|read| Cycle { key: &change.key, read, write: position }));
+        for key in request.changes.iter().map(|change| &change.key).chain(request.keys_rewritten()) {
+            cycles.extend(last_read.remove(key).map(|read| Cycle { key, read, write: position }));
         }
         last_read.extend(request.keys_read().map(|key| (key, position)));
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::sites::lines_and_names;
-use crate::data::{Change, Entry, Key};
+use crate::data::{Change, Data, Entry, Key};
 use crate::fault::Replay;
 use crate::mask::family;
 use crate::patterns::{statistics, transients};
@@ -63,8 +63,7 @@ impl Writers {
 
     fn keep(&mut self, test: usize, recording: &Recording, operation: &Operation, key: &Key, write: usize) {
         let request = &recording.requests[operation.requests[write]];
-        let value_in = |data: &Option<crate::data::Data>| data.as_ref()?.get(key).cloned();
-        let before = value_in(&operation.before);
+        let before = value_in(&operation.before, key);
         let rank = (test, operation.requests[write]);
         let kept = self.0.entry((line_of(request), family(&key.name), before.is_some())).or_default();
         let has_same_words = |other: &Writer| words_of(other.write()).eq(words_of(request));
@@ -80,24 +79,29 @@ impl Writers {
             write,
             key: key.clone(),
             before,
-            after: value_in(&operation.after),
+            after: value_in(&operation.after, key),
             statistics: statistics(recording, operation),
         }));
         kept.sort_by_key(|writer| writer.rank);
         kept.truncate(WRITERS_PER_LINE_MAX);
     }
 
-    /// The writers that can run inside `operation`, which reads a key and then makes `change` with `write`. They are by
+    /// The writers that can run inside `operation`, which reads the key and then sends `write`. They are by
     /// source line.
     pub(super) fn rivals(
         &self,
         recording: &Recording,
         operation: &Operation,
         write: &Request,
-        change: &Change,
+        key: &Key,
     ) -> BTreeMap<&str, Vec<Arc<Writer>>> {
         let own_line = line_of(write);
-        let own_family = family(&change.key.name);
+        let own_family = family(&key.name);
+        let change = &Change {
+            key: key.clone(),
+            before: value_in(&operation.before, key),
+            after: value_in(&operation.after, key),
+        };
         let mut rivals: BTreeMap<&str, Vec<Arc<Writer>>> = BTreeMap::new();
         for ((line, family, _), writers) in &self.0 {
             // Tests often give their keys different names. The same line writes the same kind of key all the same.
@@ -121,14 +125,13 @@ impl Writer {
             (Some(one), Some(other)) => one.is_like(other),
             (one, other) => one.is_none() && other.is_none(),
         };
-        let present = operation.before.as_ref().and_then(|data| data.get(&change.key));
         // Tests use a name such as `foo` for values of any type, which no application does.
         let mut shapes = [&self.before, &self.after, &change.before, &change.after].into_iter().flatten();
         let first_shape = shapes.next().map(|entry| entry.shape);
         let has_same_type = shapes.all(|entry| Some(entry.shape) == first_shape);
         // A writer that reads the key can only be replayed on the value that it has read.
         let reads_key = self.requests.iter().flat_map(Request::keys_read).any(|key| *key == self.key);
-        let finds_its_value = !reads_key || is_same(self.before.as_ref(), present);
+        let finds_its_value = !reads_key || is_same(self.before.as_ref(), change.before.as_ref());
         // A writer that is moved to another key would still take the lock of its own, and so would not be kept out.
         let is_shared = |key: &Key| {
             *key == self.key || recording.requests_of(operation).flat_map(Request::keys).any(|own| own == key)
@@ -161,6 +164,10 @@ impl Writer {
     pub(crate) fn write_position(&self) -> usize {
         self.write
     }
+}
+
+fn value_in(data: &Option<Data>, key: &Key) -> Option<Arc<Entry>> {
+    data.as_ref()?.get(key).cloned()
 }
 
 fn line_of(request: &Request) -> String {

@@ -14,11 +14,13 @@ use crate::compare::{Difference, Noise};
 use crate::data::{Data, Entry, Key, Shape, changes};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity, Step};
-use crate::patterns::{cache_fills, id_counters, leases, overwritten_keys};
+use crate::patterns::{cache_fills, has_cache_name, id_counters, leases, overwritten_keys};
 use crate::plan::Kind;
 use crate::recording::{End, Frame, Recording, Request, TestStatus, command_names, key_family};
 
 const WITHOUT_FAULT: &str = "Without the fault";
+const PERHAPS_A_CACHE: &str =
+    "an error is swallowed, and the key that is then missing may or may not be a cache";
 
 const RETRY: Harm = Harm {
     rule: Rule::DoubledWrite,
@@ -146,8 +148,20 @@ impl Trial<'_> {
         difference: &Difference,
     ) -> Result<Verdict, Abort> {
         // Background work has no caller to tell. What it leaves half done is judged by the crashes.
-        if difference.is_empty() || self.request().origin.background {
+        if self.request().origin.background {
             return Ok(Verdict::Passed);
+        }
+        if difference.is_empty() {
+            // A key has been excused as the entry of a cache, although neither its name nor the result says that it is one.
+            let is_doubtful = |key: &Key| {
+                self.request().change_of(key).is_some()
+                    && !has_cache_name(key)
+                    && !found.after.contains_key(key)
+            };
+            let is_unclear = cache_fills(self.base, once.operation).iter().any(is_doubtful)
+                && !self.returns_its_fill(once)
+                && self.was_told(once.operation, found.operation) != Told::Yes;
+            return if is_unclear { Err(Abort::NotJudged(PERHAPS_A_CACHE)) } else { Ok(Verdict::Passed) };
         }
         match self.was_told(once.operation, found.operation) {
             Told::Yes => return Ok(Verdict::Passed),

@@ -1,9 +1,13 @@
-//! The holder of a lock pauses past its lease, and another client takes the lock: foreign unlocks.
+//! Another client takes a lock: after the operation has found it free, or while its holder pauses past the lease.
+
+use squall_resp::Value;
 
 use super::evidence::{Harm, event, wrong};
-use super::{Abort, NOT_REACHED, Trial, Verdict};
-use crate::fault::Fault;
+use super::{Abort, DIVERGED, NOT_REACHED, Trial, Verdict};
+use crate::command::Access;
+use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity};
+use crate::recording::Injection;
 
 const FOREIGN_UNLOCK: Harm = Harm {
     rule: Rule::ForeignUnlock,
@@ -13,7 +17,54 @@ const FOREIGN_UNLOCK: Harm = Harm {
              that token.",
 };
 
+const TWO_HOLDERS: Harm = Harm {
+    rule: Rule::Race,
+    severity: Severity::High,
+    title: "two clients at once both take the lock",
+    remedy: "Check and take the lock in one command: SET with NX and a TTL.",
+};
+
 impl Trial<'_> {
+    /// The second client stops while it holds the lock. If it ran to its end, the two would not overlap.
+    pub(super) async fn take_lock_meanwhile(&mut self) -> Result<Verdict, Abort> {
+        let (Some(lock), Some(operation)) = (&self.point.key, self.base.operation_of(self.point.request))
+        else {
+            return Ok(Verdict::Passed);
+        };
+        let taking = self.point.request;
+        let label = &self.request().label;
+        let replay = self.replay(operation, |position| position <= taking);
+        let fault = Fault::Race { hold: label.clone(), replay: replay.clone(), lease: None, rewind_to: None };
+        let run = self.attempt(fault).await?;
+        // An earlier write of the operation, such as an outer lock, has kept the second client out.
+        if matches!(run.injection, Injection::Diverged(_)) {
+            return Ok(Verdict::Unsuitable(DIVERGED));
+        }
+        let held = &run.requests[run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?];
+        // WATCH has failed the transaction, or the command has a condition of its own.
+        if held.commands.iter().any(|command| command.reply == Some(Value::Null)) || held.has(Access::Script)
+        {
+            return Ok(Verdict::Passed);
+        }
+        // If the operation goes on in the same way when it does find the key, that key is no lock.
+        let head_start =
+            Fault::Around { operation: operation.id.clone(), head: replay, tail: Replay::default() };
+        let serial = self.inject(head_start).await?;
+        let step = operation.requests.iter().position(|position| *position == taking).unwrap_or(0);
+        let mut requests = serial.requests.iter().filter(|it| it.label.operation == label.operation);
+        if requests.nth(step).is_some_and(|request| request.label == *label) {
+            return Ok(Verdict::Passed);
+        }
+        let steps = vec![
+            self.answered(self.neighbour()),
+            event("another client takes the lock"),
+            self.answered(held),
+        ];
+        let wrong =
+            vec![wrong(lock.shown(), "held by both", "With one client after the other", "held by one")];
+        Ok(self.alarm(&TWO_HOLDERS, self.common_culprit(self.neighbour(), self.request()), steps, wrong))
+    }
+
     pub(super) async fn unlock(&mut self) -> Result<Verdict, Abort> {
         let Some(lock) = &self.point.key else { return Ok(Verdict::Passed) };
         let label = &self.request().label;

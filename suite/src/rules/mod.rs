@@ -158,6 +158,7 @@ impl<'a> Trial<'a> {
             Kind::RaceWithOther => self.race_with_other().await,
             Kind::Expiry => self.expire_between().await,
             Kind::StaleFill => self.stale_fill().await,
+            Kind::LockCheck => self.take_lock_meanwhile().await,
             Kind::Unlock => self.unlock().await,
             Kind::Consumer => self.disconnect_consumer().await,
         }

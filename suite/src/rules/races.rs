@@ -122,8 +122,11 @@ impl Trial<'_> {
         }
         if wrong_things.is_empty() {
             // An interrupted replay has had its recorded replies, so it has not noticed the other client.
-            let stale =
-                if write.is_some() { self.raced_key().into_iter().collect() } else { found.stale_writes() };
+            let stale = if write.is_some() {
+                self.point.raced_key(self.base).into_iter().collect()
+            } else {
+                found.stale_writes()
+            };
             // Two clients that fill a cache may well store different tokens or times, and either is right.
             if !self.returns_its_fill(once) {
                 self.check_masks(found.judged, serial.judged, stale, Concealed::Token)?;
@@ -187,11 +190,6 @@ impl Trial<'_> {
         self.inject(Fault::Around { operation: id.to_owned(), head: first, tail: Replay::default() }).await
     }
 
-    /// The key that the operation reads and then writes.
-    fn raced_key(&self) -> Option<&Key> {
-        self.point.raced_change(self.base).map(|change| &change.key)
-    }
-
     /// How the data after a race differs from that after a serial run, apart from what does no harm.
     fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> Difference {
         let calls = [
@@ -219,9 +217,7 @@ impl Trial<'_> {
 
     /// The second client is a call from anywhere in the suite that writes the same key.
     pub(super) async fn race_with_other(&mut self) -> Result<Verdict, Abort> {
-        let (Some(rival), Some(key)) =
-            (&self.point.rival, self.point.raced_change(self.base).map(|it| &it.key))
-        else {
+        let (Some(rival), Some(key)) = (&self.point.rival, self.point.raced_key(self.base)) else {
             return Ok(Verdict::Passed);
         };
         let once = self.once(self.point.request)?;
@@ -395,7 +391,7 @@ impl Trial<'_> {
     }
 
     /// Two clients that fill a cache at once both report a miss, and return the same value. That is no harm.
-    fn returns_its_fill(&self, once: Judged<'_>) -> bool {
+    pub(super) fn returns_its_fill(&self, once: Judged<'_>) -> bool {
         let result = once.operation.result().unwrap_or_default().to_lowercase();
         // A result such as `True` says that the call has won, and has nothing of an entry.
         let is_flag = ["true", "false", "1", "0"].contains(&result.as_str());
