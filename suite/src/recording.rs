@@ -253,6 +253,10 @@ impl Request {
         self.commands.iter().any(Command::may_write)
     }
 
+    pub(crate) fn watches(&self) -> bool {
+        self.commands.iter().any(|command| command.name == "watch")
+    }
+
     pub(crate) fn blocks(&self) -> bool {
         self.commands.iter().any(|command| command.blocks)
     }

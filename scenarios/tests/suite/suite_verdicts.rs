@@ -281,6 +281,17 @@ def renew():
     session = db.get('session')
     if session:
         db.set('session', session, ex=60)
+def watch_late():
+    total = int(db.get('late') or 0)
+    with db.pipeline() as transaction:
+        transaction.watch('late')
+        transaction.multi()
+        transaction.set('late', total + 5).execute()
+def hold():
+    db.set('lease', 'holder-7', nx=True, ex=30)
+def extend():
+    if db.get('lease') == 'holder-7':
+        db.set('lease', 'holder-7', ex=30)
 def log_out():
     db.delete('session')
 def ban():
@@ -297,11 +308,21 @@ def test_all():
     app.renew()
     app.log_out()
     app.ban()
+    app.hold()
+    app.extend()
+    app.watch_late()
 "#;
     let result = result(project(app, tests), &[], "pytest");
     assert_eq!(
         ids(&result),
-        ["silent-failure:ban", "race:cart", "race:run_alone", "race:renew"],
+        [
+            "silent-failure:ban",
+            "race:cart",
+            "race:run_alone",
+            "race:watch_late",
+            "foreign-unlock:extend",
+            "race:renew"
+        ],
         "{result:#}"
     );
 }

@@ -143,9 +143,11 @@ impl Tally {
     pub(super) fn finish(mut self, options: &Options, sites: &Sites) -> Outcome {
         let only = &options.only;
         self.outcome.failed_tests.sort_by(|one, other| one.test.cmp(&other.test));
-        self.outcome.notes.extend(port_hint(&self.refused_ports));
         if self.outcome.inconclusive.is_none() {
             self.outcome.inconclusive = self.doubt(only);
+        }
+        if self.outcome.inconclusive.is_some() {
+            self.outcome.notes.extend(port_hint(&self.refused_ports));
         }
         let balance = self.ledger.balance(sites, only);
         let mut outcome = self.outcome;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use squall_clock::Nanos;
 
+use super::common_depth;
 use super::consumers::consumer_points;
 use super::races::{expiry_points, race_points};
 use super::writers::Writer;
@@ -19,6 +20,9 @@ use crate::recording::{Operation, Recording, Request};
 const TTL_FOLLOWS_WITHIN: Nanos = Nanos::from_millis(5);
 /// A function with such a word in its name is meant to remove the locks of others.
 const BREAKS_LOCKS: [&str; 6] = ["force", "reset", "clear", "break", "flush", "purge"];
+
+/// A function with such a word in its name takes or releases a lock, whatever its key is called.
+const HANDLES_LOCKS: [&str; 3] = ["acquire", "release", "unlock"];
 
 /// The kinds of points, in the order in which they are tried at one line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -41,7 +45,7 @@ pub(crate) enum Kind {
     Expiry,
     /// A later operation invalidates the key before the request fills it.
     StaleFill,
-    /// The request releases the lock that the neighbour has taken.
+    /// The request releases or renews the lock that the neighbour has taken.
     Unlock,
     /// The neighbour waits in the background for what the request writes.
     Consumer,
@@ -142,8 +146,14 @@ pub(crate) fn points(recording: &Recording) -> Vec<Point> {
             points.extend(connection_points(recording, &operation.requests));
         }
     }
+    let all: Vec<usize> = (0..recording.requests.len()).collect();
+    // An operation may leave the TTL to a timer or a task of its own, which runs after it has returned.
+    points.extend(missing_ttl_points(recording, &all).into_iter().filter(|point| {
+        let [write, expire] = [point.request, point.neighbour].map(|position| &recording.requests[position]);
+        let has_same_root = common_depth(&write.origin.frames, &expire.origin.frames).is_some();
+        write.foreground_operation().is_some() && expire.foreground_operation().is_none() && has_same_root
+    }));
     if !recording.has_plugin {
-        let all: Vec<usize> = (0..recording.requests.len()).collect();
         let follows_at_once = |point: &Point| {
             let delay =
                 recording.requests[point.neighbour].sent.since(recording.requests[point.request].sent);
@@ -225,6 +235,11 @@ fn unlock_points(recording: &Recording) -> Vec<Point> {
     let mut taken: BTreeMap<&Key, usize> = BTreeMap::new();
     let mut points = Vec::new();
     for (position, request) in recording.requests.iter().enumerate() {
+        // A holder that renews its lease by writing its token again may overwrite that of the next holder.
+        for key in request.keys_rewritten().filter(|_| request.label.operation.is_some()) {
+            let renews = taken.get(key).filter(|at| claims(&recording.requests[**at], key));
+            points.extend(renews.map(|at| Point::between(Kind::Unlock, position, *at).on(key)));
+        }
         for change in &request.changes {
             if change.creates() && (claims(request, &change.key) || has_lock_name(&change.key.name)) {
                 taken.insert(&change.key, position);
@@ -249,7 +264,10 @@ fn releases(recording: &Recording, taking: &Request, deletion: &Request, key: &K
         return true;
     }
     // An entry of a cache is also added with NX, and anybody may delete it.
-    let is_lock = has_lock_name(&key.name) || is_generated(token) && tokens(token).count() <= 6;
+    let mut names = [taking, deletion].into_iter().flat_map(|request| &request.origin.frames);
+    let is_lock = has_lock_name(&key.name)
+        || is_generated(token) && tokens(token).count() <= 6
+        || names.any(|frame| HANDLES_LOCKS.iter().any(|word| frame.function.to_lowercase().contains(word)));
     let names_other_keys = deletion.keys().collect::<BTreeSet<_>>() != BTreeSet::from([key]);
     let is_clean_up = names_other_keys && !deletion.has(Access::Script);
     let mut functions = deletion.origin.frames.iter().map(|frame| frame.function.to_lowercase());

@@ -33,6 +33,9 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
         // The earliest moment is the best, since the second client then finds the data as it was recorded.
         let hold =
             first_write_after(recording, operation, cycle.read).map_or(cycle.write, |it| it.min(cycle.write));
+        // A WATCH that follows the read protects nothing of what comes before it.
+        let mut between = operation.requests.iter().copied().filter(|it| (cycle.read + 1..hold).contains(it));
+        let hold = between.find(|position| recording.requests[*position].watches()).unwrap_or(hold);
         points.push(Point { partner: Some(cycle.write), ..Point::between(Kind::Race, hold, cycle.read) });
         let guards = transients.iter().filter(|it| it.created < cycle.read && hold < it.deleted);
         let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));

@@ -23,9 +23,11 @@ const CONTROL_DELAY: Nanos = Nanos::from_micros(1_137_911);
 pub(crate) struct SecondTake {
     pub(super) recording: Recording,
     pub(super) noise: Arc<Noise>,
-    /// By the number of the recording and the ID of the operation. `None` if the operation took another path.
-    controls: Mutex<BTreeMap<(u64, String), Option<Arc<Control>>>>,
+    controls: Mutex<Controls>,
 }
+
+/// By the number of the recording and the ID of the operation. `None` if the operation took another path.
+type Controls = BTreeMap<(u64, String), Option<Arc<Control>>>;
 
 pub(super) struct Control {
     pub(super) recording: Recording,

@@ -16,7 +16,11 @@ const FOREIGN_UNLOCK: Harm = Harm {
     remedy: "Give each holder a random token, and release the lock with a script that deletes it only if it still has \
              that token.",
 };
-
+const FOREIGN_RENEWAL: Harm = Harm {
+    title: "a slow holder overwrites the lock of the next one",
+    remedy: "Renew the lock with a script that extends its TTL only if it still has this holder's token.",
+    ..FOREIGN_UNLOCK
+};
 const TWO_HOLDERS: Harm = Harm {
     rule: Rule::Race,
     severity: Severity::High,
@@ -71,16 +75,19 @@ impl Trial<'_> {
         let run = self.inject(Fault::NextHolder { release: label.clone(), lock: lock.clone() }).await?;
         let release =
             run.requests.iter().find(|it| it.label == *label).ok_or(Abort::NotJudged(NOT_REACHED))?;
-        if !release.change_of(lock).is_some_and(|change| change.deletes()) {
-            return Ok(Verdict::Passed);
-        }
+        // Only a renewal or a release is expected here, so any change of the lock takes it from its next holder.
+        let Some(change) = release.change_of(lock) else { return Ok(Verdict::Passed) };
+        let (harm, state) = if change.deletes() {
+            (FOREIGN_UNLOCK, "free for a third client")
+        } else {
+            (FOREIGN_RENEWAL, "taken from the second client")
+        };
         let steps = vec![
             self.answered(self.neighbour()),
             event("the process pauses, its lease ends, and another client takes the lock"),
             self.answered(release),
         ];
-        let wrong =
-            vec![wrong(lock.shown(), "free for a third client", "Until the second releases it", "held")];
-        Ok(self.alarm(&FOREIGN_UNLOCK, self.culprit(self.request()), steps, wrong))
+        let wrong = vec![wrong(lock.shown(), state, "Until the second releases it", "held")];
+        Ok(self.alarm(&harm, self.culprit(self.request()), steps, wrong))
     }
 }

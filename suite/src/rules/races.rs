@@ -143,6 +143,7 @@ impl Trial<'_> {
             None => (BOTH_PASS, other),
         };
         let harm = if difference.is_empty() { Harm { severity: Severity::Low, ..harm } } else { harm };
+        let write = if self.request().watches() { self.point.partner } else { write };
         let write = &self.base.requests[write.unwrap_or(self.point.request)];
         let steps = vec![self.answered(self.neighbour()), event(interruption), self.sent(write)];
         Ok(self.alarm(&harm, self.common_culprit(self.neighbour(), write), steps, wrong_things))
@@ -155,7 +156,8 @@ impl Trial<'_> {
         let earlier = self.replay(once.operation, |position| position < self.point.request);
         let has_written = earlier.requests.iter().any(|request| !request.changes.is_empty());
         let has_lock = !transients(self.base, once.operation).is_empty();
-        (has_written && !has_lock).then(|| self.point.partner.unwrap_or(self.point.request))
+        let write = self.point.partner.filter(|_| !self.request().watches());
+        (has_written && !has_lock).then(|| write.unwrap_or(self.point.request))
     }
 
     /// Holds the real operation, and replays it whole. Returns `None` if the operation's lock has kept the replay out.
@@ -172,7 +174,7 @@ impl Trial<'_> {
     async fn interrupt_replay(&mut self, once: Judged<'_>, write: usize) -> Result<Option<Recording>, Abort> {
         let head = self.replay(once.operation, |position| position < write);
         let tail = self.replay(once.operation, |position| position >= write);
-        let is_optimistic = head.requests.iter().flat_map(|it| &it.commands).any(|it| it.name == "watch");
+        let is_optimistic = head.requests.iter().any(Request::watches);
         let run = self.attempt(Fault::Around { operation: once.operation.id.clone(), head, tail }).await?;
         let is_refused = is_optimistic && matches!(run.injection, Injection::Diverged(_));
         if is_refused { Ok(None) } else { injected(run).map(Some) }
