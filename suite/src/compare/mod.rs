@@ -24,6 +24,9 @@ use crate::recording::Recording;
 use key_names::KeyNames;
 use place::{Place, VARIES};
 
+/// A value that has no more letters and digits than this outside of its masks counts as masked as a whole.
+const LETTERS_BETWEEN_MASKS_MAX: usize = 2;
+
 /// What differs between two runs without faults.
 #[derive(Clone, Debug, Default)]
 pub struct Noise {
@@ -139,7 +142,16 @@ impl Noise {
     /// The most that the masks could conceal of this value.
     pub(crate) fn concealed(&self, key: &Key, entry: &Entry) -> Concealed {
         let mut concealed = Concealed::default();
-        let is_wholly_masked = |fact: &Fact| matches!(fact, Fact::Element { shape: Shape::Text, value: Node::Text(text), .. } if text == VARIES);
+        // Encrypted data is often stored as a few hexadecimal parts, such as `v1:<nonce>:<ciphertext>`. Each has the form of
+        // an identifier, and next to nothing is left to compare.
+        let is_wholly_masked = |fact: &Fact| {
+            let Fact::Element { shape: Shape::Text, value: Node::Text(text), .. } = fact else {
+                return false;
+            };
+            let letters = |text: &[u8]| text.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
+            let masks = text.windows(VARIES.len()).filter(|part| *part == VARIES).count();
+            masks > 0 && letters(text) <= masks * letters(VARIES) + LETTERS_BETWEEN_MASKS_MAX
+        };
         let facts = self.facts(key, entry, &mut concealed);
         if facts.iter().any(|(fact, _)| is_wholly_masked(fact)) {
             concealed.max(Concealed::Token)
