@@ -319,9 +319,30 @@ impl Loader {
     fn read_password_of(&mut self, name: &str, words: &[&[u8]], read: ReadFiles<'_>) -> Result<(), String> {
         let [path] = words else { return Err("wrong number of arguments".into()) };
         let parameter = Parameter::by_name(name.as_bytes()).expect("the directive belongs to a parameter");
-        parameter.set_value(&mut self.config, &read_password(path, read)?)?;
+        let password = self.read_password(path, read)?;
+        parameter.set_value(&mut self.config, &password)?;
         self.config.set_password_file(name, Some(path));
         Ok(())
+    }
+
+    /// The text of a password's file, without the byte-order mark and the last line break that editors add.
+    fn read_password(&mut self, path: &[u8], read: ReadFiles<'_>) -> Result<Vec<u8>, String> {
+        let path = String::from_utf8_lossy(path);
+        let files = read(&path)?;
+        let [(_, content)] = &files[..] else { return Err(format!("'{path}' has to name one file")) };
+        let text = decoded(content);
+        let password = text.strip_suffix(b"\r\n").or_else(|| text.strip_suffix(b"\n")).unwrap_or(&text[..]);
+        // An empty password would let everybody in.
+        if password.is_empty() {
+            return Err(format!("the password in '{path}' is empty"));
+        }
+        // The white space stays, because clients may already be sending it.
+        if password.trim_ascii() != password {
+            self.note(format!(
+                "The password in '{path}' begins or ends with a space or a line break, which clients have to send too"
+            ));
+        }
+        Ok(password.to_vec())
     }
 
     /// CONFIG REWRITE of earlier releases appended the password from a file to the configuration. Such a line must
@@ -354,7 +375,8 @@ impl Loader {
         let (name, rules) = words.split_first_mut().ok_or("a user needs a name")?;
         for rule in rules {
             if let Some(path) = rule.strip_prefix(password_files::RULE_PREFIX) {
-                *rule = self.config.add_password_file(name, &read_password(path, read)?, path);
+                let password = self.read_password(path, read)?;
+                *rule = self.config.add_password_file(name, &password, path);
             }
         }
         if self.config.users.iter().any(|earlier| earlier.first() == Some(&*name)) {
@@ -411,7 +433,11 @@ impl Loader {
     }
 
     fn note_ignored(&mut self, name: &str, why: &str) {
-        let line = format!("'{name}' changes nothing here: {why}");
+        self.note(format!("'{name}' changes nothing here: {why}"));
+    }
+
+    /// Keeps a remark for the log and for `--check`.
+    fn note(&mut self, line: String) {
         if !self.config.ignored_lines.contains(&line) {
             self.config.ignored_lines.push(line);
         }
@@ -438,16 +464,6 @@ impl Loader {
         self.config.renamed_commands.push((original, name));
         Ok(())
     }
-}
-
-/// The content of a file, without the line break that editors and `echo` put at its end.
-fn read_password(path: &[u8], read: ReadFiles<'_>) -> Result<Vec<u8>, String> {
-    let path = String::from_utf8_lossy(path);
-    let files = read(&path)?;
-    let [(_, text)] = &files[..] else { return Err(format!("'{path}' has to name one file")) };
-    let line = text.strip_suffix(b"\n").map_or(&text[..], |line| line.strip_suffix(b"\r").unwrap_or(line));
-    // It would let everybody in.
-    if line.is_empty() { Err(format!("the password in '{path}' is empty")) } else { Ok(line.to_vec()) }
 }
 
 /// A parameter with several words accepts them separately or quoted together. `""` is an empty list.

@@ -36,7 +36,7 @@ macro_rules! parameters {
             /// The `rename-command` lines: the original name and the new one, which is empty for disabled
             /// commands.
             pub renamed_commands: Vec<(String, String)>,
-            /// Messages about ignored lines, for the log.
+            /// Messages about ignored or doubtful lines, for the log.
             pub ignored_lines: Vec<String>,
             /// Set for each node of a server with several shards.
             pub shard: Option<Shard>,

@@ -11,12 +11,15 @@ fn passwords_are_read_from_files() {
         let mut read = |path: &str| Ok(vec![(path.to_owned(), content.as_bytes().to_vec())]);
         CONFIG_READER.command_line(&arguments.map(str::to_owned), &mut read)
     };
-    for content in [" a \"b ", " a \"b \n", " a \"b \r\n"] {
+    for content in [" a \"b ", " a \"b \n", " a \"b \r\n", "\u{feff} a \"b \r\n"] {
         let config = with(content).expect("a password");
         assert_eq!([&config.requirepass, &config.masterauth], [" a \"b "; 2]);
         assert_eq!(config.users[0][2], b"#631a135d97135fea250f2864ba165c99d833c75cb4a7667a6fe6cd6df6a85ffb");
     }
-    for content in ["", "\n"] {
+    for (content, remarks) in [("secret\n", 0), ("secret\n\n", 1), ("secret ", 1)] {
+        assert_eq!(with(content).expect("a password").ignored_lines.len(), remarks, "{content:?}");
+    }
+    for content in ["", "\n", "\u{feff}"] {
         assert_eq!(with(content).expect_err("no password").message, "the password in 'p' is empty");
     }
 }
