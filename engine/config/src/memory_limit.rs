@@ -28,7 +28,8 @@ impl Config {
         lacks_limit.then_some("the memory of this machine is unknown, so 'maxmemory' cannot be a percentage")
     }
 
-    fn maxmemory_percent(&self) -> Option<u8> {
+    /// The share of the memory limit, if `maxmemory` was given as one.
+    pub fn maxmemory_percent(&self) -> Option<u8> {
         self.stored.get(PERCENT)?.parse().ok()
     }
 

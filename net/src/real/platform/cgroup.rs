@@ -3,31 +3,47 @@
 
 use std::path::{Path, PathBuf};
 
+/// The first file is that of version 1. In version 2 the kernel kills a process above `memory.max`, and throttles it
+/// above `memory.high`, which makes a server just as unusable.
+const LIMIT_FILES: [&str; 3] = ["memory.limit_in_bytes", "memory.max", "memory.high"];
+
 /// The lowest limit of the group and its ancestors. `read` gives the text of a file.
 pub fn memory_limit_bytes(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
     let mounts = read(Path::new("/proc/self/mountinfo"))?;
-    let files = mounts.lines().flat_map(|mount| limit_files(mount, &groups).unwrap_or_default());
-    // Without a limit, version 2 has the word `max`, and version 1 a number beyond any machine's memory.
-    files.filter_map(|file| read(&file)?.trim().parse().ok()).min()
+    let folders = mounts.lines().flat_map(|mount| group_folders(mount, &groups).unwrap_or_default());
+    folders.filter_map(|folder| limit_of_group(&folder, &read)).min()
 }
 
-/// The files with a limit for this process, if the line of `mountinfo` is about a hierarchy of groups.
-fn limit_files(mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
+/// The lowest limit that the files in a group's folder state. Without a limit, version 2 has the word `max`, and
+/// version 1 a number beyond any machine's memory.
+fn limit_of_group(folder: &Path, read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let own = LIMIT_FILES.iter().filter_map(|file| read(&folder.join(file))?.trim().parse::<u64>().ok());
+    // A container does not see the groups above its own, but version 1 tells their limit among the statistics.
+    let statistics = read(&folder.join("memory.stat")).unwrap_or_default();
+    let inherited = statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse::<u64>().ok());
+    own.chain(inherited).min()
+}
+
+/// The folders of this process's group and its visible ancestors, if the line of `mountinfo` is about a hierarchy
+/// that limits memory.
+fn group_folders(mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
     let (place, file_system) = mount.split_once(" - ")?;
     let place: Vec<&str> = place.split(' ').collect();
     let file_system: Vec<&str> = file_system.split(' ').collect();
     let [_, _, _, root, mount_point, ..] = place[..] else { return None };
-    let (controller, file) = match file_system[..] {
-        ["cgroup2", ..] => ("", "memory.max"),
-        ["cgroup", _, options] if is_listed("memory", options) => ("memory", "memory.limit_in_bytes"),
+    let controller = match file_system[..] {
+        ["cgroup2", ..] => "",
+        ["cgroup", _, options] if is_listed("memory", options) => "memory",
         _ => return None,
     };
     let group = Path::new(group_of(controller, groups)?);
     // A container often has only its own group mounted, although `/proc/self/cgroup` shows the whole path.
     let below_mount = group.strip_prefix(unescaped(root)).ok()?;
     let mount_point = PathBuf::from(unescaped(mount_point));
-    Some(below_mount.ancestors().map(|group| mount_point.join(group).join(file)).collect())
+    Some(below_mount.ancestors().map(|group| mount_point.join(group)).collect())
 }
 
 /// The path in the line `number:controllers:path` with this controller. The line of version 2 has none.
@@ -74,6 +90,22 @@ mod tests {
     #[test]
     fn a_container_sees_its_group_as_the_root() {
         assert_eq!(limit("0::/", V2, &[("/cg/memory.max", "700")]), Some(700));
+    }
+
+    #[test]
+    fn the_limit_for_throttling_counts_too() {
+        assert_eq!(limit("0::/", V2, &[("/cg/memory.max", "max"), ("/cg/memory.high", "400")]), Some(400));
+        assert_eq!(limit("0::/", V2, &[("/cg/memory.max", "300"), ("/cg/memory.high", "400")]), Some(300));
+    }
+
+    #[test]
+    fn version_1_tells_the_limit_of_a_hidden_parent() {
+        let mounts = "32 1 0:28 /task/container /cg rw - cgroup cgroup rw,memory";
+        let files = [
+            ("/cg/memory.limit_in_bytes", "9223372036854771712"),
+            ("/cg/memory.stat", "rss 5\nhierarchical_memory_limit 512\nhierarchical_memsw_limit 1024"),
+        ];
+        assert_eq!(limit("4:memory:/task/container", mounts, &files), Some(512));
     }
 
     #[test]
