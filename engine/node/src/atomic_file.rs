@@ -42,6 +42,8 @@ pub(crate) struct FileRead {
     file: FileId,
     ticket: DiskTicket,
     opened: bool,
+    /// The position of the next read.
+    offset: u64,
     text: BytesMut,
 }
 
@@ -50,11 +52,16 @@ impl FileRead {
         let file = effects.next_file();
         let open = DiskOp::Open { file, path: path.to_owned(), mode: OpenFor::Reading };
         let ticket = effects.disk(owner, queue, open);
-        FileRead { owner, queue, file, ticket, opened: false, text: BytesMut::new() }
+        FileRead { owner, queue, file, ticket, opened: false, offset: 0, text: BytesMut::new() }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
         self.ticket == ticket
+    }
+
+    /// The content that has arrived. What the caller takes from it is not returned again at the end.
+    pub fn read_so_far(&mut self) -> &mut BytesMut {
+        &mut self.text
     }
 
     /// Takes the result of a disk operation and starts the next one. Returns the content at the end of the
@@ -65,7 +72,10 @@ impl FileRead {
                 effects.disk(self.owner, self.queue, DiskOp::Close { file: self.file });
                 return Some(Ok(std::mem::take(&mut self.text)));
             }
-            Ok(DiskResult::Bytes(data)) => self.text.extend_from_slice(&data),
+            Ok(DiskResult::Bytes(data)) => {
+                self.offset += data.len() as u64;
+                self.text.extend_from_slice(&data);
+            }
             Ok(_) => self.opened = true,
             Err(error) => {
                 if self.opened {
@@ -74,7 +84,7 @@ impl FileRead {
                 return Some(Err(error));
             }
         }
-        let offset = self.text.len() as u64;
+        let offset = self.offset;
         self.ticket =
             effects.disk(self.owner, self.queue, DiskOp::Read { file: self.file, offset, len: CHUNK_BYTES });
         None

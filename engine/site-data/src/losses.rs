@@ -15,12 +15,13 @@ use squall_site::{Key, Loser};
 use squall_store::rdb;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The greatest size of the file of lost values, and of the commands that wait to be written to it.
+/// How much the file of lost values keeps when it makes room, and the greatest size of the commands that wait
+/// to be written to it.
 pub const LOST_VALUES_BYTES_MAX: usize = 32 << 20;
 /// The part of the file that values leave free, so that further keys can at least be named.
 pub const LOST_NAMES_BYTES: usize = 4 << 20;
-/// A reconciliation collects this many bytes of commands for each update of the file. An update rewrites the
-/// whole file, so one for every slice would take far longer than the reconciliation itself.
+/// A reconciliation collects this many bytes of commands for each update of the file. An update waits for
+/// a sync, so one for every slice would take far longer than the reconciliation itself.
 const BYTES_PER_UPDATE: usize = 4 << 20;
 /// The bytes that a command takes besides its name and its value.
 const COMMAND_BYTES: usize = 80;

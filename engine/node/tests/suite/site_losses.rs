@@ -70,6 +70,38 @@ fn the_file_is_bounded_and_keeps_the_newest_values() {
     assert!(file.ends_with(b"REPLACE\r\n"));
 }
 
+/// Makes `B` lose its value of the key in a reconciliation.
+fn lose_a_list(mesh: &mut Mesh, key: &str) {
+    mesh.isolate(A);
+    say(mesh, B, &format!("RPUSH {key} b"));
+    mesh.run(seconds(1));
+    say(mesh, A, &format!("RPUSH {key} a"));
+    overflow_both_logs(mesh);
+    reconcile(mesh);
+}
+
+#[test]
+fn a_torn_command_hides_no_later_value_and_its_text_becomes_no_command() {
+    let mesh = &mut limited(2);
+    let whole = "*3\r\n$5\r\nRPUSH\r\n$17\r\nlost:1:0:here:old\r\n$1\r\nx\r\n";
+    let torn = "*3\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n$900\r\n*1\r\n$8\r\nFLUSHALL\r\n";
+    mesh.servers[B].disk.files.insert(LOST_VALUES_FILE.to_owned(), [whole, torn].concat().into());
+    lose_a_list(mesh, "new");
+    assert_eq!(lost_values(mesh, B, |_| "LRANGE @ 0 -1"), ["here:new b", "here:old x"]);
+}
+
+#[test]
+fn a_later_loss_is_appended_without_reading_the_file() {
+    let mesh = &mut limited(2);
+    lose_a_list(mesh, "first");
+    // A rewrite would remove these bytes as damage.
+    let marked = vec![b'?'; mesh.servers[B].disk.files[LOST_VALUES_FILE].len()];
+    mesh.servers[B].disk.files.insert(LOST_VALUES_FILE.to_owned(), marked.clone());
+    lose_a_list(mesh, "second");
+    let file = &mesh.servers[B].disk.files[LOST_VALUES_FILE];
+    assert!(file.starts_with(&marked) && file.ends_with(b"REPLACE\r\n"));
+}
+
 #[test]
 fn the_losses_of_many_slices_reach_the_file_in_one_update() {
     let mesh = &mut limited(2);
