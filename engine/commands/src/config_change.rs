@@ -14,8 +14,14 @@ impl ConfigChange {
         let changed = engine
             .configure(|config| config.set_all(&pairs, self.allows_protected))
             .map_err(config_set_error)?;
+        // A container can be resized while it runs, and a percentage has to refer to its new size.
+        if self.includes(|name| name.eq_ignore_ascii_case(b"maxmemory"))
+            && let Some(limit) = (engine.read_memory_limit)()
+        {
+            engine.configure(|config| config.set_memory_limit(limit));
+        }
         engine.limit_tracked_keys();
-        if changed.is_empty() {
+        if changed.is_empty() && before.maxmemory_bytes == engine.config.maxmemory_bytes {
             return Ok(());
         }
         if before.requirepass != engine.config.requirepass {

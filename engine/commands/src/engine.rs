@@ -115,6 +115,8 @@ pub struct Engine {
     pub latency_monitor: LatencyMonitor,
     /// Facts about the process, for INFO.
     pub process_info: ProcessInfo,
+    /// Asks the operating system for the memory that the process may use. It knows none in simulation.
+    pub read_memory_limit: fn() -> Option<u64>,
     /// For INFO: the roles of the certificates in use, and when each expires, in seconds since 1970.
     pub certificate_expiry: Vec<(&'static str, i64)>,
     pub defrag_progress: crate::DefragProgress,
@@ -192,6 +194,7 @@ impl Engine {
             command_log: CommandLog::default(),
             latency_monitor: LatencyMonitor::default(),
             process_info: ProcessInfo::default(),
+            read_memory_limit: || None,
             certificate_expiry: Vec::new(),
             defrag_progress: Default::default(),
             stopwatch: Stopwatch::default(),

@@ -91,6 +91,11 @@ impl<H: Host> RunningServer<H> {
         self.driver.turn(|node, _| node.set_environment(environment));
     }
 
+    /// Sets the function with which `CONFIG SET maxmemory` learns the present memory limit of the process.
+    pub fn read_memory_limit_with(&self, read: fn() -> Option<u64>) {
+        self.driver.continue_turn().0.read_memory_limit_with(read);
+    }
+
     /// Continues a pass of defragmentation while its slice lasts. True at the end of the pass.
     pub fn defragment(&self, defrag: &mut Defrag) -> bool {
         self.driver.continue_turn().0.defragment(defrag)

@@ -128,8 +128,8 @@ fn configure(options: &[String], port: u16, directory: &TempDir) -> io::Result<C
         .map_err(|error| invalid(format!("--dir {}: {error}", config.dir)))?
         .to_string_lossy()
         .into_owned();
-    if let Some(limit) = platform::memory_limit_bytes() {
-        config.set_memory_limit(limit);
+    if let Some(line) = crate::memory_limit::apply(&mut config) {
+        tracing::info!("{line}");
     }
     Ok(config)
 }
@@ -163,6 +163,7 @@ async fn serve(
         };
         let options = ServerOptions { config, environment, log: Box::new(node_log.clone()) };
         let running = launcher.start(host.clone(), options);
+        running.read_memory_limit_with(platform::memory_limit_bytes);
         // A preview is no reason for a failed start, so its line stays out of `warnings`.
         let warn = |line: squall_driver::LogLine<'_>| tracing::warn!("{}", line.message);
         host.spawn(previews::announce(host.clone(), running.clone(), warn));

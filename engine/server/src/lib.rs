@@ -7,6 +7,8 @@ mod embedded;
 #[doc(hidden)]
 pub mod leftovers;
 #[doc(hidden)]
+pub mod memory_limit;
+#[doc(hidden)]
 pub mod previews;
 #[doc(hidden)]
 pub mod shard_directory;

@@ -565,3 +565,16 @@ fn renamed_commands_only_have_their_new_name() {
     world.session(client).peer = Peer::Client;
     assert_eq!(world.ask(client, "SET k"), "$-1\r\n");
 }
+
+#[test]
+fn setting_a_percentage_again_uses_the_limit_of_a_resized_container() {
+    let mut world = World::start();
+    let client = world.connect();
+    world.engine.configure(|config| config.set_memory_limit(100 << 20));
+    world.ask(client, "CONFIG SET maxmemory 50%");
+    world.engine.read_memory_limit = || Some(400 << 20);
+    world.ask(client, "CONFIG SET hz 20");
+    assert_eq!(world.engine.config.maxmemory_bytes, 50 << 20);
+    world.ask(client, "CONFIG SET maxmemory 50%");
+    assert_eq!(world.engine.config.maxmemory_bytes, 200 << 20);
+}

@@ -204,6 +204,11 @@ impl Node {
         self.engine.process_info = environment;
     }
 
+    /// Sets the function with which `CONFIG SET maxmemory` learns the present memory limit of the process.
+    pub fn read_memory_limit_with(&mut self, read: fn() -> Option<u64>) {
+        self.engine.read_memory_limit = read;
+    }
+
     /// Moves data to less fragmented memory for one slice, and returns true at the end of the pass. This call
     /// is not a turn, because it changes no reply and causes no effect.
     pub fn defragment(&mut self, defrag: &mut crate::Defrag) -> bool {

@@ -148,8 +148,8 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     let _shards_lock =
         shard_directory::lock(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     leftovers::remove(config).iter().for_each(|line| log::say(LogLevel::Notice, line));
-    if let Some(limit) = platform::memory_limit_bytes() {
-        config.set_memory_limit(limit);
+    if let Some(line) = squall_server::memory_limit::apply(config) {
+        log::say(LogLevel::Notice, &line);
     }
     let _pidfile = daemon::write_pidfile(config);
     loop {
@@ -185,6 +185,7 @@ async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, S
     let start = move |host: RealHost, config, launcher: Launcher| {
         let options = ServerOptions { config, environment: environment.clone(), log: Box::new(log::write) };
         let running = launcher.start(host.clone(), options);
+        running.read_memory_limit_with(platform::memory_limit_bytes);
         host.spawn(previews::announce(host.clone(), running.clone(), log::write));
         host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
         running
