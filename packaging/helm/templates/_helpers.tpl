@@ -16,8 +16,12 @@
 {{- $name = printf "%s-%s" $name . }}
 {{- end }}
 {{- $name = .Values.fullnameOverride | default $name }}
-{{- if gt (len $name) 53 }}
+{{- /* A label of each pod has this name and a hash of 11 characters, and may have 63. */}}
+{{- if gt (len $name) 52 }}
 {{- fail (printf "the name %s is too long for a StatefulSet: set a shorter fullnameOverride" $name) }}
+{{- end }}
+{{- if not (regexMatch "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %s does not suit a Service: set a fullnameOverride of lower-case letters, digits and inner hyphens" $name) }}
 {{- end }}
 {{- $name }}
 {{- end }}
