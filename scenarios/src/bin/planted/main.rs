@@ -15,7 +15,7 @@
 
 mod mutant_build;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -105,7 +105,7 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
     let built_in = all.iter().filter(|planted| !arguments.only || is_chosen(planted));
     build.build_with_bugs(&built_in.cloned().collect::<Vec<_>>())?;
     println!("each can be played: {}=NAME {}\n", squall_scenarios::planted::SWITCH, build.binary().display());
-    let mut trials = Trials { build, baselines: BTreeMap::new() };
+    let mut trials = Trials { build, baselines: BTreeMap::new(), healthy_tests: BTreeSet::new() };
     let mut score = Score::new(arguments.hunt.map(|span| Duration::from_nanos(span.0.0)));
     for (number, planted) in chosen.iter().enumerate() {
         println!("{}/{}  {}", number + 1, chosen.len(), planted.name);
@@ -126,6 +126,8 @@ struct Trials {
     build: MutantBuild,
     /// The CPU time of each baseline that has been played, by its scenario and seeds.
     baselines: BTreeMap<String, Duration>,
+    /// The tests of the node that have passed without a bug.
+    healthy_tests: BTreeSet<String>,
 }
 
 impl Trials {
@@ -143,7 +145,9 @@ impl Trials {
         }
         for test in &planted.bug.node_tests {
             // A test that fails anyway would seem to catch every bug.
-            if let Some(failure) = self.build.failure_of_node_test(None, test)? {
+            if self.healthy_tests.insert(test.clone())
+                && let Some(failure) = self.build.failure_of_node_test(None, test)?
+            {
                 return Err(format!("{test} fails without any bug\n{failure}"));
             }
             let failure = self.build.failure_of_node_test(Some(&planted.name), test)?;

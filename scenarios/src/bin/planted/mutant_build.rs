@@ -113,7 +113,8 @@ impl MutantBuild {
             let _ = std::fs::remove_file(self.copy.join(gone));
         }
         for path in &wanted {
-            let (from, to) = (self.root.join(path), self.copy.join(path));
+            let from = self.root.join(path);
+            let to = self.copy.join(path);
             let content = match bugged.iter().find(|(file, _)| file == path) {
                 Some((_, text)) => text.as_bytes().to_vec(),
                 None => std::fs::read(&from).map_err(|error| fault(&from, error))?,
@@ -124,6 +125,9 @@ impl MutantBuild {
             let folder = to.parent().expect("it lies in the copy");
             std::fs::create_dir_all(folder).map_err(|error| fault(folder, error))?;
             std::fs::write(&to, content).map_err(|error| fault(&to, error))?;
+            // Cargo starts the compiler and the tests through scripts, which have to stay executable.
+            let permissions = std::fs::metadata(&from).map_err(|error| fault(&from, error))?.permissions();
+            std::fs::set_permissions(&to, permissions).map_err(|error| fault(&to, error))?;
         }
         let list: Vec<&str> = wanted.iter().map(String::as_str).collect();
         std::fs::write(&before, list.join("\n")).map_err(|error| fault(&before, error))
