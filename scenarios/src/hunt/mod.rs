@@ -121,8 +121,7 @@ pub fn hunt(
 fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> Option<SeedResult> {
     let begun = Instant::now();
     let replay_check = if is_first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
-    // Each seed of a swarm bounds what its clients may suffer, and further measures would only slow the hunt down.
-    let detail = if source.file().is_some() { Detail::Anomalies } else { Detail::Verdict };
+    let detail = Detail::Anomalies;
     let options =
         RunOptions { seed, detail, replay_check, cancel: Some(cancel.clone()), ..RunOptions::default() };
     let found = source.scenario_for(seed);
@@ -139,7 +138,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
     let inconclusive = report.nothing_tested.and_then(|reason| Some((reason, failures.pop()?)));
     let mut anomalies = BTreeMap::new();
-    if detail == Detail::Anomalies && report.halt.is_none() {
+    if report.halt.is_none() {
         anomalies = report.anomalies_of_clients();
     }
     anomalies.extend(report.anomalies_of_programs());
