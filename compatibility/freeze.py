@@ -12,9 +12,8 @@ from pathlib import Path
 from released_api import RELEASED_CRATES, Api, Item, Json, Key, Spelling, angled, document
 
 FOLDER = Path(__file__).resolve().parent
-# The limits of scenarios/tests/suite/tidy.rs, less room for a header.
-FILE_LINES_MAX = 630
-FUNCTION_LINES_MAX = 90
+# A consumer has each of these modules whole or not at all, because their items need each other.
+TRAIT_MODULES = {"traits_minimal": "only the required methods", "traits_complete": "all methods"}
 # Traits that are unstable, or that come and go with private fields and that hardly any program asks for.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin", "UnwindSafe"}
 # rustdoc lists no implementations for a type that its crate does not export.
@@ -23,7 +22,7 @@ TRAITS_OF_NAMELESS = {"Sleep": "Future<Output = ()> + 'static"}
 MANIFEST = """\
 [package]
 name = "squall-consumer-{dashed}"
-description = "Uses all of the Rust API of release {version}, so that a break of it fails to compile"
+description = "Uses what release {version} adds to the Rust API, so that a break of it fails to compile"
 version = "{version}"
 edition = "2024"
 license.workspace = true
@@ -41,7 +40,7 @@ doc = false
 """
 
 LIBRARY = """\
-//! A program that uses all of the Rust API of release {version}. `compatibility/freeze.py` wrote it.
+//! A program that uses what release {version} adds to the Rust API. `compatibility/freeze.py` wrote it.
 //! Do not edit it: if it fails to compile, the programs of users do, too.
 #![forbid(unsafe_code)]
 #![allow(warnings, clippy::all, reason = "it is frozen, so it follows neither deprecations nor lints")]
@@ -361,55 +360,72 @@ def formatted(source: str) -> str:
     return subprocess.run(command, input=source, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def files_of(module: str, subject: str, blocks: list[str]) -> dict[str, str]:
-    """Formats the blocks, and divides them among as few files as the limit of lines allows."""
-    parts = [""]
-    for block in formatted("\n\n".join(blocks)).strip().split("\n\n"):
-        if block.count("\n") >= FUNCTION_LINES_MAX and not block.startswith(("impl", "use")):
-            block = f"// Long because it names every field or variant.\n{block}"
-        if parts[-1] and (parts[-1] + block).count("\n") > FILE_LINES_MAX:
-            parts.append("")
-        parts[-1] += f"\n{block}\n"
+def items_in(source: str) -> list[str]:
+    """The functions and the imports of exported paths in formatted source."""
+    items = []
+    for block in re.sub(r"^//[! ].*\n", "", source, flags=re.MULTILINE).strip().split("\n\n"):
+        items += block.splitlines() if block.startswith("use ") else [block]
+    return [item for item in items if item != "use crate::any;"]
+
+
+def module_text(subject: str, body: str) -> str:
+    imports = "use crate::any;\n\n" if re.search(r"\bany(::<|\()", body) else ""
+    return f"//! {subject}.\n\n{imports}{body.strip()}\n"
+
+
+def without_frozen_items(modules: dict[str, str]) -> dict[str, str]:
+    """The text of each module, less what an earlier consumer has word for word, and so checks already."""
+    earlier = [file.read_text() for file in FOLDER.glob("v*/src/*.rs")]
+    frozen = {item for text in earlier for item in items_in(text)}
     files = {}
-    for number, part in enumerate(parts, start=1):
-        imports = "\nuse crate::any;\n" if re.search(r"\bany(::<|\()", part) else ""
-        if len(parts) == 1:
-            files[module] = f"//! {subject}.\n{imports}{part}"
+    for module, source in modules.items():
+        items = items_in(source)
+        added = [item for item in items if item not in frozen]
+        if not added:
+            continue
+        if module in TRAIT_MODULES:
+            subject = f"A program's own type that implements {TRAIT_MODULES[module]} of each trait"
+            files[module] = module_text(subject, "\n\n".join(items))
+        elif module == "exports":
+            files[module] = module_text("The paths that this release exports for the first time", "\n".join(added))
         else:
-            files[f"{module}_{number}"] = f"//! {subject}, part {number}.\n{imports}{part}"
+            subject = f"The reachable items of `squall-{module.replace('_', '-')}` that are new in this release"
+            files[module] = module_text(subject, "\n\n".join(added))
     return files
 
 
-def write_consumer(api: Api, workspace: Path) -> None:
-    manifest = tomllib.loads((workspace / "Cargo.toml").read_text())["workspace"]
-    version = manifest["package"]["version"]
+def write_crate(version: str, modules: dict[str, str], libraries: list[str]) -> None:
+    """Writes a consumer from formatted modules. It depends on those of `libraries` that it names."""
     folder = FOLDER / f"v{version.replace('.', '_')}"
     if folder.exists():
         raise SystemExit(f"{folder} exists, and a consumer is never written again")
-    consumer = Consumer(api)
-    imports = "\n".join(f"use {path} as _;" for path, _ in api.exports)
-    files = files_of("exports", "Every path that the released crates export", [imports])
-    for crate in sorted({key[0] for key in api.reached}):
-        blocks = [block for key in sorted(api.reached) if key[0] == crate for block in consumer.uses_of(key)]
-        subject = f"The reachable items that `{crate.replace('_', '-')}` defines"
-        files |= files_of(crate.removeprefix("squall_"), subject, blocks)
-    # A new required method breaks the first implementation, and a changed provided method the second.
-    for stub, what in (("Minimal", "only the required methods"), ("Complete", "all methods")):
-        blocks = list(consumer.implementations(stub, has_provided=stub == "Complete"))
-        files |= files_of(
-            f"traits_{stub.lower()}", f"A program's own type that implements {what} of each trait", blocks
-        )
+    files = without_frozen_items(modules)
     used = set(re.findall(r"(?<![:\w])(\w+)::", "".join(files.values()))) | set(RELEASED_CRATES)
-    dependencies = [name for name in sorted(manifest["dependencies"]) if name.replace("-", "_") in used]
-    modules = "\n".join(f"mod {module};" for module in files)
-    files["lib"] = formatted(LIBRARY.format(version=version, modules=modules))
+    dependencies = [name for name in sorted(libraries) if name.replace("-", "_") in used]
+    declarations = "\n".join(f"mod {module};" for module in files)
+    files["lib"] = formatted(LIBRARY.format(version=version, modules=declarations))
     (folder / "src").mkdir(parents=True)
     for module, text in files.items():
         (folder / "src" / f"{module}.rs").write_text(text)
     lines = "\n".join(f"{name}.workspace = true" for name in dependencies)
     text = MANIFEST.format(version=version, dashed=version.replace(".", "-"), dependencies=lines)
     (folder / "Cargo.toml").write_text(text)
-    print(f"{folder.name}: {len(api.exports)} exported paths")
+
+
+def write_consumer(api: Api, workspace: Path) -> None:
+    manifest = tomllib.loads((workspace / "Cargo.toml").read_text())["workspace"]
+    version = manifest["package"]["version"]
+    consumer = Consumer(api)
+    modules = {"exports": formatted("\n".join(f"use {path} as _;" for path, _ in api.exports))}
+    for crate in sorted({key[0] for key in api.reached}):
+        blocks = [block for key in sorted(api.reached) if key[0] == crate for block in consumer.uses_of(key)]
+        modules[crate.removeprefix("squall_")] = formatted("\n\n".join(blocks))
+    # A new required method breaks the first implementation, and a changed provided method the second.
+    for stub in ("Minimal", "Complete"):
+        blocks = list(consumer.implementations(stub, has_provided=stub == "Complete"))
+        modules[f"traits_{stub.lower()}"] = formatted("\n\n".join(blocks))
+    write_crate(version, modules, list(manifest["dependencies"]))
+    print(f"{version}: {len(api.exports)} exported paths")
     for what, count in sorted(consumer.counts.items()):
         print(f"{count:6} {what}")
 

@@ -1,4 +1,4 @@
-//! The reachable items that `squall-commands` defines.
+//! The reachable items of `squall-commands` that are new in this release.
 
 use crate::any;
 
@@ -15,10 +15,6 @@ fn traits_of_shutdown_options(
     it: squall_commands::ShutdownOptions,
 ) -> impl Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     it
-}
-
-fn read_config_reader() {
-    let _: squall_config::ConfigReader = squall_server::CONFIG_READER;
 }
 
 /// `squall_server::ProcessInfo` is exhaustive.
@@ -49,40 +45,8 @@ fn fields_of_process_info(it: &squall_server::ProcessInfo) {
     };
 }
 
-fn traits_of_process_info(
-    it: squall_server::ProcessInfo,
-) -> impl Clone + Default + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
 fn traits_of_shard_message(
     it: squall_commands::shards::ShardMessage,
 ) -> impl Clone + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn traits_of_finished_read(it: squall_commands::slow_reads::FinishedRead) -> impl Send + Sync + Unpin {
-    it
-}
-
-fn traits_of_slow_read(it: squall_commands::slow_reads::SlowRead) -> impl Send + Unpin {
-    it
-}
-
-fn slow_read_run(this: squall_commands::slow_reads::SlowRead) -> squall_commands::slow_reads::FinishedRead {
-    squall_commands::slow_reads::SlowRead::run(this)
-}
-
-/// `squall_server::DefragProgress` is exhaustive.
-fn fields_of_defrag_progress(it: &squall_server::DefragProgress) {
-    let _: squall_server::DefragProgress = squall_server::DefragProgress {
-        effort_percent: any::<u64>(),
-        running_for: any::<squall_sim::Nanos>(),
-    };
-}
-
-fn traits_of_defrag_progress(
-    it: squall_server::DefragProgress,
-) -> impl Clone + Copy + Default + Send + Sync + Unpin + std::fmt::Debug {
     it
 }

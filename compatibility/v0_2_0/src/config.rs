@@ -1,8 +1,24 @@
-//! The reachable items that `squall-config` defines, part 2.
+//! The reachable items of `squall-config` that are new in this release.
 
 use crate::any;
 
-// Long because it names every field or variant.
+fn match_eviction_policy(it: &squall_config::EvictionPolicy) {
+    match *it {
+        squall_config::EvictionPolicy::VolatileLru { .. } => {}
+        squall_config::EvictionPolicy::VolatileLfu { .. } => {}
+        squall_config::EvictionPolicy::VolatileLrm { .. } => {}
+        squall_config::EvictionPolicy::VolatileRandom { .. } => {}
+        squall_config::EvictionPolicy::VolatileTtl { .. } => {}
+        squall_config::EvictionPolicy::AllKeysLru { .. } => {}
+        squall_config::EvictionPolicy::AllKeysLfu { .. } => {}
+        squall_config::EvictionPolicy::AllKeysLrm { .. } => {}
+        squall_config::EvictionPolicy::AllKeysRandom { .. } => {}
+        squall_config::EvictionPolicy::NoEviction { .. } => {}
+        squall_config::EvictionPolicy::AllKeysAdaptive { .. } => {}
+        _ => {}
+    }
+}
+
 /// `squall_server::Config` is exhaustive.
 fn fields_of_config(it: &squall_server::Config) {
     let _: squall_server::Config = squall_server::Config {
@@ -274,30 +290,6 @@ fn fields_of_config(it: &squall_server::Config) {
     };
 }
 
-fn traits_of_config(
-    it: squall_server::Config,
-) -> impl Clone + Default + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn config_from_command_line(
-    args: &[String],
-    read: squall_config::file::ReadFiles<'_>,
-) -> Result<squall_server::Config, squall_config::ConfigError> {
-    squall_server::Config::from_command_line(args, read)
-}
-
-fn config_check_command_line(
-    args: &[String],
-    read: squall_config::file::ReadFiles<'_>,
-) -> (squall_server::Config, Vec<squall_config::ConfigError>) {
-    squall_server::Config::check_command_line(args, read)
-}
-
-fn config_from_text(file: &str, text: &[u8]) -> Result<squall_server::Config, squall_config::ConfigError> {
-    squall_server::Config::from_text(file, text)
-}
-
 fn config_shard_count(this: &squall_server::Config, cores: usize) -> u16 {
     squall_server::Config::shard_count(this, cores)
 }
@@ -330,62 +322,6 @@ fn config_bus_port_of_shard(this: &squall_server::Config, index: u16) -> Option<
     squall_server::Config::bus_port_of_shard(this, index)
 }
 
-fn config_uses_tls(this: &squall_server::Config) -> bool {
-    squall_server::Config::uses_tls(this)
-}
-
-fn config_slow_read_threshold(this: &squall_server::Config) -> usize {
-    squall_server::Config::slow_read_threshold(this)
-}
-
-fn config_database_count(this: &squall_server::Config) -> usize {
-    squall_server::Config::database_count(this)
-}
-
-fn config_is_permitted(protection: squall_config::Protection, local: bool) -> bool {
-    squall_server::Config::is_permitted(protection, local)
-}
-
-fn config_other_sites<'this>(
-    this: &'this squall_server::Config,
-) -> impl Iterator<Item = &'this squall_config::SitePeer> {
-    squall_server::Config::other_sites(this)
-}
-
-fn config_bus_port(this: &squall_server::Config) -> Option<u16> {
-    squall_server::Config::bus_port(this)
-}
-
-fn config_set_all(
-    this: &mut squall_server::Config,
-    pairs: &[(&[u8], &[u8])],
-    may_protected: bool,
-) -> Result<Vec<&'static squall_config::Parameter>, squall_config::SetError> {
-    squall_server::Config::set_all(this, pairs, may_protected)
-}
-
-fn fields_of_compaction_policy(it: &squall_config::CompactionPolicy) {
-    let _: Vec<squall_config::DefaultRule> = it.rules;
-}
-
-fn traits_of_compaction_policy(
-    it: squall_config::CompactionPolicy,
-) -> impl Clone + Default + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn fields_of_default_rule(it: &squall_config::DefaultRule) {
-    let _: squall_store::time_series::Aggregation = it.aggregation;
-    let _: squall_store::time_series::Buckets = it.buckets;
-    let _: u64 = it.retention;
-}
-
-fn traits_of_default_rule(
-    it: squall_config::DefaultRule,
-) -> impl Clone + Copy + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
 fn fields_of_shard(it: &squall_config::Shard) {
     let _: u16 = it.index;
     let _: u16 = it.count;
@@ -406,67 +342,8 @@ fn shard_others(this: squall_config::Shard) -> impl Iterator<Item = u16> {
     squall_config::Shard::others(this)
 }
 
-fn fields_of_site_peer(it: &squall_config::SitePeer) {
-    let _: String = it.site;
-    let _: Vec<(String, u16)> = it.addresses;
-}
-
-fn traits_of_site_peer(
-    it: squall_config::SitePeer,
-) -> impl Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn fields_of_output_limit(it: &squall_config::OutputLimit) {
-    let _: u64 = it.hard_bytes_max;
-    let _: u64 = it.soft_bytes_max;
-    let _: u64 = it.soft_seconds_max;
-}
-
-fn traits_of_output_limit(
-    it: squall_config::OutputLimit,
-) -> impl Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn fields_of_output_limits(it: &squall_config::OutputLimits) {
-    let _: squall_config::OutputLimit = it.normal;
-    let _: squall_config::OutputLimit = it.replica;
-    let _: squall_config::OutputLimit = it.pubsub;
-}
-
 fn traits_of_output_limits(
     it: squall_config::OutputLimits,
-) -> impl Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn output_limits_default() {
-    let _: squall_config::OutputLimits = squall_config::OutputLimits::DEFAULT;
-}
-
-fn fields_of_save_point(it: &squall_config::SavePoint) {
-    let _: u64 = it.seconds;
-    let _: u64 = it.changes;
-}
-
-fn traits_of_save_point(
-    it: squall_config::SavePoint,
-) -> impl Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
-    it
-}
-
-fn fields_of_shutdown_wish(it: &squall_config::ShutdownWish) {
-    let _: bool = it.save;
-    let _: bool = it.no_save;
-    let _: bool = it.now;
-    let _: bool = it.force;
-    let _: bool = it.safe;
-    let _: bool = it.failover;
-}
-
-fn traits_of_shutdown_wish(
-    it: squall_config::ShutdownWish,
 ) -> impl Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     it
 }
