@@ -88,13 +88,14 @@ def stage(path: Path) -> Path:
 
 
 def navigation() -> list[object]:
-    """A section for each row of the README's table of pages."""
-    table = (ROOT / "README.md").read_text(encoding="utf-8").split("## Documentation")[1]
-    sections = [
-        {section: [{title: page} for title, page in re.findall(r"\[(.*?)\]\((.*?)\)", links)]}
-        for section, links in re.findall(r"^\| \*\*(.*?)\*\* \|(.*)", table, re.MULTILINE)
-    ]
-    return [{"Overview": "README.md"}, *sections]
+    """The sections and pages of the index, docs/README.md."""
+    index = (ROOT / "docs/README.md").read_text(encoding="utf-8")
+    sections: list[object] = [{"Overview": "README.md"}, {"All pages": "docs/README.md"}]
+    for section in index.split("\n## ")[1:]:
+        links = re.findall(r"\[(.*?)\]\((.*?)\)", section)
+        pages = [{title: os.path.normpath(f"docs/{page}")} for title, page in links]
+        sections.append({section.splitlines()[0]: pages})
+    return sections
 
 
 def main() -> None:
