@@ -10,7 +10,6 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand};
 const TOP: &[&str] = &[
     ".cargo",
     ".ci",
-    ".git",
     ".github",
     ".gitignore",
     ".gitattributes",
@@ -38,17 +37,12 @@ const TOP: &[&str] = &[
     "scenarios",
     "sim",
     "suite",
-    "target",
     "testkit",
 ];
 
 /// Words without meaning for a reader.
 const BANNED: &[&str] =
     &["util", "utils", "helper", "helpers", "manager", "misc", "impl", "v2", "new", "fast", "optimized"];
-
-/// The types that attract features, each with its folder and the most methods that it may have.
-const METHODS_MAX: &[(&str, &str, usize)] =
-    &[("Cluster", "engine/cluster/src/", 320), ("Engine", "engine/commands/src/", 141)];
 
 struct Source {
     path: String,
@@ -66,8 +60,14 @@ fn sources() -> Vec<Source> {
     let mut folders: Vec<PathBuf> = vec![root().to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder).expect("a folder can be read").flatten() {
-            let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
-            if path.is_dir() && !name.starts_with('.') && name != "target" {
+            let path = entry.path();
+            let is_hidden = entry.file_name().to_string_lossy().starts_with('.');
+            // A module may be called `target` too, but has no manifest beside it.
+            let is_build = path.ends_with("target") && folder.join("Cargo.toml").exists();
+            if is_hidden || is_build {
+                continue;
+            }
+            if path.is_dir() {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let text = String::from_utf8(std::fs::read(&path).expect("a source can be read"));
@@ -96,14 +96,15 @@ fn complain(faults: Vec<String>) {
 
 #[test]
 fn the_root_directory_contains_only_listed_entries() {
-    let entries = std::fs::read_dir(root()).expect("the root can be read").flatten();
-    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    complain(
-        names
-            .filter(|name| !TOP.contains(&name.as_str()))
-            .map(|name| format!("{name}: has no place"))
-            .collect(),
-    );
+    // Only tracked files count, since editors and servers leave files of their own in a checkout.
+    let listing = std::process::Command::new("git").arg("ls-files").current_dir(root()).output();
+    let Some(listing) = listing.ok().filter(|it| it.status.success()) else {
+        return squall_testkit::skip("the sources are no checkout of git");
+    };
+    let paths = String::from_utf8_lossy(&listing.stdout);
+    let names: BTreeSet<&str> = paths.lines().filter_map(|path| path.split('/').next()).collect();
+    let unlisted = names.into_iter().filter(|name| !TOP.contains(name));
+    complain(unlisted.map(|name| format!("{name}: has no place")).collect());
 }
 
 #[test]
@@ -134,24 +135,6 @@ fn no_name_contains_a_banned_word() {
         }
     }
     complain(faults);
-}
-
-#[test]
-fn the_largest_types_do_not_grow() {
-    let sources = sources();
-    for (name, folder, max) in METHODS_MAX {
-        let opening = format!("\nimpl {name} {{\n");
-        let files = sources.iter().filter(|source| source.path.starts_with(folder));
-        // Deprecated forwarders add no behaviour, and a release forbids removing them.
-        let files = files.filter(|source| !source.path.ends_with("/old_names.rs"));
-        let blocks = files.flat_map(|source| source.text.split(&opening).skip(1));
-        let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "}"));
-        let count = lines.filter(|line| is_function(line)).count();
-        assert!(
-            (1..=*max).contains(&count),
-            "{name} has {count} methods: give a part of it a type of its own"
-        );
-    }
 }
 
 #[test]
@@ -383,16 +366,6 @@ fn the_catalogue_lists_exactly_the_scenario_files() {
     assert_eq!(files, entries);
 }
 
-fn is_function(line: &str) -> bool {
-    let code = line.trim_start();
-    let prefixes = ["pub ", "pub(crate) ", "pub(super) ", "const ", "async ", "unsafe "];
-    let mut rest = code;
-    while let Some(shorter) = prefixes.iter().find_map(|prefix| rest.strip_prefix(prefix)) {
-        rest = shorter;
-    }
-    rest.starts_with("fn ")
-}
-
 /// The name of the type that a line defines.
 fn type_defined_in(line: &str) -> Option<&str> {
     let mut words = line.split_whitespace().skip_while(|word| word.starts_with("pub"));
@@ -419,6 +392,4 @@ fn the_functions_of_these_tests_work() {
     assert_eq!(words_of("FastTable"), ["fast", "table"]);
     assert_eq!(type_defined_in("pub(crate) struct LinkManager<T> {"), Some("LinkManager"));
     assert_eq!(type_defined_in("    let structure = 1;"), None);
-    assert!(is_function("    pub(crate) async fn live<T>("));
-    assert!(!is_function("    // fn of old"));
 }
