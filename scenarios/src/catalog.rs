@@ -255,6 +255,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-session-is-prolonged-elsewhere",
     "site-dataset-with-gaps",
     "site-three-wait-in-a-circle",
+    "site-small-log-between-distant-sites",
     "site-report-overtakes",
     "site-remove-in-three-steps",
     "site-stream-entries",

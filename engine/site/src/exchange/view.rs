@@ -167,7 +167,14 @@ impl Exchange {
             };
             return peer.trouble.clone().map_or(away, PeerState::Refused);
         };
-        let is_unreached = !status.seen.covers(&ledger.dropped) || !status.seen.covers(&ledger.stable);
+        // A peer needs no log of this site for the batches that it writes itself, or gets directly from a third
+        // site. A small log drops those while they are still on their way, and the peer would seem to need a
+        // whole dataset for as long as clients write. If their author drops them too, the author says so.
+        let comes_directly =
+            |writer| writer == status.writer || writer != self.writer && status.hears.contains(&writer);
+        let lacks_dropped =
+            ledger.dropped.beyond(&status.seen).iter().any(|(writer, _)| !comes_directly(writer));
+        let is_unreached = lacks_dropped || !status.seen.covers(&ledger.stable);
         match status.origin {
             None => PeerState::Joining,
             Some(_) if !status.seen.covers(&ledger.agreed) => PeerState::Outdated,
