@@ -34,6 +34,8 @@ impl FileWork {
 
 /// Bytes read by one operation.
 const CHUNK_BYTES: usize = 64 * 1024;
+/// Bytes written to a temporary file by one operation. The driver may append on the thread that serves clients.
+const WRITTEN_BYTES_MAX: usize = 1 << 20;
 
 /// A file being read.
 pub(crate) struct FileRead {
@@ -98,6 +100,8 @@ pub(crate) struct AtomicWrite {
     temporary: String,
     file: FileId,
     data: Bytes,
+    /// The part of `data` that the temporary file still lacks.
+    unwritten: Bytes,
     stage: Stage,
     ticket: DiskTicket,
     may_write_over: bool,
@@ -128,6 +132,7 @@ impl AtomicWrite {
             path,
             temporary,
             file,
+            unwritten: data.clone(),
             data,
             stage: Stage::Opening,
             ticket,
@@ -161,7 +166,8 @@ impl AtomicWrite {
             return Some(Err(self.fail(effects, error)));
         }
         let (stage, op) = match self.stage {
-            Stage::Opening => (Stage::Writing, DiskOp::Append { file: self.file, data: self.data.clone() }),
+            Stage::Opening => (Stage::Writing, self.next_append()),
+            Stage::Writing if !self.unwritten.is_empty() => (Stage::Writing, self.next_append()),
             Stage::Writing => (Stage::Syncing, DiskOp::Sync { file: self.file }),
             Stage::Syncing => {
                 effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
@@ -184,6 +190,11 @@ impl AtomicWrite {
         };
         self.go_on(effects, stage, op);
         None
+    }
+
+    fn next_append(&mut self) -> DiskOp {
+        let len = self.unwritten.len().min(WRITTEN_BYTES_MAX);
+        DiskOp::Append { file: self.file, data: self.unwritten.split_to(len) }
     }
 
     fn go_on(&mut self, effects: &mut Effects, stage: Stage, op: DiskOp) {

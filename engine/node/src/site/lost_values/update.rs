@@ -69,7 +69,9 @@ impl Update {
                     Some(Err(error)) => return Some(Err(error)),
                 };
                 if torn > 0 {
-                    effects.warning(format!("{LOST_VALUES_FILE} ends in {torn} damaged bytes, which are removed"));
+                    effects.warning(format!(
+                        "{LOST_VALUES_FILE} ends in {torn} damaged bytes, which are removed"
+                    ));
                     compaction.skip(torn);
                 }
                 compaction.feed(&mut self.commands);
