@@ -15,6 +15,8 @@ pub(super) struct ByWriter<T>(Vec<(Writer, Vec<Row<T>>)>);
 /// The entry of `writer` in a short list that is sorted by writer. A missing entry is added.
 pub(super) fn entry_of<T: Default>(list: &mut Vec<(Writer, T)>, writer: Writer) -> &mut T {
     let at = list.binary_search_by_key(&writer, |it| it.0).unwrap_or_else(|at| {
+        // Most lists never get a second writer, and each key with a history has several lists.
+        list.reserve_exact(1);
         list.insert(at, (writer, T::default()));
         at
     });
