@@ -30,17 +30,35 @@ type Process = (usize, usize);
 
 /// A read or a write of a place, with the value that it returned or left.
 #[derive(Clone)]
-struct Use<'c, 'a> {
-    call: &'c Call<'a>,
-    value: Option<Bytes>,
+pub(super) struct Use<'c, 'a> {
+    pub call: &'c Call<'a>,
+    pub value: Option<Bytes>,
 }
 
 /// A write, and the read that came before it.
-struct Update<'c, 'a> {
-    read: Use<'c, 'a>,
-    write: Use<'c, 'a>,
+pub(super) struct Update<'c, 'a> {
+    pub read: Use<'c, 'a>,
+    pub write: Use<'c, 'a>,
     /// Whether the write is nearer to that read than the read is to the write before it.
     is_prompt: bool,
+}
+
+impl Update<'_, '_> {
+    /// What the update adds to a number. A missing value counts as zero.
+    pub(super) fn amount(&self) -> Option<f64> {
+        let before = if self.read.value.is_some() { number(self.read.value.as_ref())? } else { 0.0 };
+        Some(number(self.write.value.as_ref())? - before)
+    }
+}
+
+/// For each place and each process, the updates in the order in which they were sent.
+pub(super) fn series_of_updates<'c, 'a>(calls: &'c Calls<'a>) -> Vec<Vec<Update<'c, 'a>>> {
+    let mut series = Vec::new();
+    for uses in uses_by_place(calls).values() {
+        let by_process = grouped(uses, |it| process_of(calls, it.call));
+        series.extend(by_process.values().map(|own| updates(own)));
+    }
+    series
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {

@@ -7,6 +7,7 @@
 //! On the wire, a retry of `INCR n` looks like the program's next `INCR n`. Such a pair counts as doubled
 //! only if the program never repeats that command otherwise, or if the second comes too early for its steady
 //! pace. A retry with another timestamp or ID in its value is recognized by what has stayed the same (`identity`).
+//! So is one that reads the value which its first attempt has written, and computes a new one from it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,6 +19,7 @@ use super::findings::{Anomaly, Findings, counted};
 use super::identity::{Fields, Identifiers, Relation, without_ids};
 use super::judged::Question;
 use super::lineage::Fate;
+use super::lost_updates::{Update, series_of_updates};
 use super::reenactment::{ScriptRun, reenact};
 use super::script_retries::{Likeness, repeats_work};
 use crate::traffic::Access;
@@ -55,6 +57,9 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
     let mut pairs = verbatim_pairs(calls);
     let paired: BTreeSet<OpId> = pairs.iter().map(|pair| pair.first.id).collect();
     pairs.extend(reworded_pairs(calls, &paired, findings));
+    // A write counts once, even if it updates several fields or has been paired above.
+    let mut paired: BTreeSet<OpId> = pairs.iter().map(|pair| pair.first.id).collect();
+    pairs.extend(recomputed_pairs(calls).into_iter().filter(|pair| paired.insert(pair.first.id)));
     let of_scripts = pairs.iter().filter(|pair| pair.second.has_written && pair.second.is_foreign_script());
     let script_runs = reenact(calls, &of_scripts.flat_map(|pair| [pair.first.id, pair.second.id]).collect());
     let mut found = BTreeMap::<_, Vec<_>>::new();
@@ -91,7 +96,7 @@ fn report(
     };
     let remark = match (example.is_verbatim(), example.is_retry) {
         (true, _) => "the same command, on a new connection",
-        (false, true) => "the same write with another timestamp or ID, on a new connection",
+        (false, true) => "the same write with another value, on a new connection",
         (false, false) => "a similar command, on a new connection",
     };
     findings.count(program, measure, pairs.len());
@@ -208,6 +213,51 @@ fn reworded_pairs<'c, 'a>(
         }
     }
     pairs
+}
+
+/// The unanswered updates on whose result the program has made a like one. WATCH does not prevent that:
+///
+/// 1. The program reads a balance of 10, and writes 15. The reply is lost.
+/// 2. It begins again, reads 15, and writes 20.
+fn recomputed_pairs<'c, 'a>(calls: &'c Calls<'a>) -> Vec<Pair<'c, 'a>> {
+    // The computed value differs between attempts, so only the rest of a transaction can identify an update.
+    let fields_beside = |call: &Call<'_>| {
+        let mut members = calls.traffic(call.program).transaction_of(call);
+        members.retain(|member| !std::ptr::eq(*member, call.command));
+        Fields::of(&members)
+    };
+    let mut pairs = Vec::new();
+    for series in series_of_updates(calls) {
+        for (position, update) in series.iter().enumerate().filter(|(_, it)| is_open(it.write.call)) {
+            let Some(next) = series.get(position + 1) else { continue };
+            let first = update.write.call;
+            let second = next.write.call;
+            let is_same_amount = have_same_amount(update, next);
+            // A retry that writes the same value again is harmless, and another amount belongs to another update.
+            let changes_again = next.write.value != next.read.value && next.write.value != update.write.value;
+            if first.connection == second.connection || !changes_again || is_same_amount == Some(false) {
+                continue;
+            }
+            let nearby = series[position.saturating_sub(NEIGHBOURS)..].iter().take(2 * NEIGHBOURS);
+            let answered = nearby.filter(|it| it.write.call.answered.is_some());
+            let samples: Vec<Fields> = answered.map(|it| fields_beside(it.write.call)).collect();
+            let relation =
+                Identifiers::of(samples.iter()).relation(&fields_beside(first), &fields_beside(second));
+            if relation != Relation::Different {
+                // A text may differ only by a timestamp, so only a number shows that the work was done twice. If the
+                // retry has read the old number, the first attempt had not taken effect yet.
+                let adds_again = is_same_amount == Some(true) && next.read.value != update.read.value;
+                pairs.push(Pair { first, second, is_retry: relation == Relation::Same && adds_again });
+            }
+        }
+    }
+    pairs
+}
+
+/// Whether two updates add the same to a number, apart from rounding. `None` if they concern no number.
+fn have_same_amount(one: &Update<'_, '_>, other: &Update<'_, '_>) -> Option<bool> {
+    let amount = one.amount()?;
+    Some((amount - other.amount()?).abs() <= amount.abs() * 1e-6)
 }
 
 /// What a write and its retry have in common: the script or the name of the command, and the number of words.

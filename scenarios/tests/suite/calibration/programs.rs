@@ -190,6 +190,27 @@ fn of_reworded_retries() -> Vec<Calibration> {
     ]
 }
 
+/// Each of twenty payments reads a balance and writes a higher one. The reply to the tenth write is lost.
+fn of_recomputed_retries() -> Vec<Calibration> {
+    let payment = |at: u64, order: u64, balance: u64| {
+        let read = format!("{} a GET balance", at - 20);
+        format!("{read}; {at} a MULTI; {at} a SADD paid {order}; {at} a SET balance {balance}; {at} a EXEC")
+    };
+    let after = |next_order: u64| {
+        let earlier = (1..=10).map(|order| payment(10 + 100 * order, order, 5 * order));
+        let later = (12..=20).map(|order| payment(600 + 100 * order, order, 5 * order));
+        let steps = earlier.chain(["1500 a close".to_owned(), payment(1_700, next_order, 55)]).chain(later);
+        deaf().program(&steps.collect::<Vec<_>>().join("; "))
+    };
+    vec![
+        after(10).exactly("doubled-writes", 1),
+        after(11),
+        deaf()
+            .program("900 a GET n; 1100 a SET n 1; 1500 a close; 1600 a GET n; 1650 a SET n 2")
+            .exactly("possibly-doubled-writes", 1),
+    ]
+}
+
 fn of_reads_and_locks() -> Vec<Calibration> {
     let hashes = "100 a HSET h f 1; 500 a HSET h f 2; 600 b HGETALL h; \
                   1000 a DEL h; 1100 b HGET h f; 1500 b HGET h f";
@@ -438,6 +459,7 @@ pub(super) fn all() -> Vec<Calibration> {
         of_retries(),
         of_retried_scripts(),
         of_reworded_retries(),
+        of_recomputed_retries(),
         of_reads_and_locks(),
         of_jobs(),
         of_silence(),
