@@ -124,6 +124,9 @@ impl Management {
     /// Probes the seeds when that is due, and lets a node without a cluster act on their answers.
     pub(super) fn poll_seeds(&mut self, cluster: &mut Cluster) {
         let now = cluster.now.mono;
+        // A `cluster-node-timeout` that has been lowered applies at once.
+        let period_max = cluster.options.node_timeout.max(LOOKUP_PERIOD);
+        self.seeds.next_probe = self.seeds.next_probe.min(now + period_max);
         if now < self.seeds.next_probe {
             return;
         }

@@ -64,6 +64,9 @@ impl PartialMesh {
             cluster.members.iter().filter(answers).take(COLLECTORS).map(|node| node.id).collect();
         let report = DoubtReport { collectors, doubted, suspected };
         let reporter = &mut self.reporter;
+        // A `cluster-node-timeout` that has been lowered applies at once.
+        reporter.repeat_at =
+            reporter.repeat_at.min(cluster.now.mono + Nanos(cluster.options.node_timeout.0 / 2));
         if report == reporter.last_report && cluster.now.mono < reporter.repeat_at {
             return;
         }

@@ -107,6 +107,8 @@ impl PartialMesh {
 
     /// Begins to ping all voters, at most once in a node timeout.
     fn start_pinging_voters(&mut self, cluster: &Cluster) {
+        // A `cluster-node-timeout` that has been lowered applies at once.
+        self.next_voter_pings = self.next_voter_pings.min(cluster.now.mono + cluster.options.node_timeout);
         if cluster.now.mono >= self.next_voter_pings && cluster.members.voter_count() > 0 {
             self.next_voter_pings = cluster.now.mono + cluster.options.node_timeout;
             // Each node begins with other voters, so that not all open their links to the same ones at once.

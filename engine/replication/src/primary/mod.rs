@@ -126,7 +126,8 @@ pub struct Primary {
     /// Whether PINGs are left out because a replica has to reach the end of the history before it takes over.
     suppresses_pings: bool,
     now: Mono,
-    next_ping: Mono,
+    /// When the current period between PINGs began. Its end is not stored, because its length can change.
+    last_ping: Mono,
     next_newline: Mono,
     /// Since when no replica is attached.
     without_replicas_since: Mono,
@@ -148,7 +149,7 @@ impl Primary {
             following: false,
             suppresses_pings: false,
             now,
-            next_ping: now,
+            last_ping: now,
             next_newline: now,
             without_replicas_since: now,
             counts: SyncCounts::default(),
@@ -255,7 +256,7 @@ impl Primary {
             None => self.history = History::new(fresh_id),
         }
         self.without_replicas_since = now;
-        self.next_ping = now + self.options.ping_period;
+        self.last_ping = now;
         self.log(
             LogLevel::Notice,
             format!("history goes on as {} after {}", self.history.id, self.history.offset),

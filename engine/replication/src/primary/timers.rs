@@ -20,8 +20,8 @@ impl Primary {
     pub fn timeout(&mut self, fresh_id: ReplId, now: Mono) {
         self.now = now;
         // PINGs let a replica tell an idle primary from a dead link.
-        if self.sends_pings() && self.next_ping <= now {
-            self.next_ping = now + self.options.ping_period;
+        if self.sends_pings() && self.next_ping() <= now {
+            self.last_ping = now;
             self.feed(Bytes::from_static(PING), 1, now);
         }
         if self.next_newline <= now {
@@ -58,7 +58,7 @@ impl Primary {
 
     fn timeout_with_replicas(&self) -> Option<Mono> {
         let snapshot = self.snapshot_due().map(|(_, due)| due).filter(|due| *due > self.now);
-        let ping = self.sends_pings().then_some(self.next_ping);
+        let ping = self.sends_pings().then_some(self.next_ping());
         self.replicas.values().fold(soonest([snapshot, ping, self.backlog_expires()]), |first, replica| {
             let newline = self.accepts_newlines(replica).then_some(self.next_newline);
             let silence = self.silence_deadline(replica);
@@ -70,7 +70,7 @@ impl Primary {
     /// Starts the timers that run only while replicas are attached.
     pub(super) fn start_timers(&mut self, now: Mono) {
         if !self.replicas.values().any(AttachedReplica::is_attached) {
-            self.next_ping = now + self.options.ping_period;
+            self.last_ping = now;
             self.next_newline = now + NEWLINE_PERIOD;
         }
     }
@@ -144,6 +144,10 @@ impl Primary {
             Phase::SendingDataset { .. } if self.accepts_newlines(replica) => None,
             _ => Some(replica.last_heard + self.options.replica_timeout),
         }
+    }
+
+    fn next_ping(&self) -> Mono {
+        self.last_ping + self.options.ping_period
     }
 
     /// Whether this server adds PINGs to the stream. A replica only passes its primary's on: a PING of its
