@@ -25,6 +25,8 @@ pub(crate) struct Group {
     pub config_epoch: u64,
     /// The id of the dataset that the primary should have.
     pub dataset: Option<String>,
+    /// The latest restore of the primary. Data from before it must not lead again.
+    pub restore_stamp: Option<String>,
     /// The latest datasets that primaries have had in place of that one. Replicas have to give these up, and no others.
     pub interim_datasets: Vec<String>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
@@ -59,6 +61,7 @@ impl Group {
             opinions: config.sentinels.iter().map(|(id, _)| (id.clone(), Opinion::new(now))).collect(),
             config_epoch: config.config_epoch,
             dataset: config.dataset,
+            restore_stamp: config.restore_stamp,
             interim_datasets: Vec::new(),
             vote_epoch: config.vote_epoch,
             voted_for: None,
@@ -130,6 +133,7 @@ impl Group {
             .entry(address.clone())
             .or_insert_with(|| Server::new(address.clone(), Role::Primary, now));
         self.dataset = self.primary().info.dataset.clone();
+        self.restore_stamp = self.primary().info.restore_stamp.clone();
         self.objectively_down_since = None;
         self.failover = None;
         self.awaits_candidate = false;
@@ -164,6 +168,7 @@ impl Group {
         self.servers.insert(primary.clone(), Server::new(primary, Role::Primary, core.now));
         self.opinions.clear();
         self.dataset = None;
+        self.restore_stamp = None;
         self.objectively_down_since = None;
         self.failover = None;
         self.tried_at = None;

@@ -9,6 +9,7 @@
 //! - `hello`: the messages by which sentinels find each other and spread configurations;
 //! - `detection`: when a server is down, subjectively and objectively; `votes`: who leads a failover;
 //! - `empty_primary`: a primary that has restarted without its data; `outdated_primary`: with older data;
+//!   `restored_primary`: from a backup;
 //! - `failover`: the steps of a failover, and the choice of the replica; `reconfiguration`: servers with a wrong role;
 //! - `clients`, `users`, `commands`: clients of this sentinel; `events`: what they, the log and scripts are told;
 //! - `scripts`: the queue of scripts.
@@ -39,6 +40,7 @@ mod options;
 mod outdated_primary;
 mod peer;
 mod reconfiguration;
+mod restored_primary;
 mod scripts;
 mod sentinel;
 mod server;

@@ -61,6 +61,7 @@ impl Group {
             self.event_of_server(core, LogLevel::Verbose, name, address, &more);
         }
         if is_primary && role == Role::Primary {
+            self.learn_restore(core);
             self.learn_dataset(core);
             for replica in &replicas {
                 self.learn_replica(core, replica);

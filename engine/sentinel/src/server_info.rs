@@ -2,7 +2,7 @@
 
 use squall_base::Address;
 
-use crate::config::is_id;
+use crate::config::{is_id, is_restore_stamp};
 use crate::server::Role;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -13,6 +13,8 @@ pub(crate) struct ServerInfo {
     pub replication_id: String,
     /// Only Squall names its dataset. The id changes when a primary restarts without its files.
     pub dataset: Option<String>,
+    /// Names the latest restore in the history of the data: see `restored_primary`.
+    pub restore_stamp: Option<String>,
     pub uptime_seconds: u64,
     /// It has started without files, and has been a primary ever since. So no sentinel has promoted it.
     pub has_started_empty: bool,
@@ -42,6 +44,7 @@ impl Default for ServerInfo {
             role: None,
             replication_id: String::new(),
             dataset: None,
+            restore_stamp: None,
             uptime_seconds: 0,
             has_started_empty: false,
             replicas: Vec::new(),
@@ -77,6 +80,7 @@ impl ServerInfo {
                 }
                 "master_replid" => info.replication_id = value.to_owned(),
                 "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
+                "restore_stamp" if is_restore_stamp(value) => info.restore_stamp = Some(value.to_owned()),
                 "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
                 "started_empty" => info.has_started_empty = value == "1",
                 "master_host" => host = value,

@@ -12,6 +12,7 @@
 //! sentinel known-replica <group> <host> <port>          `known-slave` until 5.0
 //! sentinel known-sentinel <group> <host> <port> <id>
 //! # known-dataset <group> <id>                          a comment, since Redis refuses unknown directives
+//! # known-restore <group> <stamp>
 //! ```
 //!
 //! `parse` reads it, `write` brings its lines up to date.
@@ -29,6 +30,11 @@ pub(crate) use settings::{Globals, SetError, Settings};
 pub(crate) use write::rewritten;
 
 const KNOWN_DATASET: &str = "# known-dataset ";
+const KNOWN_RESTORE: &str = "# known-restore ";
+
+pub(crate) fn is_restore_stamp(text: &str) -> bool {
+    text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
 
 /// A parsed file.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +55,7 @@ pub(crate) struct GroupConfig {
     pub config_epoch: u64,
     pub vote_epoch: u64,
     pub dataset: Option<String>,
+    pub restore_stamp: Option<String>,
     pub replicas: Vec<Address>,
     /// Ids and addresses.
     pub sentinels: Vec<(String, Address)>,
@@ -64,6 +71,7 @@ impl GroupConfig {
             config_epoch: 0,
             vote_epoch: 0,
             dataset: None,
+            restore_stamp: None,
             replicas: Vec::new(),
             sentinels: Vec::new(),
         }

@@ -3,7 +3,10 @@
 use squall_base::Address;
 use squall_resp::split_line;
 
-use super::{ConfigError, GroupConfig, KNOWN_DATASET, SentinelConfig, SetError, Settings, is_sentinel_line};
+use super::{
+    ConfigError, GroupConfig, KNOWN_DATASET, KNOWN_RESTORE, SentinelConfig, SetError, Settings,
+    is_restore_stamp, is_sentinel_line,
+};
 
 impl SentinelConfig {
     /// Reads a file. General parameters are ignored.
@@ -39,6 +42,12 @@ impl SentinelConfig {
         for (name, id) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_DATASET)?.split_once(' ')) {
             if let Some(group) = config.groups.iter_mut().find(|group| group.name == name && is_id(id)) {
                 group.dataset = Some(id.to_owned());
+            }
+        }
+        for (name, stamp) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_RESTORE)?.split_once(' '))
+        {
+            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name) {
+                group.restore_stamp = is_restore_stamp(stamp).then(|| stamp.to_owned());
             }
         }
         (config, errors)

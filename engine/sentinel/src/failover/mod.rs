@@ -231,6 +231,15 @@ impl Group {
         let answers = !self.primary().is_down()
             || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
+            // Redis, Valkey and earlier releases would otherwise restart in their former roles.
+            self.order_primary(core, &["CONFIG", "REWRITE"], Request::Other);
+            if let Some(promoted) = self.servers.get_mut(replica) {
+                promoted.commands.send_durably(
+                    core,
+                    &[self.settings.command("CONFIG"), "REWRITE"],
+                    Request::Other,
+                );
+            }
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "pubsub"], Request::Other);

@@ -45,11 +45,15 @@ impl Group {
             .map(|replica| replica.address.clone())
             .collect();
         for address in stale {
+            let reason = if self.predates_restore(&self.servers[&address]) {
+                "its data is from before the primary's restore"
+            } else {
+                "it had lost the primary's stream before the primary failed, so writes would be lost"
+            };
             core.log(
                 LogLevel::Warning,
                 format!(
-                    "{} is not promoted: it had lost the primary's stream before the primary failed, so writes \
-                     would be lost. 'SENTINEL FAILOVER {}' promotes it nevertheless.",
+                    "{} is not promoted: {reason}. 'SENTINEL FAILOVER {}' promotes it nevertheless.",
                     address.words(),
                     self.name
                 ),
@@ -73,6 +77,9 @@ impl Group {
     }
 
     pub(crate) fn has_fresh_data(&self, core: &Core, replica: &Server) -> bool {
+        if self.predates_restore(replica) {
+            return false;
+        }
         let primary = self.primary();
         // A primary that restarted as a replica has taken no writes since.
         let heard = match primary.reported {

@@ -180,3 +180,33 @@ fn two_forced_failovers_end_in_one_configuration() {
         count != 1 || !primaries.iter().all(|primary| *primary == primaries[0] && is_primary(primary))
     });
 }
+
+#[test]
+fn only_a_replica_with_the_restored_data_replaces_a_restored_primary() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    let primary = world.servers.get_mut("10.0.0.1").expect("it exists");
+    primary.history = "second6b49d200".to_owned();
+    primary.extra_info = "restore_stamp:6b49d200\r\n".to_owned();
+    world.run_for(11);
+    world.kill_server("10.0.0.1");
+    for index in 0..3 {
+        world.kill(index);
+        world.start(index);
+    }
+    world.run_for(60);
+    assert_eq!(world.primaries(), ["10.0.0.1"; 3]);
+    assert!(world.log.iter().any(|line| line.contains("from before the primary's restore")));
+    // Like Redis, this replica reports no stamp of its own.
+    world.servers.get_mut("10.0.0.2").expect("it exists").history = "second6b49d200".to_owned();
+    world.run_while(90, |world| world.primaries() != ["10.0.0.2"; 3]);
+}
+
+#[test]
+fn both_servers_rewrite_their_configuration_after_a_coordinated_failover() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    world.command(0, "SENTINEL FAILOVER mymaster COORDINATED");
+    world.run_while(20, |world| world.primaries() != ["10.0.0.2"; 3]);
+    assert!(world.servers.values().all(|server| server.has_rewritten_config));
+}

@@ -33,6 +33,7 @@ pub struct Server {
     unlinked_since: Option<Mono>,
     pub offset: u64,
     pub orders: Vec<String>,
+    pub has_rewritten_config: bool,
     subscribers: BTreeSet<u64>,
     /// The replication id. A replica takes it from its primary.
     pub history: String,
@@ -87,6 +88,7 @@ impl World {
                     unlinked_since: None,
                     offset: 100,
                     orders: Vec::new(),
+                    has_rewritten_config: false,
                     subscribers: BTreeSet::new(),
                     history: "first".to_owned(),
                     extra_info: String::new(),
@@ -372,6 +374,15 @@ impl World {
                     self.send(&End::Server(host.to_owned(), number), message.clone().freeze());
                 }
                 Bytes::from_static(b":1\r\n")
+            }
+            "CONFIG" => {
+                server.has_rewritten_config = true;
+                Bytes::from_static(b"+OK\r\n")
+            }
+            "FAILOVER" if words[1] == "TO" => {
+                server.primary = Some(words[2].clone());
+                self.servers.get_mut(&words[2]).expect("it exists").primary = None;
+                Bytes::from_static(b"+OK\r\n")
             }
             "SLAVEOF" => {
                 server.orders.push(words[1..].join(" "));
