@@ -48,6 +48,12 @@ impl ReplyGate {
         self.secured.hold(session.id, &mut session.reply_wait.secured, Some(request));
     }
 
+    /// Ends the session's wait for the append-only file.
+    pub fn excuse_from_log(&mut self, session: &mut Session) {
+        session.reply_wait.log = 0;
+        self.log.clients.retain(|(_, client)| *client != session.id);
+    }
+
     /// Whether the session's output has to wait.
     #[inline]
     pub fn holds(&self, session: &Session) -> bool {

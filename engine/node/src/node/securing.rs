@@ -190,7 +190,10 @@ impl Subsystems {
         }
         match result {
             Ok(()) => self.effects.release_secured(round.serves),
-            Err(cause) => self.fail_securing(engine, &cause),
+            Err(cause) => {
+                self.fail_opened_slots(engine, &cause);
+                self.fail_securing(engine, &cause);
+            }
         }
     }
 

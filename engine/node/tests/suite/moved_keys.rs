@@ -194,3 +194,17 @@ fn a_replica_that_is_promoted_with_an_old_snapshot_deletes_the_keys_that_have_mo
     assert_eq!(mesh.text(C, &["DBSIZE"]), "0");
     assert_eq!(files(&mesh, C, "foreign-keys-").len(), 1);
 }
+
+#[test]
+fn a_target_with_a_full_disk_says_so_when_a_slot_is_opened() {
+    for persistence in [SNAPSHOTS, LOG] {
+        let (mut mesh, [a, _]) = cluster(persistence);
+        mesh.servers[B].disk.is_full = true;
+        for _ in 0..2 {
+            mesh.send(B, &["CLUSTER", "SETSLOT", SLOT, "IMPORTING", &a]);
+            mesh.run(seconds(10));
+            let reply = format!("{:?}", mesh.reply(B));
+            assert!(reply.contains("MISCONF") && reply.contains("No space left"), "{persistence:?}: {reply}");
+        }
+    }
+}

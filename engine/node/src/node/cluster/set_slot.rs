@@ -52,6 +52,9 @@ impl Subsystems {
             ));
         }
         cluster.check_set_slot(slot, step, has_keys).map_err(CommandError::line)?;
+        if matches!(step, SetSlot::Importing(_)) {
+            engine.node_status.check_log()?;
+        }
         let tells = cluster.table().replicas_accept_set_slot();
         let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
         // The change goes into the stream even if no replica is in sync. A replica that reconnects continues
@@ -99,6 +102,23 @@ impl Subsystems {
         let is_over = |opened: &mut OpenedSlot| !secured.is_before(opened.securing) || now >= opened.until;
         for opened in state.set_slot.opened.extract_if(.., is_over).collect::<Vec<_>>() {
             self.effects.answer(engine, opened.client, |reply| reply.ok());
+        }
+    }
+
+    /// Tells the clients of `secure_open_slot` that the disk has failed. After an OK, they would learn of it
+    /// only from a MIGRATE that gets no reply.
+    pub(in crate::node) fn fail_opened_slots(&mut self, engine: &mut Engine, cause: &str) {
+        let Some(state) = self.cluster_state.running_mut() else { return };
+        let secured = &self.effects.gate.secured;
+        let failed: Vec<_> =
+            state.set_slot.opened.extract_if(.., |it| secured.is_before(it.securing)).collect();
+        let line = format!("MISCONF The slot is open, but this node cannot keep keys on its disk: {cause}");
+        for opened in failed {
+            // The error confirms no write, so unlike earlier replies it need not wait for the failing log.
+            if let Some(client) = engine.clients.get_mut(opened.client).filter(|it| it.output.is_empty()) {
+                self.effects.gate.excuse_from_log(&mut client.session);
+            }
+            self.effects.answer(engine, opened.client, |reply| reply.error(&line));
         }
     }
 
