@@ -155,6 +155,7 @@ pub trait ReplicationControl {
     fn replica_of(
         &mut self,
         engine: &mut Engine,
+        session: &mut Session,
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult;

@@ -43,6 +43,8 @@ later_parameters! {
     heavy_request_us_min: u32 = 10, "heavy-request-min-us", COUNT;
     /// Percent of a core that one worker thread may use before clients are spread over more workers; 0 always spreads them over all. Squall only.
     worker_busy_percent: u32 = 30, "worker-busy-percent", Integer::within(0, 100);
+    /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
+    remember_role: bool = true, "remember-role", YesNo, Immutable;
 }
 
 /// The value that was set, if any. A program can put any text into the public map, and an invalid one counts as not set.

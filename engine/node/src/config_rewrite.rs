@@ -7,12 +7,14 @@ use squall_commands::config::rewrite::rewrite;
 use squall_commands::{CommandError, Engine, ReplyTicket};
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
-use crate::effect::{DiskDone, DiskError, DiskOwner, DiskQueue, Effects};
+use crate::effect::{DiskDone, DiskError, DiskOwner, DiskQueue, DiskTicket, Effects};
 
 pub(crate) struct ConfigRewrite {
     requester: ReplyTicket,
     path: String,
     work: FileWork,
+    /// The value of `replicaof` in the new file. The role may change again while that is written.
+    pub replicaof: Option<(String, u16)>,
 }
 
 impl ConfigRewrite {
@@ -34,21 +36,23 @@ impl ConfigRewrite {
             );
         }
         let work = FileWork::Reading(FileRead::begin(effects, DiskOwner::ConfigFile, DiskQueue::Meta, &path));
-        Ok(ConfigRewrite { requester, path, work })
+        Ok(ConfigRewrite { requester, path, work, replicaof: None })
     }
 
-    /// Handles the result of a disk operation. Returns true when the rewrite is over and its client is
-    /// answered.
-    pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> bool {
-        if !self.work.owns(done.ticket) {
-            return false;
-        }
-        let Some(result) = self.advance(engine, effects, done) else { return false };
+    pub fn owns(&self, ticket: DiskTicket) -> bool {
+        self.work.owns(ticket)
+    }
+
+    /// Handles the result of a disk operation. When the rewrite is over and its client is answered, returns
+    /// whether it has succeeded.
+    pub fn disk_done(&mut self, engine: &mut Engine, effects: &mut Effects, done: DiskDone) -> Option<bool> {
+        let result = self.advance(engine, effects, done)?;
+        let has_succeeded = result.is_ok();
         let result =
             result.inspect_err(|error| effects.warning(format!("CONFIG REWRITE failed: {}", error.message)));
         let result = result.map_err(|error| format!("Rewriting config file: {}", error.message));
         effects.answer_with(engine, self.requester, result);
-        true
+        Some(has_succeeded)
     }
 
     /// Starts the next disk operation, or gives the result.
@@ -66,6 +70,7 @@ impl ConfigRewrite {
                 Err(error) => return Some(Err(error)),
             },
         };
+        self.replicaof.clone_from(&engine.config.replicaof);
         let text = Bytes::from(rewrite(&old_text, &engine.config));
         let replacement = AtomicWrite::begin(effects, DiskOwner::ConfigFile, self.path.clone(), text);
         self.work = FileWork::Replacing(replacement.or_in_place());

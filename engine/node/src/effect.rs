@@ -176,7 +176,7 @@ pub enum DiskOwner {
     AclFile,
     /// The append-only file, while the node writes it.
     AppendLog,
-    /// CONFIG REWRITE.
+    /// CONFIG REWRITE, and the record of decisions that amends the configuration.
     ConfigFile,
     /// The snapshot `dbfilename`, while it is loaded at the start.
     DatasetLoad,

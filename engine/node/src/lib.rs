@@ -108,6 +108,8 @@ pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
 pub use replication::ReplicationStatus;
+#[doc(hidden)]
+pub use replication::decisions_file;
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
 pub use squall_commands::rounds::{Borrower, Loan, Repayment};

@@ -1,5 +1,5 @@
-//! The file in which a protocol keeps what it must not forget: nodes.conf or group.conf. It is read once, and
-//! replaced as a whole whenever the protocol asks for it.
+//! The file in which a protocol keeps what it must not forget: nodes.conf, group.conf or the record of
+//! decisions. It is read once, and replaced as a whole whenever the protocol asks for it.
 
 use std::io::ErrorKind;
 
@@ -28,6 +28,11 @@ impl StateFile {
     pub fn read(effects: &mut Effects, owner: DiskOwner, path: String) -> StateFile {
         let work = Some(FileWork::Reading(FileRead::begin(effects, owner, DiskQueue::Meta, &path)));
         StateFile { owner, path, work, generation: 0 }
+    }
+
+    /// A file that is only written.
+    pub fn unread(owner: DiskOwner, path: String) -> StateFile {
+        StateFile { owner, path, work: None, generation: 0 }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {

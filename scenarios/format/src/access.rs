@@ -93,7 +93,9 @@ impl Scenario {
 
     /// Returns the configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
     pub fn parsed_config(&self, node: &NodeSpec) -> Config {
-        let mut text = self.config_text(node);
+        // In a scenario, `replica_of` gives the role of every start, and existing files rely on that. The
+        // scenario's own `remember-role` comes later, and overrides this line.
+        let mut text = "remember-role no\n".to_owned() + &self.config_text(node);
         text.extend(self.directive(&node.name, "unixsocket").map(|_| "unixsocket \"\"\n"));
         CONFIG_READER.text(&node.name, text.as_bytes()).expect("the scenario has been checked")
     }

@@ -104,7 +104,7 @@ fn replicaof(context: &mut Context<'_>) -> CommandResult {
         let port = port.ok_or(CommandError::line("ERR Invalid master port"))?;
         Some((String::from_utf8_lossy(host).into_owned(), port))
     };
-    context.node.replica_of(context.engine, primary, &mut context.reply)
+    context.node.replica_of(context.engine, context.session, primary, &mut context.reply)
 }
 
 fn failover(context: &mut Context<'_>) -> CommandResult {

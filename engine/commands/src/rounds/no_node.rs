@@ -19,7 +19,7 @@ macro_rules! never_called {
 
 impl ReplicationControl for NoNode {
     never_called! {
-        replica_of(&mut Self, &mut Engine, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
+        replica_of(&mut Self, &mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Self, &mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
         change_group(&mut Self, &mut Engine, GroupChange) -> CommandResult;
         role(&mut Self, &Engine, &mut Reply<'_>);

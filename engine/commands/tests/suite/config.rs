@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 49] = [
+const OWN: [(&str, &str); 50] = [
     ("threads", "1"),
     ("heavy-request-min-us", "10"),
     ("worker-busy-percent", "30"),
@@ -23,6 +23,7 @@ const OWN: [(&str, &str); 49] = [
     ("cluster-whole-databases", ""),
     ("shared-settings-file", "shared-settings.dat"),
     ("slow-read-min-elements", "5000"),
+    ("remember-role", "yes"),
     ("repl-rewind", "yes"),
     ("memcached-port", "0"),
     ("tls-memcached-port", "0"),

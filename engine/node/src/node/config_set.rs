@@ -42,7 +42,7 @@ impl Subsystems {
         }
         match (self.certificates.loaded(engine.data.now.mono), result) {
             (None | Some(TlsReload::Renewal), _) => {}
-            (Some(TlsReload::Start), Ok(())) => self.listen_and_load(engine),
+            (Some(TlsReload::Start), Ok(())) => self.find_role(engine),
             (Some(TlsReload::Start), Err(_)) => self.effects.push(Effect::Exit { status: 1 }),
             (Some(TlsReload::Client { client, change, wanted }), Ok(())) => {
                 self.effects.notice("Certificates have been read; new connections use them");

@@ -33,6 +33,7 @@ impl ReplicationControl for Subsystems {
     fn replica_of(
         &mut self,
         engine: &mut Engine,
+        session: &mut Session,
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
@@ -42,7 +43,7 @@ impl ReplicationControl for Subsystems {
             ));
         }
         self.due.mark(Phase::Role);
-        self.replication.replica_of(engine, primary, reply)
+        self.replication.replica_of(engine, &self.persistence, session, primary, reply)
     }
 
     fn failover(

@@ -68,8 +68,9 @@ impl Subsystems {
         self.proxy.check_deadlines(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
-        // The remaining steps copy the dataset, which must not happen in the middle of a script.
-        if engine.scripts.is_suspended() {
+        // The remaining steps copy the dataset, which must not happen in the middle of a script. Nor may
+        // it happen before the load has begun: a first append-only file would replace the existing one.
+        if engine.scripts.is_suspended() || !self.is_up && !self.persistence.has_begun_loading {
             return;
         }
         self.queue_for_cursor(CursorUser::Save);

@@ -32,13 +32,14 @@
 //! - `securing` makes keys that move to this shard durable before their source deletes them.
 //! - `previews` tells which of the less tested features are in use.
 //! - `invariants` and `site_invariants` have the checks that observers run.
-//! - `config_set`, `cron`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`, `shared_settings`
-//!   and `shutdown` each coordinate one task that concerns several subsystems.
+//! - `config_set`, `cron`, `decisions`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`,
+//!   `shared_settings` and `shutdown` each coordinate one task that concerns several subsystems.
 
 mod cluster;
 mod config_set;
 mod control;
 mod cron;
+mod decisions;
 mod group;
 pub(crate) mod invariants;
 mod log_reload;

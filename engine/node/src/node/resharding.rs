@@ -70,6 +70,7 @@ impl Node {
 
 impl Subsystems {
     pub(super) fn start_with_part(&mut self, engine: &mut Engine, part: Part) {
+        self.persistence.has_begun_loading = true;
         let Part { keyspace, aux, users, is_logged, is_unsaved, .. } = part;
         (engine.data.keyspace, engine.data.loading) = (keyspace, true);
         let users = users.map_or(Ok(()), |text| engine.load_users("the users", &text).map(drop));

@@ -55,6 +55,8 @@ enum Stage {
     FailingOver {
         deadline: Mono,
     },
+    /// After a signal, the node waits until its append-only file contains the dataset.
+    WaitingForBase,
     Saving,
     /// The node waits until the append-only file is durable.
     SyncingLog,
@@ -77,7 +79,11 @@ impl Shutdown {
             }
             // After the deadline, the cluster's own timeouts apply.
             Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
-            Stage::Saving | Stage::SyncingLog | Stage::WaitingForFirstShard | Stage::Exiting => None,
+            Stage::WaitingForBase
+            | Stage::Saving
+            | Stage::SyncingLog
+            | Stage::WaitingForFirstShard
+            | Stage::Exiting => None,
         }
     }
 }
@@ -224,6 +230,9 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 save(engine, subsystems, options);
             }
         }
+        Stage::WaitingForBase if lacks_first_base(subsystems) => {}
+        Stage::WaitingForBase => save(engine, subsystems, options),
+        Stage::SyncingLog if subsystems.replication.decisions.is_awaited() => {}
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
             if !engine.config.is_first_shard() {
@@ -249,16 +258,20 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
             return refuse(engine, subsystems, "this node serves slots, and SAFE was asked for");
         }
     }
-    let log = &subsystems.persistence.log;
-    // Until its first base is complete, the append-only file does not contain the dataset.
-    if log.is_beginning() && !log.has_failed_to_begin() && !engine.data.loading && !options.force {
-        return refuse(engine, subsystems, "the first base of the append-only file is being written");
+    if lacks_first_base(subsystems) && subsystems.is_up && !engine.data.loading && !options.force {
+        // A client gets an error, as from Redis, and can try again. The sender of a signal hears nothing, and
+        // would kill the server in the end.
+        if subsystems.shutdown.as_ref().is_some_and(|shutdown| !shutdown.clients.is_empty()) {
+            return refuse(engine, subsystems, "the first base of the append-only file is being written");
+        }
+        subsystems.effects.notice("The shutdown waits for the first base of the append-only file.");
+        return set_stage(subsystems, Stage::WaitingForBase);
     }
     subsystems.end_stream_of_group(engine);
     let is_wanted = options.save.unwrap_or(!engine.config.save.is_empty());
     subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
     // A snapshot of a half-loaded dataset would replace the complete file.
-    if !is_wanted || engine.data.loading {
+    if !is_wanted || !subsystems.is_up || engine.data.loading {
         return sync_log(engine, subsystems);
     }
     // The final snapshot needs the snapshot cursor, which a full sync may be using.
@@ -274,6 +287,12 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     if let Err(reason) = started {
         saved(engine, subsystems, Err(reason));
     }
+}
+
+/// Whether the append-only file does not contain the dataset yet, but will.
+fn lacks_first_base(subsystems: &Subsystems) -> bool {
+    let log = &subsystems.persistence.log;
+    log.is_beginning() && !log.has_failed_to_begin()
 }
 
 /// Continues or cancels the shutdown when the final save has ended.

@@ -75,6 +75,8 @@ pub(crate) struct Subsystems {
     pub log_reload: Option<LogReload>,
     /// The data to start with, in the place of the files.
     pub given_part: Option<Box<Part>>,
+    /// Disk results of the load that wait until the record of decisions is read.
+    pub paused_load: Vec<DiskDone>,
     pub config_rewrite: Option<ConfigRewrite>,
     pub acl_file: AclFile,
     pub shared_file: SharedFile,
@@ -128,6 +130,7 @@ impl Subsystems {
             },
             log_reload: None,
             given_part: None,
+            paused_load: Vec::new(),
             config_rewrite: None,
             acl_file: AclFile::default(),
             shared_file: SharedFile::default(),
@@ -146,7 +149,7 @@ impl Subsystems {
         }
     }
 
-    /// Starts the node: users first, then certificates, listeners and the dataset.
+    /// Starts the node: users first, then certificates, the role, listeners and the dataset.
     pub fn start(&mut self, engine: &mut Engine) {
         for line in &engine.config.ignored_lines {
             self.effects.notice(line.as_str());
@@ -175,7 +178,7 @@ impl Subsystems {
         if engine.config.uses_tls() {
             self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start);
         } else {
-            self.listen_and_load(engine);
+            self.find_role(engine);
         }
     }
 
@@ -222,17 +225,14 @@ impl Subsystems {
             DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
             DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
-            DiskOwner::ConfigFile => {
-                self.config_rewrite.take_if(|rewrite| rewrite.disk_done(engine, &mut self.effects, done));
-            }
+            DiskOwner::ConfigFile => self.config_disk_done(engine, done),
             DiskOwner::AclFile => {
                 if self.acl_file.disk_done(engine, &mut self.effects, done) {
                     self.users_loaded(engine);
                 }
             }
-            DiskOwner::AppendLog | DiskOwner::DatasetLoad | DiskOwner::LogLoad | DiskOwner::Snapshot => {
-                self.persistence_disk_done(engine, done);
-            }
+            DiskOwner::DatasetLoad | DiskOwner::LogLoad => self.load_disk_done(engine, done),
+            DiskOwner::AppendLog | DiskOwner::Snapshot => self.persistence_disk_done(engine, done),
         }
     }
 
@@ -414,7 +414,7 @@ impl Subsystems {
         self.metrics.send_page(&mut self.effects, &page, engine.data.now.mono);
     }
 
-    fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+    pub(super) fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         let mut outcome = self.persistence.disk_done(engine, &mut self.effects, done);
         // The replay happens here because commands need all subsystems, which persistence does not know.
         if let Some(Outcome::LogCommands(mut load)) = outcome {

@@ -151,7 +151,8 @@ impl Subsystems {
                     self.follow_role_in_site(engine);
                     self.due.mark(Phase::Flush);
                 }
-                Phase::Role => {}
+                // A REPLICAOF that repeats the role may still have something to record.
+                Phase::Role => self.replication.save_decisions(engine, &mut self.effects),
                 Phase::Persist => self.persist(engine),
                 Phase::Snapshot => self.grant_cursor(engine),
                 Phase::Shutdown => shutdown::advance(engine, self),
@@ -272,6 +273,7 @@ impl Subsystems {
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
         if self.is_up {
+            self.replication.poll_decisions(engine, &mut self.effects);
             // The branches below end the node's start. A later load, such as that of a primary's dataset,
             // must not take them.
         } else if self.persistence.log.is_published() {

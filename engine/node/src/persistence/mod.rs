@@ -111,6 +111,8 @@ pub(crate) struct Persistence {
     /// The start of the load on the monotonic clock, for `key-load-delay`.
     loading_from: Mono,
     delayed_load: Option<DelayedLoad>,
+    /// The start has come as far as the data files.
+    pub has_begun_loading: bool,
     /// This process has loaded a snapshot, or saved one.
     has_snapshot: bool,
     /// `appendonly` was on when this process began.
@@ -147,6 +149,7 @@ impl Persistence {
             loading_since: engine.data.now.unix_ms(),
             loading_from: engine.data.now.mono,
             delayed_load: None,
+            has_begun_loading: false,
             has_snapshot: false,
             has_started_with_log: engine.config.appendonly,
             set_aside: None,
@@ -154,6 +157,7 @@ impl Persistence {
     }
 
     pub fn start_loading(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.has_begun_loading = true;
         if !engine.config.preload_file.is_empty() {
             engine.data.loading = true;
             self.loading_from = engine.data.now.mono;

@@ -73,6 +73,12 @@ impl Replication {
         Ok(())
     }
 
+    /// Whether the successor must not be asked yet. If it took over before this server's new role is on the
+    /// disk, a crash would bring this server back as a second primary.
+    pub(super) fn is_recording_handover(&self) -> bool {
+        matches!(self.failover, Some(Failover::InProgress)) && self.decisions.is_awaited()
+    }
+
     pub fn failover_state(&self) -> &'static str {
         self.failover.as_ref().map_or("no-failover", Failover::name)
     }

@@ -10,6 +10,9 @@
 //! ```text
 //!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from an interim snapshot>
 //! ```
+//!
+//! A restore goes back to fewer promotions, and yet its history has to outrank all earlier ones. So from a
+//! restore on, its Unix time takes the place of the last 8 random digits, and the last digit is higher by 2.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
@@ -22,6 +25,7 @@ use crate::effect::Effects;
 use crate::persistence::Mark;
 
 const RANDOM_DIGITS: usize = 26;
+const RESTORE_DIGITS: usize = 8;
 /// Tells ids with a generation from wholly random ones, of which one in 268 million has these digits.
 const MARKER: &str = "5c0a11d";
 const PROMOTIONS_MAX: u32 = 0xff_ffff;
@@ -32,6 +36,8 @@ const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Generation {
+    /// The Unix second of the latest restore in this history, or zero. Each restore raises it.
+    pub restored_at: u32,
     promotions: u32,
     /// The primary began this history from a snapshot after which its previous process kept running. The
     /// writes of that time are lost at the primary, but its replicas may have them.
@@ -41,21 +47,51 @@ pub(super) struct Generation {
 impl Generation {
     /// Reads the generation from an id. Returns `None` for an id that Redis, an earlier release, a cluster or
     /// a group has made.
-    fn of(id: ReplId) -> Option<Generation> {
+    pub fn of(id: ReplId) -> Option<Generation> {
         let (promotions, flag) = id.as_str()[RANDOM_DIGITS..].strip_prefix(MARKER)?.split_at(6);
         let promotions = u32::from_str_radix(promotions, 16).ok()?;
-        Some(Generation { promotions, follows_interim_snapshot: flag == "1" })
+        let restored_at = match flag {
+            "2" | "3" => {
+                u32::from_str_radix(&id.as_str()[RANDOM_DIGITS - RESTORE_DIGITS..RANDOM_DIGITS], 16).ok()?
+            }
+            _ => 0,
+        };
+        Some(Generation { restored_at, promotions, follows_interim_snapshot: matches!(flag, "1" | "3") })
     }
 
     /// The generation of a primary that starts with this file.
     pub fn of_file(aux: &Aux) -> Generation {
-        let id = aux.replication.as_ref().map(|position| position.id.as_str()).or(Mark::History.of(aux));
-        let earlier = id.and_then(|id| Generation::of(ReplId::parse(id.as_bytes())?)).unwrap_or_default();
-        Generation { follows_interim_snapshot: Mark::Interim.of(aux).is_some(), ..earlier }
+        let earlier = history_of_file(aux).and_then(Generation::of).unwrap_or_default();
+        earlier.after_restart(Mark::Interim.of(aux).is_some())
+    }
+
+    pub fn after_restart(self, may_lack_writes: bool) -> Generation {
+        Generation { follows_interim_snapshot: may_lack_writes, ..self }
+    }
+
+    /// The generation that begins when data of this one is restored at that time.
+    pub fn restored(self, unix_seconds: u64) -> Generation {
+        let time = u32::try_from(unix_seconds).unwrap_or(u32::MAX);
+        let restored_at = time.max(self.restored_at.saturating_add(1));
+        Generation { restored_at, follows_interim_snapshot: false, ..self }
+    }
+
+    /// Whether this history has seen a restore or a promotion that `other` has missed.
+    pub fn outranks(self, other: Generation) -> bool {
+        (self.restored_at, self.promotions) > (other.restored_at, other.promotions)
+    }
+
+    /// The digits that all replication ids have in common since the latest restore.
+    pub fn restore_stamp(self) -> Option<String> {
+        (self.restored_at > 0).then(|| format!("{:08x}", self.restored_at))
     }
 
     pub fn promoted(self) -> Generation {
-        Generation { promotions: (self.promotions + 1).min(PROMOTIONS_MAX), follows_interim_snapshot: false }
+        Generation {
+            promotions: (self.promotions + 1).min(PROMOTIONS_MAX),
+            follows_interim_snapshot: false,
+            ..self
+        }
     }
 
     /// A new replication id of this generation.
@@ -65,11 +101,18 @@ impl Generation {
     }
 
     fn stamp(self, random: ReplId) -> ReplId {
-        let digits = &random.as_str()[..RANDOM_DIGITS];
-        let flag = u8::from(self.follows_interim_snapshot);
-        let text = format!("{digits}{MARKER}{:06x}{flag}", self.promotions);
+        let restore = self.restore_stamp().unwrap_or_default();
+        let digits = &random.as_str()[..RANDOM_DIGITS - restore.len()];
+        let flag = u8::from(self.follows_interim_snapshot) + 2 * u8::from(self.restored_at > 0);
+        let text = format!("{digits}{restore}{MARKER}{:06x}{flag}", self.promotions);
         ReplId::parse(text.as_bytes()).expect("these are forty digits")
     }
+}
+
+/// The replication id of a file, even if it has no offset.
+pub(super) fn history_of_file(aux: &Aux) -> Option<ReplId> {
+    let id = aux.replication.as_ref().map(|position| position.id.as_str()).or(Mark::History.of(aux))?;
+    ReplId::parse(id.as_bytes())
 }
 
 /// Whether operators or sentinels choose this server's primary.
@@ -81,8 +124,7 @@ pub(super) fn is_plain(engine: &Engine) -> bool {
 impl Replication {
     /// The generation of this server's history, for an id that continues it.
     pub(super) fn generation(&self) -> Generation {
-        let promotions = Generation::of(self.primary.history().id).map_or(0, |own| own.promotions);
-        Generation { promotions, follows_interim_snapshot: false }
+        Generation { follows_interim_snapshot: false, ..self.generation_to_serve() }
     }
 
     /// The generation for the id with which this server begins to count its offset, when its first replica
@@ -93,9 +135,9 @@ impl Replication {
     }
 
     /// Adds the replication id to a snapshot that has no replication offset. Such a snapshot normally has no
-    /// id either, so a restart from it would forget the promotions.
+    /// id either, so a restart from it would forget the promotions and restores.
     pub(super) fn mark_generation(&self, aux: &mut Aux) {
-        if aux.replication.is_none() && self.generation().promotions > 0 {
+        if aux.replication.is_none() && self.generation() != Generation::default() {
             Mark::History.put(aux, self.primary.history().id.as_str());
         }
     }
@@ -118,20 +160,25 @@ impl Replication {
         if !is_plain(engine) || !is_guarded(engine, link.consent()) || theirs.id == own_id {
             return false;
         }
-        // `replicaof` on a command line outlives the failover that has outdated it:
+        // This server has given up its later writes before, and has them only from an outdated file.
+        if self.decisions.abandoned_data.is_some() {
+            return false;
+        }
+        // Without a record of the role, `replicaof` outlives the failover that has outdated it:
         // 1. P fails. R is promoted and takes writes.
         // 2. Both restart with their original command lines, so R follows P again.
         // 3. R loads P's dataset, and all writes since the failover are lost.
-        let has_missed_failover = link.is_as_configured() && other.promotions < own.promotions;
+        let has_missed_failover =
+            link.is_as_configured() && !self.decisions.has_open_order() && own.outranks(other);
         // A primary can return with old data before anybody has replaced it:
         // 1. P saves a snapshot, and then takes more writes, which R applies.
         // 2. P crashes and restarts from the snapshot.
         // 3. R loads P's dataset, and loses writes that its promotion would have kept.
-        let has_lost_writes = other.follows_interim_snapshot && other.promotions <= own.promotions;
+        let has_lost_writes = other.follows_interim_snapshot && !other.outranks(own);
         let keys = engine.data.keyspace.len();
         let reason = if has_missed_failover {
             format!(
-                "its data is older than a failover that mine has seen. I keep my {keys} keys. To lead with them, send \
+                "its data is older than a failover or a restore that mine has seen. I keep my {keys} keys. To lead with them, send \
                  REPLICAOF NO ONE; to take its data, REPLICAOF with its address again; 'replica-keep-dataset no' never asks"
             )
         } else if !has_lost_writes {
@@ -169,12 +216,16 @@ mod tests {
         let random = ReplId::from_random([0xab; 20]);
         assert_eq!(Generation::of(random), None);
         let twice = Generation::default().promoted().promoted();
-        for generation in
-            [Generation::default(), twice, Generation { follows_interim_snapshot: true, ..twice }]
-        {
+        for generation in [
+            Generation::default(),
+            twice,
+            twice.after_restart(true),
+            twice.restored(7),
+            twice.restored(7).after_restart(true),
+        ] {
             assert_eq!(Generation::of(generation.stamp(random)), Some(generation));
         }
-        let last = Generation { promotions: PROMOTIONS_MAX, follows_interim_snapshot: false };
+        let last = Generation { promotions: PROMOTIONS_MAX, ..Generation::default() };
         assert_eq!(last.promoted(), last, "the count does not wrap around to an ancestor's");
     }
 }

@@ -89,7 +89,10 @@ impl Replication {
 
     /// Names the dataset after the group. All members have one dataset, wherever its first key was written.
     pub fn belong_to_group(&mut self, group: ReplId) {
-        self.dataset_id = Some(DatasetId::new(group).replacing(self.dataset_id));
+        // Later records keep the name of the dataset that the group was founded with.
+        if self.dataset_id.is_none_or(|id| id.name != group) {
+            self.dataset_id = Some(DatasetId::new(group).replacing(self.dataset_id));
+        }
     }
 
     /// The stream goes on under another id from here on.

@@ -27,6 +27,7 @@
 //!
 //! # The other modules
 //!
+//! - `decisions` keeps handovers, promotions, rewinds and restores through restarts.
 //! - `empty_start` tells whether a primary that starts may have lost its disk.
 //! - `group` takes the roles that a group assigns, and writes the records of its protocol.
 //! - `failover` is the FAILOVER command.
@@ -38,6 +39,7 @@
 //! rule beside which they stand.
 
 mod dataset_id;
+mod decisions;
 mod empty_start;
 mod failover;
 mod full_sync;
@@ -64,12 +66,14 @@ use squall_base::Address;
 use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::Role;
 use squall_commands::node_status::GroupService;
-use squall_commands::{CommandError, CommandResult, Engine, REDIS_VERSION};
+use squall_commands::{CommandError, CommandResult, Engine, REDIS_VERSION, Session};
 use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset};
 use squall_resp::Reply;
 use squall_store::rdb::{Aux, Loaded, ReplicationAux};
 
 use self::dataset_id::{DatasetId, Origin};
+pub use self::decisions::decisions_file;
+use self::decisions::{Abandoned, Decisions};
 use self::empty_start::EmptyStart;
 use self::failover::Failover;
 use self::full_sync::FullSync;
@@ -92,6 +96,7 @@ pub(crate) struct Replication {
     /// This server's history, backlog and replicas. A replica has them too, since others may follow it.
     primary: Primary,
     upstream: Upstream,
+    pub decisions: Decisions,
     full_sync: Option<FullSync>,
     /// Replicas that wait for the keys that differ.
     rewinds: VecDeque<Rewind>,
@@ -158,6 +163,7 @@ impl Replication {
         let mut replication = Replication {
             primary: Primary::new(options::primary_options(&engine.config), id, engine.data.now.mono),
             upstream: Upstream::None,
+            decisions: Decisions::new(&engine.config),
             full_sync: None,
             rewinds: VecDeque::new(),
             has_streamed: false,
@@ -206,7 +212,9 @@ impl Replication {
             None => Some(0),
         };
         if let Some(loaded) = loaded.filter(|_| is_plain(engine)) {
-            self.generation_at_start = Generation::of_file(&loaded.aux);
+            let dataset = self.dataset_id.map(|id| id.name);
+            let of_file = Generation::of_file(&loaded.aux);
+            self.generation_at_start = self.decisions.judge_files(engine, loaded, dataset, of_file);
             // This id stays if the history cannot be continued.
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
@@ -232,9 +240,23 @@ impl Replication {
     /// The dataset is loaded. Follows the configured primary, or becomes one.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.will_follow(engine, None);
+        self.note_lineage();
         match engine.config.replicaof.clone() {
             Some((host, port)) => {
-                self.follow(engine, effects, Address { host, port }, FollowReason::Configured)
+                self.follow(engine, effects, Address { host, port }, FollowReason::Configured);
+                if self.decisions.abandoned_data == Some(Abandoned::Dataset) {
+                    self.accept_any_dataset(engine.data.now.mono);
+                }
+            }
+            // Leading with these files would bring back what an operator has discarded, at the replicas too.
+            None if self.decisions.abandoned_data.is_some() && self.decisions.remembers_role => {
+                effects.warning(
+                    "This server's files hold data that it has given up since, so it takes no writes. Promote a replica \
+                     and send this server REPLICAOF with its address; to lead with these files, send REPLICAOF NO ONE",
+                );
+                self.prepare_to_follow(engine, effects);
+                self.upstream = Upstream::Awaited { since: engine.data.now.mono };
+                self.apply_role(engine, effects);
             }
             // A restart does not count as a promotion. Otherwise this server's generation would catch up with
             // that of a replica which has replaced it, and that replica could not tell that this data is
@@ -243,13 +265,17 @@ impl Replication {
                 let own = self.generation_at_start.new_id(engine);
                 self.promote_as(engine, effects, own);
             }
-            None => {}
+            None => self.record_role(engine, effects),
         }
     }
 
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let now = engine.data.now.mono;
-        let link = self.upstream.link().and_then(PrimaryLink::next_timeout);
+        let link = self
+            .upstream
+            .link()
+            .filter(|_| !self.is_recording_handover())
+            .and_then(PrimaryLink::next_timeout);
         let replica_check = (engine.config.min_replicas_to_write > 0).then_some(self.next_replica_check);
         let failover = self.next_failover_timeout(engine);
         let may_feed = !awaits_successor(engine);
@@ -272,7 +298,9 @@ impl Replication {
             let own = self.generation().new_id(engine);
             self.primary.timeout(own, now);
         }
-        self.upstream_timeout(engine, persistence, effects);
+        if !self.is_recording_handover() {
+            self.upstream_timeout(engine, persistence, effects);
+        }
         self.advance_failover(engine, effects);
         self.serve(engine, effects);
         self.answer_overdue(engine, effects);
@@ -382,6 +410,8 @@ impl Replication {
     pub fn replica_of(
         &mut self,
         engine: &Engine,
+        persistence: &Persistence,
+        session: &mut Session,
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
@@ -394,17 +424,26 @@ impl Replication {
         if self.failover.is_some() {
             return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
         }
-        let change = match primary.map(|(host, port)| Address { host, port }) {
+        let mut text = "OK";
+        match primary.clone().map(|(host, port)| Address { host, port }) {
             Some(primary) if self.follows(&primary) => {
-                reply.simple("OK Already connected to specified master");
+                text = "OK Already connected to specified master";
                 self.accept_any_dataset(engine.data.now.mono);
-                return Ok(());
             }
-            Some(primary) => RoleChange::Follow(primary),
-            None => RoleChange::Promote,
-        };
-        self.role_change = Some(change);
-        reply.ok();
+            Some(primary) => self.role_change = Some(RoleChange::Follow(primary)),
+            None => {
+                self.role_change = Some(RoleChange::Promote);
+                self.decisions.keep_loaded_data();
+            }
+        }
+        // After a crash before the sync, files that have seen a promotion could make this server refuse the
+        // primary that it was ordered to follow.
+        let awaits_sync = self.role_change.is_some() || self.upstream.is_broken();
+        if awaits_sync && persistence.keeps_files(engine) && self.generation() != Generation::default() {
+            self.decisions.note_order(&primary);
+        }
+        self.decisions.decide(&primary, engine.data.now.mono);
+        self.decisions.confirm(session, reply, text);
         Ok(())
     }
 
@@ -525,7 +564,8 @@ impl Replication {
         if !self.holds_dataset(engine) {
             effects.warning("This server becomes a primary without ever having had its primary's dataset");
         }
-        let own = self.generation().promoted().new_id(engine);
+        let promoted = self.generation().promoted();
+        let own = self.decisions.use_restore(promoted).new_id(engine);
         self.promote_as(engine, effects, own);
     }
 
@@ -586,12 +626,22 @@ impl Replication {
 
     /// Passes the role on to the engine and the log. A server is a replica while it follows a primary or
     /// waits for its group to elect one.
-    fn apply_role(&self, engine: &mut Engine, effects: &mut Effects) {
+    fn apply_role(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let is_replica = self.is_following();
         engine.data.role = if is_replica { Role::Replica } else { Role::Primary };
         engine.node_status.primary_link_down = is_replica;
         engine.data.propagation.feeds_replicas = !is_replica && self.primary.has_backlog();
         effects.role = if is_replica { 'S' } else { 'M' };
+        self.record_role(engine, effects);
+    }
+
+    /// Makes the current role survive a restart.
+    fn record_role(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if !self.is_following() {
+            self.decisions.keep_loaded_data();
+        }
+        self.decisions.decide(&engine.config.replicaof, engine.data.now.mono);
+        self.save_decisions(engine, effects);
     }
 
     /// Whether this server has data to lead with. A replica that has never received its primary's dataset has

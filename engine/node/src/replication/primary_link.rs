@@ -44,6 +44,8 @@ pub(super) struct PrimaryLink {
     pub(super) refusing_since: Option<Mono>,
     /// The primary has named its history on this connection, and it may replace this server's.
     pub(super) has_judged_history: bool,
+    /// On this connection: the last position in common with the primary, if this server has writes beyond it.
+    pub(super) parted_at: Option<Position>,
     /// The executor of the stream. It is taken out while it runs, because commands call back into the node.
     pub(super) applier: Option<StreamApplier>,
     /// The primary has asked for an acknowledgement.
@@ -161,6 +163,7 @@ impl PrimaryLink {
             refusing_since: None,
             refused_ancestor: None,
             has_judged_history: false,
+            parted_at: None,
             applier: Some(applier),
             acknowledgement_wanted: false,
             securing_wanted: None,
@@ -336,6 +339,7 @@ impl PrimaryLink {
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
         self.has_judged_history = false;
+        self.parted_at = None;
         self.incoming_changes = None;
         self.complete_changes = None;
         if let Some(applier) = &mut self.applier {

@@ -224,6 +224,8 @@ impl Replication {
         let is_failing_over = self.failover.is_some() || self.cluster_failover_started;
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
+        // A new primary acknowledges no write while a restart would still take its promotion back.
+        let is_failing_over = is_failing_over || self.decisions.is_awaited() && self.upstream.is_none();
         engine.data.write_holds.by_node = is_failing_over || is_throttled;
     }
 

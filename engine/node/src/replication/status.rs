@@ -91,8 +91,14 @@ impl Replication {
     /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could
     /// take over, and its reads are all that clients have.
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
-        if !self.upstream.is_broken() {
+        // A rolling update restarts a server once it is ready. A cache need not have a writable directory.
+        let needs_disk = engine.config.appendonly || !engine.config.save.is_empty();
+        if needs_disk && self.decisions.may_forget_demotion() {
+            Err("this replica cannot save its role, and would restart as a primary: the log says why")
+        } else if !self.upstream.is_broken() {
             Ok(())
+        } else if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
+            Err("this server has restarted with data that it had given up, and waits for REPLICAOF")
         } else if self.refuses_dataset() {
             Err("this replica refuses the dataset of its primary")
         } else if !self.has_streamed || self.incoming().is_some() {
@@ -238,8 +244,10 @@ impl Replication {
         fields.add("master_current_sync_attempts", history.map_or(0, |history| history.attempts));
         fields.add("master_total_sync_attempts", history.map_or(0, |history| history.attempts_total));
         fields.add("total_disconnect_time_sec", down_total.as_secs());
-        // A replica that has never had the data must not be promoted. Sentinel reads this from priority zero.
-        let priority = if self.holds_dataset(engine) { engine.config.replica_priority } else { 0 };
+        // A replica that has never had the data must not be promoted, nor one whose data was given up.
+        // Sentinel reads this from priority zero.
+        let may_lead = self.holds_dataset(engine) && self.decisions.abandoned_data.is_none();
+        let priority = if may_lead { engine.config.replica_priority } else { 0 };
         fields.add("slave_priority", priority);
         fields.add("slave_read_only", engine.config.replica_read_only);
         fields.add("replica_announced", engine.config.replica_announced);
@@ -265,6 +273,12 @@ impl Replication {
         }
         if self.upstream.is_none() && self.empty_start.as_ref().is_some_and(|start| !start.has_files) {
             fields.add("started_empty", true);
+        }
+        if let Some(stamp) = self.generation().restore_stamp() {
+            fields.add("restore_stamp", stamp);
+        }
+        if self.decisions.is_unsaved() {
+            fields.add("decisions_unsaved", true);
         }
         fields.add("master_repl_offset", history.offset.0);
         let second = history.secondary.map_or(-1, |earlier| earlier.offset.next_byte() as i64);

@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, Session};
-use squall_replication::{LinkState, ToSecure};
+use squall_replication::{LinkState, ToSecure, last_common_position};
 use squall_resp::Args;
 
 use super::Replication;
@@ -22,7 +22,8 @@ pub(super) enum Upstream {
     /// This server is a primary.
     #[default]
     None,
-    /// This member of a group does not know its primary. It follows nobody, and takes no writes.
+    /// This server follows nobody, and takes no writes: a member of a group that does not know its primary,
+    /// or a plain primary that has restarted with data which it had given up.
     Awaited {
         since: Mono,
     },
@@ -225,6 +226,8 @@ impl Replication {
                     }
                     if let Some(link) = self.upstream.link_mut() {
                         link.has_judged_history = true;
+                        link.parted_at =
+                            last_common_position(&self.primary.ids(), &ids).filter(|_| has_own_writes);
                         link.request_difference(changed.filter(|_| engine.config.repl_rewind));
                     }
                 }
@@ -250,7 +253,10 @@ impl Replication {
             }
         }
         engine.node_status.primary_link_down = self.upstream.is_broken();
-        self.has_streamed |= self.upstream.link().is_some_and(PrimaryLink::is_streaming);
+        if self.upstream.link().is_some_and(PrimaryLink::is_streaming) {
+            self.has_streamed = true;
+            self.decisions.note_sync();
+        }
     }
 
     /// Deletes the old dataset before the new one is complete.
@@ -274,13 +280,16 @@ impl Replication {
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
         self.empty_start = None;
-        let old = self.dataset_id;
+        // A member keeps the name of the dataset that its group was founded with, by which a backup target
+        // recognises a restored group. What the member itself had before is of no interest.
+        let old = self.dataset_id.filter(|_| engine.config.group_members.is_empty());
         self.dataset_id = dataset_id_of(&loaded).map(|dataset_id| dataset_id.replacing(old));
         warn_of_skipped_modules(effects, &loaded.aux);
         let stream_db = loaded.aux.replication.and_then(|aux| aux.stream_db).unwrap_or(0) as usize;
         // A running save reads the keyspace that is about to be replaced.
         persistence.abort_saving(engine, effects);
         self.primary.adopt_history(position, engine.data.now.mono);
+        self.note_replaced_data(engine, persistence, effects);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         engine.replace_keyspace(keyspace);

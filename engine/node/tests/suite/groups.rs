@@ -422,3 +422,21 @@ fn a_member_that_could_not_shut_down_follows_its_primary_again() {
     mesh.run(seconds(2));
     assert_in_step(&mut mesh, &[A, B, C]);
 }
+
+/// By that name a backup target recognises any member of a restored group.
+#[test]
+fn the_files_of_all_members_name_the_dataset_that_the_group_was_founded_with() {
+    let mut earlier = group(&[]);
+    earlier.call(A, &["SAVE"]);
+    let dataset = earlier.info(A, "dataset_id");
+    let mut mesh = Mesh::of(3, &[]);
+    mesh.servers[B].disk.files.insert("dump.rdb".into(), earlier.servers[A].disk.files["dump.rdb"].clone());
+    [A, B, C].into_iter().for_each(|at| mesh.restart(at, &["--group-members", MEMBERS]));
+    mesh.run(seconds(5));
+    assert_eq!(mesh.text(B, &["FAILOVER"]), "OK");
+    mesh.run(seconds(2));
+    for at in [A, B, C] {
+        mesh.call(at, &["SAVE"]);
+        assert!(String::from_utf8_lossy(&mesh.servers[at].disk.files["dump.rdb"]).contains(&dataset));
+    }
+}

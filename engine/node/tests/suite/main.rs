@@ -8,6 +8,7 @@ mod cluster_identity;
 mod common;
 mod damaged_log;
 mod dataset_guard;
+mod decisions;
 mod drains;
 mod failover;
 mod groups;

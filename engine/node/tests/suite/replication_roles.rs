@@ -283,3 +283,43 @@ fn nobody_is_the_replica_of_itself() {
     mesh.run(seconds(2));
     assert_in_step(&mut mesh, &[A, B]);
 }
+
+#[test]
+fn a_changed_ping_period_applies_at_once() {
+    let mut mesh = pair(&["--repl-ping-replica-period", "1"]);
+    for (period, sends_pings) in [("3600", false), ("1", true)] {
+        let before = mesh.position(A);
+        mesh.call(A, &["CONFIG", "SET", "repl-ping-replica-period", period]);
+        mesh.run(seconds(3));
+        assert_eq!(mesh.position(A) != before, sends_pings);
+    }
+}
+
+#[test]
+fn a_replica_that_is_ahead_only_by_pings_reports_no_loss() {
+    let mut mesh = pair(&["--repl-ping-replica-period", "1"]);
+    mesh.call(A, &["SAVE"]);
+    mesh.run(seconds(2));
+    mesh.restart(A, &[]);
+    mesh.run(seconds(2));
+    assert_in_step(&mut mesh, &[A, B]);
+    assert!(!mesh.has_logged(B, "parted") && !mesh.has_logged(B, "never got"));
+}
+
+#[test]
+fn a_signal_just_after_a_full_sync_ends_the_replica_when_its_log_has_the_data() {
+    let mut mesh = Mesh::of(2, &["--appendonly", "yes"]);
+    mesh.call(A, &["SET", "k", "v"]);
+    mesh.send(B, &["REPLICAOF", "primary", &port(A)]);
+    mesh.servers[B].hold_disk = true;
+    mesh.run(seconds(2));
+    mesh.servers[B].node.terminate(mesh.now);
+    mesh.run(seconds(1));
+    assert!(mesh.has_logged(B, "waits for the first base") && !mesh.has_logged(B, "exit 0"));
+    mesh.servers[B].hold_disk = false;
+    mesh.run(seconds(1));
+    assert!(mesh.has_logged(B, "exit 0"));
+    mesh.isolate(A);
+    mesh.restart(B, &[]);
+    assert_eq!(mesh.text(B, &["GET", "k"]), "v");
+}

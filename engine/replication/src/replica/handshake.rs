@@ -228,6 +228,11 @@ fn parse_psync_reply(line: &[u8], with_position: bool) -> Result<HandshakeReply,
             None => Ok(HandshakeReply::Continue(None)),
             Some(id) => Ok(HandshakeReply::Continue(Some(ReplId::parse(id).ok_or_else(unexpected)?))),
         },
+        // A crash in the middle of FAILOVER can leave two servers that follow each other.
+        Some(b"-NOMASTERLINK") if line.ends_with(b"not connected with my master") => Err(format!(
+            "{}. If it follows this server in turn, one of the two has to be promoted",
+            unexpected()
+        )),
         _ => Err(unexpected()),
     }
 }

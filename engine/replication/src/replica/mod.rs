@@ -332,7 +332,12 @@ impl Replica {
         let next = from.offset.next_byte().to_string();
         let mut words = vec![&b"PSYNC"[..], id.as_bytes(), next.as_bytes(), b"REWIND"];
         words.extend(keys);
-        self.log(LogLevel::Notice, format!("the histories parted at {from}"));
+        // After a clean restart of the primary, this server is ahead only by PINGs and the like.
+        let message = match keys {
+            [] => format!("no key has changed here since {from}"),
+            _ => format!("the histories parted at {from}"),
+        };
+        self.log(LogLevel::Notice, message);
         self.send_command(&words);
     }
 

@@ -81,7 +81,7 @@ impl ReplicationControl for UnreachableNode {
     }
 
     out_of_place! {
-        replica_of(&mut Engine, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
+        replica_of(&mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
         change_group(&mut Engine, GroupChange) -> CommandResult;
         role(&Engine, &mut Reply<'_>) -> ();

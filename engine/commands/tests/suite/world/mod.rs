@@ -134,6 +134,7 @@ impl ReplicationControl for Recorder {
     fn replica_of(
         &mut self,
         _: &mut Engine,
+        _: &mut Session,
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {

@@ -155,7 +155,9 @@ impl Replication {
     ) {
         let Changes { position, commands, stream_db, group_records } = changes;
         let now = engine.data.now.mono;
+        let had_own_writes = self.upstream.link().is_some_and(|link| link.parted_at.is_some());
         self.primary.adopt_history(position, now);
+        self.note_replaced_data(engine, persistence, effects);
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
@@ -178,8 +180,8 @@ impl Replication {
             position: Some(position),
         };
         persistence.record(engine, effects, &recorded);
-        effects
-            .notice(format!("This server is at {position}, without the writes that the primary never got"));
+        let loss = if had_own_writes { ", without the writes that the primary never got" } else { "" };
+        effects.notice(format!("This server is at {position}{loss}"));
         if let Some(link) = self.upstream.link_mut() {
             link.data_replaced(stream_db, now);
         }

@@ -362,6 +362,11 @@ impl Page {
             )),
             _ => {}
         }
+        if info.get("decisions_unsaved") == "1" {
+            self.fault(
+                "the latest change of role is not saved, so a restart would undo it: the log says why",
+            );
+        }
         let left = duration(info.number("paused_timeout_milliseconds").div_ceil(1000));
         match info.get("paused_reason") {
             "" | "none" => {}
@@ -524,6 +529,7 @@ last backup    2026-12-20 12:00:00, 63 min ago
             ("loading:0", "site_takes_writes:0", "refused by this site"),
             ("loading:0", "site_peer0:name=fra,state=away", "the site fra is not connected"),
             ("loading:0", "redis_mode:sentinel\r\nmaster0:name=m,status=sdown", "the primary of m is down"),
+            ("loading:0", "decisions_unsaved:1", "a restart would undo it"),
             ("loading:0", "loading:1", "still being loaded"),
             ("rdb_last_bgsave_status:ok", "rdb_last_bgsave_status:err", "the last snapshot failed"),
             ("aof_last_write_status:ok", "aof_last_write_status:err", "can't be written"),

@@ -1,0 +1,109 @@
+//! Writes the record of decisions to its file, and lets those wait who must not go on before it is durable.
+//!
+//! The wait is bounded. A broken disk is a common reason for a failover, and a cache may have no writable
+//! directory at all, so a decision is carried out even if it cannot be saved.
+
+use squall_clock::{Mono, Nanos};
+use squall_commands::config::Config;
+
+use super::record::Record;
+use crate::effect::{DiskDone, DiskOwner, Effects};
+use crate::state_file::{FileOutcome, StateFile};
+
+/// `DiskOwner` is a released enum, so the file shares the owner of the configuration, which it amends.
+pub(super) const OWNER: DiskOwner = DiskOwner::ConfigFile;
+const WAIT_MAX: Nanos = Nanos::from_secs(5);
+const RETRY_PERIOD: Nanos = Nanos::from_secs(1);
+
+/// The name of the file in `dir`. The port keeps apart the servers that share a directory.
+pub fn decisions_file(config: &Config) -> String {
+    let port = if config.port == 0 { config.tls_port } else { config.port };
+    format!("decisions-{port}.conf")
+}
+
+pub(super) struct RecordFile {
+    pub path: String,
+    file: StateFile,
+    /// What the file has, or will have when `version` is saved.
+    pub latest: Record,
+    version: u64,
+    saved_version: u64,
+    /// The version that a decision waits for, and the end of that wait.
+    awaited: Option<(u64, Mono)>,
+    /// While the disk fails: the time of the next attempt.
+    retry_at: Option<Mono>,
+}
+
+impl RecordFile {
+    pub fn new(config: &Config, latest: Record) -> RecordFile {
+        let path = decisions_file(config);
+        let file = StateFile::unread(OWNER, path.clone());
+        RecordFile { path, file, latest, version: 0, saved_version: 0, awaited: None, retry_at: None }
+    }
+
+    pub fn is_unsaved(&self) -> bool {
+        self.saved_version < self.version
+    }
+
+    pub fn is_awaited(&self) -> bool {
+        self.awaited.is_some()
+    }
+
+    pub fn is_failing(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
+    /// Notes what the file has to contain. `poll` writes it.
+    pub fn update(&mut self, record: &Record) {
+        if *record != self.latest {
+            self.latest.clone_from(record);
+            self.version += 1;
+        }
+    }
+
+    /// Begins to wait for the latest version. A disk that has failed before is tried again at once.
+    pub fn await_latest(&mut self, now: Mono) {
+        if self.is_unsaved() {
+            let deadline = self.awaited.map_or(now + WAIT_MAX, |(_, deadline)| deadline);
+            self.awaited = Some((self.version, deadline));
+        }
+    }
+
+    pub fn poll(&mut self, effects: &mut Effects, now: Mono) {
+        if self.awaited.is_some_and(|(_, deadline)| deadline <= now) {
+            self.fail(effects, "the disk does not answer", now);
+        }
+        let is_due = self.is_awaited() || self.retry_at.is_none_or(|at| at <= now);
+        if self.is_unsaved() && is_due && !self.file.is_busy() {
+            self.file.write(effects, self.version, self.latest.to_string());
+        }
+    }
+
+    pub fn disk_done(&mut self, effects: &mut Effects, done: DiskDone, now: Mono) {
+        if !self.file.owns(done.ticket) {
+            return;
+        }
+        match self.file.advance(effects, done) {
+            Some(FileOutcome::Written(version)) => {
+                self.saved_version = version;
+                self.awaited.take_if(|(awaited, _)| *awaited <= version);
+                if self.retry_at.take().is_some() {
+                    effects.notice(format!("{} can be written again", self.path));
+                }
+            }
+            Some(FileOutcome::NotWritten(_, reason)) => self.fail(effects, &reason, now),
+            Some(FileOutcome::Read(_) | FileOutcome::Unreadable(_)) | None => {}
+        }
+    }
+
+    fn fail(&mut self, effects: &mut Effects, reason: &str, now: Mono) {
+        self.awaited = None;
+        if self.retry_at.replace(now + RETRY_PERIOD).is_none() {
+            effects.warning(format!(
+                "Can't save {}: {reason}. A restart would forget this server's latest change of role or history. Make \
+                 'dir' writable, or bring 'replicaof' up to date before the next start",
+                self.path
+            ));
+        }
+    }
+}

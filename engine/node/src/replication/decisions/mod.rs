@@ -1,0 +1,176 @@
+//! What operators and sentinels have decided for a plain server, in a file that a restart reads. Clusters and
+//! groups have nodes.conf and group.conf for this.
+//!
+//! **Once a server has acted on a handover, a promotion, a rewind or a restore, no restart takes that back.**
+//! If its data files are too old for the decision, it refuses writes and says what it needs. Without the rule:
+//!
+//! 1. P hands its role to R, and is restarted for an upgrade.
+//! 2. Its configuration is read-only, or nobody has rewritten it, so it starts as a second primary.
+//! 3. P acknowledges writes, which are lost when it follows R again.
+//!
+//! Editing `replicaof` is a decision too. So the record names the configured values that its role overrides,
+//! and any other value wins over it.
+//!
+//! - `record` is the content of the file, `file` writes it, and `start` reads it.
+//! - `histories` has the decisions about data, and `restore` recognises restored files.
+
+mod file;
+mod histories;
+mod record;
+mod restore;
+mod start;
+
+use squall_clock::Mono;
+use squall_commands::config::Config;
+use squall_commands::{Engine, ReplyTicket, Session};
+use squall_resp::Reply;
+
+use self::file::RecordFile;
+pub use self::file::decisions_file;
+pub(super) use self::histories::Abandoned;
+use self::histories::Lineage;
+use self::record::{Record, ReplicaOf};
+use self::restore::Restore;
+use super::Replication;
+use crate::effect::Effects;
+use crate::state_file::StateFile;
+
+pub(crate) struct Decisions {
+    stage: Stage,
+    record: Record,
+    file: RecordFile,
+    pub remembers_role: bool,
+    /// The values of `replicaof` that the next start may find, unless somebody edits the configuration. The
+    /// first is that of this start, as long as it is among them.
+    configured: Vec<ReplicaOf>,
+    /// The clients whose REPLICAOF waits for the file, with their replies.
+    clients: Vec<(ReplyTicket, &'static str)>,
+    /// The note of a restore, until the data files are loaded.
+    restore: Option<Restore>,
+    /// The restore whose data this server holds, until it leads with that data or follows a primary.
+    unused_restore: Option<Restore>,
+    /// The states that this process has loaded or had. Its files may contain any of them.
+    held: Vec<Lineage>,
+    pub(super) abandoned_data: Option<Abandoned>,
+}
+
+enum Stage {
+    /// This node keeps no record.
+    Off,
+    Unread,
+    ReadingRecord(StateFile),
+    ReadingRestore(StateFile),
+    Running,
+}
+
+impl Decisions {
+    pub(super) fn new(config: &Config) -> Decisions {
+        let record = Record { server: format!("{}/{}", config.dir, config.dbfilename), ..Record::default() };
+        Decisions {
+            stage: Stage::Off,
+            file: RecordFile::new(config, record.clone()),
+            record,
+            remembers_role: config.remember_role() && !awaits_role_at_each_start(config),
+            configured: vec![config.replicaof.clone()],
+            clients: Vec::new(),
+            restore: None,
+            unused_restore: None,
+            held: Vec::new(),
+            abandoned_data: None,
+        }
+    }
+
+    /// Whether a decision is on its way to the disk, so that nothing may depend on it yet.
+    #[inline]
+    pub fn is_awaited(&self) -> bool {
+        self.file.is_awaited()
+    }
+
+    pub(super) fn is_unsaved(&self) -> bool {
+        self.file.is_unsaved()
+    }
+
+    /// Whether this server may restart as a primary, because the disk fails to record that it is a replica.
+    pub(super) fn may_forget_demotion(&self) -> bool {
+        self.file.is_failing() && self.record.overrides.contains(&None)
+    }
+
+    /// Whether REPLICAOF has named the current primary, possibly before a restart, and awaits its sync.
+    pub(super) fn has_open_order(&self) -> bool {
+        self.record.ordered.is_some()
+    }
+
+    pub(super) fn note_order(&mut self, primary: &ReplicaOf) {
+        self.record.ordered.clone_from(primary);
+    }
+
+    /// Records the role that this server takes, together with all else that has been decided.
+    pub(super) fn decide(&mut self, role: &ReplicaOf, now: Mono) {
+        match self.stage {
+            // A server that has found no data files, and remembers no role, has had no reason to read.
+            Stage::Unread | Stage::Running => self.stage = Stage::Running,
+            Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) => return,
+        }
+        if self.record.ordered != *role {
+            self.record.ordered = None;
+        }
+        self.set_role(role);
+        self.file.update(&self.record);
+        self.file.await_latest(now);
+    }
+
+    fn set_role(&mut self, role: &ReplicaOf) {
+        let outdated = self.configured.iter().filter(|configured| self.remembers_role && *configured != role);
+        self.record.overrides = outdated.cloned().collect();
+        self.record.role = role.clone().filter(|_| !self.record.overrides.is_empty());
+    }
+
+    /// Notes that CONFIG REWRITE has put `written` into the configuration file. The next start must not take
+    /// that value for an edit, since a later decision may have outdated it.
+    pub fn config_rewritten(&mut self, config: &Config, written: ReplicaOf) {
+        self.configured.truncate(usize::from(config.replicaof_outlives_rewrite()));
+        self.configured.push(written);
+        self.configured.dedup();
+        self.set_role(&config.replicaof);
+    }
+
+    /// Replies to REPLICAOF once the decision is saved, because its sender may restart the server next.
+    pub(super) fn confirm(&mut self, session: &mut Session, reply: &mut Reply<'_>, text: &'static str) {
+        if self.is_awaited() {
+            self.clients.push((session.ticket(), text));
+            session.reply_later();
+        } else {
+            reply.simple(text);
+        }
+    }
+}
+
+impl Replication {
+    /// Begins to write the record if it has changed.
+    pub fn save_decisions(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let Decisions { stage: Stage::Running, record, file, .. } = &mut self.decisions else { return };
+        file.update(record);
+        file.poll(effects, engine.data.now.mono);
+        self.decide_on_writes(engine);
+    }
+
+    /// Continues what has waited for the record. To be called after each disk result and each timer.
+    pub fn poll_decisions(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.note_lineage();
+        self.save_decisions(engine, effects);
+        if !self.decisions.is_awaited() {
+            for (client, text) in self.decisions.clients.drain(..) {
+                effects.answer(engine, client, |reply| reply.simple(text));
+            }
+        }
+    }
+}
+
+/// Whether `replicaof` names the server itself. Kubernetes operators configure that so that a restarted pod
+/// takes no writes until they have given it a role, and a remembered promotion would defeat them.
+fn awaits_role_at_each_start(config: &Config) -> bool {
+    config.replicaof.as_ref().is_some_and(|(host, port)| {
+        ["127.0.0.1", "::1", "localhost"].contains(&host.as_str())
+            && [config.port, config.tls_port].contains(port)
+    })
+}

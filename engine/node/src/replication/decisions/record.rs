@@ -1,0 +1,111 @@
+//! The content of `decisions-PORT.conf`. Words are quoted as in redis.conf.
+//!
+//! ```text
+//! server "/data/dump.rdb"        whose file this is
+//! role "10.0.0.2" 6379           the decided primary, or `no one`
+//! overrides no one               a configured `replicaof` that is older than that decision
+//! ordered "10.0.0.2" 6379        REPLICAOF has named this primary, and no sync has followed yet
+//! abandoned <id> <offset>        a history that was given up from this offset on, or a whole dataset
+//! restore "<id>" led|followed    what this server has done with the files of a restore
+//! ```
+
+use std::fmt;
+
+use squall_replication::{Position, ReplId, ReplOffset};
+use squall_resp::{ArgRange, split_line};
+
+/// A value of `replicaof`. `None` makes a server a primary.
+pub(crate) type ReplicaOf = Option<(String, u16)>;
+
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(super) struct Record {
+    pub server: String,
+    /// The decided role. It counts only at a start with one of the values in `overrides`.
+    pub role: ReplicaOf,
+    pub overrides: Vec<ReplicaOf>,
+    pub ordered: ReplicaOf,
+    pub abandoned: Vec<Position>,
+    pub restore: Option<(String, RestoreUse)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum RestoreUse {
+    /// The server has become a primary with the restored data.
+    Led,
+    /// The server has taken a primary's data, so the restored files were only a head start.
+    Followed,
+}
+
+impl Record {
+    /// Returns `None` if the text is damaged. Unknown lines are skipped, so that later releases can add some.
+    pub fn parse(text: &str) -> Option<Record> {
+        let mut record = Record::default();
+        for line in text.lines().filter(|line| !line.starts_with('#')) {
+            let words = words_of(line)?;
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            match words[..] {
+                ["server", name] => name.clone_into(&mut record.server),
+                ["role", host, port] => record.role = parse_role(host, port)?,
+                ["overrides", host, port] => record.overrides.push(parse_role(host, port)?),
+                ["ordered", host, port] => record.ordered = parse_role(host, port)?,
+                ["abandoned", id, offset] => {
+                    let id = ReplId::parse(id.as_bytes())?;
+                    record.abandoned.push(Position { id, offset: ReplOffset(offset.parse().ok()?) });
+                }
+                ["restore", id, "led"] => record.restore = Some((id.to_owned(), RestoreUse::Led)),
+                ["restore", id, "followed"] => record.restore = Some((id.to_owned(), RestoreUse::Followed)),
+                ["server" | "role" | "overrides" | "ordered" | "abandoned" | "restore", ..] => return None,
+                _ => {}
+            }
+        }
+        (!record.server.is_empty()).then_some(record)
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "# Written by Squall. Without this file, the server starts in its configured role.")?;
+        writeln!(f, "server {}", quoted(&self.server))?;
+        if !self.overrides.is_empty() {
+            writeln!(f, "role {}", role_words(&self.role))?;
+        }
+        for configured in &self.overrides {
+            writeln!(f, "overrides {}", role_words(configured))?;
+        }
+        if self.ordered.is_some() {
+            writeln!(f, "ordered {}", role_words(&self.ordered))?;
+        }
+        for Position { id, offset } in &self.abandoned {
+            writeln!(f, "abandoned {id} {}", offset.0)?;
+        }
+        match &self.restore {
+            Some((id, RestoreUse::Led)) => writeln!(f, "restore {} led", quoted(id)),
+            Some((id, RestoreUse::Followed)) => writeln!(f, "restore {} followed", quoted(id)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn words_of(line: &str) -> Option<Vec<String>> {
+    let mut text = Vec::new();
+    let mut ranges = Vec::new();
+    split_line(line.as_bytes(), &mut text, &mut ranges).ok()?;
+    let word =
+        |range: &ArgRange| String::from_utf8(text[range.start as usize..][..range.len as usize].to_vec());
+    ranges.iter().map(|range| word(range).ok()).collect()
+}
+
+fn parse_role(host: &str, port: &str) -> Option<ReplicaOf> {
+    match (host, port) {
+        ("no", "one") => Some(None),
+        _ => Some(Some((host.to_owned(), port.parse().ok()?))),
+    }
+}
+
+fn role_words(role: &ReplicaOf) -> String {
+    role.as_ref().map_or("no one".to_owned(), |(host, port)| format!("{} {port}", quoted(host)))
+}
+
+fn quoted(word: &str) -> String {
+    format!("\"{}\"", word.as_bytes().escape_ascii())
+}

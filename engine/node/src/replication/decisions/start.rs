@@ -1,0 +1,126 @@
+//! Reads the record of decisions and the note of a restore, and gives a starting server its role.
+
+use squall_base::Address;
+use squall_commands::Engine;
+
+use super::file::OWNER;
+use super::record::{Record, ReplicaOf};
+use super::restore::{RESTORE_FILE, Restore};
+use super::{Decisions, Stage};
+use crate::effect::{DiskDone, Effects};
+use crate::replication::Replication;
+use crate::replication::generation::is_plain;
+use crate::state_file::{FileOutcome, StateFile};
+
+impl Decisions {
+    /// Turns the record on, unless a cluster or a group decides this server's role.
+    pub fn enable(&mut self, engine: &Engine) {
+        if is_plain(engine) {
+            self.stage = Stage::Unread;
+        }
+    }
+
+    /// Begins to read the files, and returns true, if that is still to be done.
+    pub fn begin_reading(&mut self, effects: &mut Effects) -> bool {
+        let is_unread = matches!(self.stage, Stage::Unread);
+        if is_unread {
+            self.stage = Stage::ReadingRecord(StateFile::read(effects, OWNER, self.file.path.clone()));
+        }
+        is_unread
+    }
+
+    pub fn is_reading(&self) -> bool {
+        matches!(self.stage, Stage::ReadingRecord(_) | Stage::ReadingRestore(_))
+    }
+
+    /// Takes the record over, and returns the reason if it cannot be used.
+    fn take_record(&mut self, effects: &mut Effects, outcome: FileOutcome) -> Result<(), String> {
+        let record = match outcome {
+            FileOutcome::Read(Some(text)) => Record::parse(&text).ok_or("it is damaged")?,
+            FileOutcome::Unreadable(reason) => return Err(reason),
+            _ => return Ok(()),
+        };
+        // A copy of a replica's directory, started to look at its data, must not sync from the real primary.
+        if record.server == self.record.server {
+            self.file.latest.clone_from(&record);
+            self.record = record;
+        } else {
+            effects.warning(format!(
+                "{} is ignored, because it belongs to the server with the data in '{}'. The configuration decides the role",
+                self.file.path, record.server
+            ));
+        }
+        Ok(())
+    }
+
+    /// Chooses between the recorded role and the configured one, whichever is the later decision.
+    fn role_at_start(&self, effects: &mut Effects, configured: &ReplicaOf) -> ReplicaOf {
+        let Record { role, overrides, .. } = &self.record;
+        let path = &self.file.path;
+        if overrides.is_empty() || role == configured || !self.remembers_role {
+            return configured.clone();
+        }
+        if !overrides.contains(configured) {
+            effects.notice(format!("'replicaof' has been edited, and replaces the role in {path}"));
+            return configured.clone();
+        }
+        let name = role
+            .as_ref()
+            .map_or("a primary".to_owned(), |(host, port)| format!("a replica of {host}:{port}"));
+        effects.warning(format!(
+            "This server starts as {name}, as REPLICAOF or FAILOVER has decided, and not as it is configured. To change \
+             that, send REPLICAOF, or start it without {path}"
+        ));
+        role.clone()
+    }
+}
+
+impl Replication {
+    /// Handles a disk result, if it is for the decisions. Returns true if the start can now go on.
+    pub fn decisions_disk_done(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        done: DiskDone,
+    ) -> bool {
+        let decisions = &mut self.decisions;
+        match &mut decisions.stage {
+            Stage::ReadingRecord(file) if file.owns(done.ticket) => {
+                let Some(outcome) = file.advance(effects, done) else { return false };
+                match decisions.take_record(effects, outcome) {
+                    Ok(()) => {
+                        let file = StateFile::read(effects, OWNER, RESTORE_FILE.to_owned());
+                        decisions.stage = Stage::ReadingRestore(file);
+                    }
+                    // Going on in the configured role could make this server a second primary.
+                    Err(reason) => effects.fatal(format!(
+                        "Can't use {}: {reason}. Set 'replicaof' to the role that this server shall have, and remove \
+                         the file",
+                        decisions.file.path
+                    )),
+                }
+                false
+            }
+            Stage::ReadingRestore(file) if file.owns(done.ticket) => {
+                let Some(outcome) = file.advance(effects, done) else { return false };
+                if let FileOutcome::Read(Some(text)) = &outcome {
+                    decisions.restore = Restore::parse(text);
+                }
+                if decisions.restore.is_none() && !matches!(outcome, FileOutcome::Read(None)) {
+                    effects.warning(format!(
+                        "Can't read {RESTORE_FILE}, so this start does not count as a restore"
+                    ));
+                }
+                decisions.stage = Stage::Running;
+                let role = decisions.role_at_start(effects, &engine.config.replicaof);
+                engine.set_replicaof(role.clone());
+                self.will_follow(engine, role.map(|(host, port)| Address { host, port }));
+                true
+            }
+            _ => {
+                decisions.file.disk_done(effects, done, engine.data.now.mono);
+                false
+            }
+        }
+    }
+}
