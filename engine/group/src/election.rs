@@ -86,7 +86,7 @@ impl Group {
         if reason != VoteReason::Silence {
             return self.request_votes(reason);
         }
-        let end = self.end;
+        let end = self.compared_end();
         for member in self.peers() {
             self.send_to(member, Message::PreVote { term, end });
         }
@@ -123,12 +123,12 @@ impl Group {
         // 1. C has lost its data and caught up again, and the primary A has replaced its number.
         // 2. A fails before C knows that it is readmitted. A majority elects C under its old number.
         // 3. C's own copy counts in no majority, so the next failure of a member stops the group.
-        let yes = is_free && !self.is_short() && !is_short && end >= self.end;
+        let yes = is_free && !self.is_short() && !is_short && end >= self.compared_end();
         // A candidate that is behind this member cannot get its vote, but shows that the primary is missed.
         // So this member stands at once, which spares the group the rest of its random delay. Equal logs must
         // not have this effect: after a restart of all members, each would abandon the others' recovery as
         // soon as it was asked.
-        if is_free && end < self.end && matches!(self.role, Role::Replica(_)) {
+        if is_free && end < self.compared_end() && matches!(self.role, Role::Replica(_)) {
             self.promise.election_deadline = self.now;
         }
         // The request for the vote leaves only when the candidate's disk has its new term. If this member
@@ -138,10 +138,10 @@ impl Group {
                 self.promise.election_deadline.max(self.now + self.election_timeout());
         }
         if let Some(address) = self.address_of(from) {
-            self.pre_vote_answers.insert(address, (term, self.end));
+            self.pre_vote_answers.insert(address, (term, self.compared_end()));
         }
         let own = self.term();
-        let end = self.end;
+        let end = self.compared_end();
         let past = self.past();
         self.send(from, Message::PreVoteReply { term, yes, own, end, past });
     }
@@ -200,7 +200,7 @@ impl Group {
             stored.vote = Some(me);
             stored.recovers_in = is_recovery.then_some(term);
         });
-        let end = self.end;
+        let end = self.compared_end();
         let voters = if is_recovery {
             self.peers()
         } else {
@@ -239,7 +239,7 @@ impl Group {
         // The candidate of a recovery has chosen itself by the logs in the answers to its pre-vote. If this
         // member's log has changed since, or this process never answered, that comparison is void.
         let answered = self.address_of(from).and_then(|address| self.pre_vote_answers.get(&address).copied());
-        let is_as_answered = answered == Some((term, self.end));
+        let is_as_answered = answered == Some((term, self.compared_end()));
         // The term is adopted even if the vote is then refused. From here on this member acknowledges nothing
         // to the former primary, so its log cannot move ahead of the one that it compares.
         if term > self.term() {
@@ -250,7 +250,7 @@ impl Group {
         // That member must refuse a candidate whose log is behind its own:
         // 1. A commits a write with B's acknowledgement, and fails. C lacks the write.
         // 2. B elects C, and has to discard the write when it follows C.
-        let is_log_acceptable = if is_recovery { is_as_answered } else { end >= self.end };
+        let is_log_acceptable = if is_recovery { is_as_answered } else { end >= self.compared_end() };
         // A member has one vote in a term. If B voted for both A and C, each would have a majority.
         if !is_log_acceptable || vote.is_some_and(|vote| vote != from) {
             return;
@@ -319,6 +319,33 @@ impl Group {
         is_free && !matches!(&self.role, Role::Primary(primary) if primary.has_lease(self.now))
     }
 
+    /// The end of this member's log as elections compare it. Offsets from before the founding mean nothing to
+    /// other members, but the data that the group was founded with has to rank above none.
+    pub(crate) fn compared_end(&self) -> LogEnd {
+        match self.end.term {
+            Term(0) if self.has_data => LogEnd { offset: self.end.offset.max(1), ..self.end },
+            Term(0) => LogEnd { offset: 0, ..self.end },
+            _ => self.end,
+        }
+    }
+
+    /// Whether this member has nothing at all, while another one may have something. The founder's data was
+    /// never committed, so a majority proves nothing about it:
+    ///
+    /// 1. A founds the group with a restored backup. B and C join, and have not synced yet.
+    /// 2. B and C are a majority, and elect B.
+    /// 3. A follows B, and replaces the only copy of the data with an empty dataset.
+    fn may_lack_founding_data(
+        &self,
+        list: &MemberList,
+        answers: &BTreeMap<Address, (bool, SurvivingLog)>,
+    ) -> bool {
+        let is_blank = |peer: &Address| answers.get(peer).is_some_and(|(_, log)| log.is_blank());
+        let addresses = list.members.iter().map(|member| &member.address);
+        let mut others = addresses.filter(|address| Some(*address) != self.own_address());
+        self.compared_end().offset == 0 && !others.all(is_blank)
+    }
+
     fn past(&self) -> Past {
         Past::of(self.records())
     }
@@ -334,6 +361,7 @@ impl Group {
             members.iter().filter(|member| list.get(**member).is_some()).count()
         };
         match stage {
+            Stage::PreVote { answers, .. } if self.may_lack_founding_data(newest, answers) => {}
             Stage::PreVote { supporters, .. } if count(supporters) >= list.majority() => {
                 self.request_votes(VoteReason::Silence);
             }
@@ -368,16 +396,19 @@ impl Group {
         // Any member may be the only one that still has a write. If A and B recovered while C was still
         // starting, C would have to discard the last copy.
         let have_all_answered = others().all(|member| answers.contains_key(&member.address));
+        let own_log = SurvivingLog { end: self.compared_end(), past: self.past() };
+        // Blank members cannot be elected beside one with data. If they counted as a whole majority, a founder
+        // that has become short in a crash would wait for them for ever.
+        let may_lead = |log: &SurvivingLog| !log.is_blank() || own_log.is_blank();
         let is_whole = |address: &Address| {
             if Some(address) == own {
                 !self.is_short()
             } else {
-                answers.get(address).is_some_and(|(is_short, _)| !is_short)
+                answers.get(address).is_some_and(|(is_short, log)| !is_short && may_lead(log))
             }
         };
         let whole = list.members.iter().filter(|member| is_whole(&member.address)).count();
         let other_logs = others().filter_map(|member| answers.get(&member.address)).map(|(_, log)| log);
-        let own_log = SurvivingLog { end: self.end, past: self.past() };
         // While a majority is whole, an ordinary election is possible, and that relies on no short member.
         have_all_answered && whole < list.majority() && is_best(&own_log, other_logs)
     }

@@ -101,7 +101,7 @@ impl Snapshot {
             id: stored.id,
             ballot,
             durable: if group.is_settled() { ballot } else { (Term(0), None) },
-            end: group.end,
+            end: group.compared_end(),
             committed: group.committed,
             durable_offset: group.durable_offset,
             acked_offset,

@@ -52,6 +52,11 @@ impl Past {
 }
 
 impl SurvivingLog {
+    /// Whether the member has neither a part of the group's stream nor data from before it.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.end.offset == 0
+    }
+
     /// Ranks this log; higher is better. The first part is the length of the prefix that it shares with the
     /// history `newest`. Among equals, the log with fewer bytes outside that history wins, since those were
     /// never committed.
@@ -76,5 +81,6 @@ pub(crate) fn is_best<'a>(
 ) -> bool {
     let pasts = others.clone().chain([candidate]).map(|member| &member.past);
     let Some(newest) = pasts.max_by_key(|past| past.newest()) else { return false };
-    others.clone().all(|other| candidate.rank(newest) >= other.rank(newest))
+    // The data that a group was founded with may lie before every offset, and still beats no data.
+    others.clone().all(|other| other.is_blank() || candidate.rank(newest) >= other.rank(newest))
 }

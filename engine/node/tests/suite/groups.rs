@@ -427,7 +427,8 @@ fn a_member_that_could_not_shut_down_follows_its_primary_again() {
 #[test]
 fn the_files_of_all_members_name_the_dataset_that_the_group_was_founded_with() {
     let mut earlier = group(&[]);
-    earlier.call(A, &["SAVE"]);
+    earlier.send(A, &["SAVE"]);
+    earlier.run(seconds(1));
     let dataset = earlier.info(A, "dataset_id");
     let mut mesh = Mesh::of(3, &[]);
     mesh.servers[B].disk.files.insert("dump.rdb".into(), earlier.servers[A].disk.files["dump.rdb"].clone());
@@ -436,7 +437,42 @@ fn the_files_of_all_members_name_the_dataset_that_the_group_was_founded_with() {
     assert_eq!(mesh.text(B, &["FAILOVER"]), "OK");
     mesh.run(seconds(2));
     for at in [A, B, C] {
-        mesh.call(at, &["SAVE"]);
+        mesh.send(at, &["SAVE"]);
+        mesh.run(seconds(1));
         assert!(String::from_utf8_lossy(&mesh.servers[at].disk.files["dump.rdb"]).contains(&dataset));
+    }
+}
+
+#[test]
+fn members_that_have_not_synced_yet_do_not_replace_the_data_of_the_founder() {
+    let settings = ["--group-members", MEMBERS];
+    for crashes in [false, true] {
+        let mut mesh = Mesh::of(3, &[]);
+        mesh.call(B, &["SET", "k", "restored"]);
+        mesh.call(B, &["SAVE"]);
+        [A, C].into_iter().for_each(|at| mesh.restart(at, &settings));
+        mesh.run(seconds(1));
+        mesh.restart(B, &settings);
+        for _ in 0..2_000 {
+            if [A, C].into_iter().all(|at| mesh.has_logged(at, "belongs to the new group")) {
+                break;
+            }
+            mesh.step(usize::MAX);
+        }
+        mesh.isolate(B);
+        mesh.run(seconds(3));
+        assert!(
+            [A, C]
+                .into_iter()
+                .all(|at| mesh.has_logged(at, "belongs to") && !mesh.has_logged(at, "in place"))
+        );
+        mesh.servers[B].isolated = false;
+        if crashes {
+            mesh.restart(B, &settings);
+        }
+        mesh.run(seconds(5));
+        let leader = primary(&mut mesh);
+        assert_eq!(mesh.text(leader, &["SET", "later", "1"]), "OK");
+        assert_eq!(mesh.text(leader, &["GET", "k"]), "restored", "{}", logs(&mesh));
     }
 }
