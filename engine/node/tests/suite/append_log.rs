@@ -370,8 +370,8 @@ fn a_replica_does_not_take_its_old_log_for_that_of_a_new_dataset() {
     mesh.replica_of(B, mesh::C);
     mesh.run(mesh::seconds(5));
     mesh.call(A, &["SET", "k", "1"]);
+    mesh.send(B, &["REPLICAOF", "primary", &mesh::port(A)]);
     mesh.servers[B].hold_disk = true;
-    mesh.replica_of(B, A);
     mesh.run(mesh::seconds(3));
     assert_eq!(mesh.info(A, "connected_slaves"), "1");
     let both = |local, replicas| Value::Array(vec![Value::Integer(local), Value::Integer(replicas)]);

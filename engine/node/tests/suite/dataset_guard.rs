@@ -137,7 +137,7 @@ fn who_never_had_the_data_is_no_candidate() {
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
     assert!(mesh.has_logged(B, "without ever having had"));
     mesh.call(B, &["SET", "new", "1"]);
-    mesh.restart(C, &[]);
+    mesh.restart(C, &["--remember-role", "no"]);
     mesh.call(C, &["SET", "k", "v"]);
     mesh.call(C, &["SAVE"]);
     mesh.restart(C, &["--replicaof", "primary", &port(B)]);

@@ -49,7 +49,7 @@ fn with_file(mut disk: MemoryDisk, name: &str, text: &str) -> MemoryDisk {
 fn a_handover_survives_the_restart_of_both_servers() {
     for persistence in [LOG, &[]] {
         let mut mesh = configured_pair(persistence);
-        assert!(mesh.servers[B].disk.files.keys().all(|name| !name.contains("decisions")));
+        assert!(mesh.servers[A].disk.files.keys().all(|name| !name.contains("decisions")));
         mesh.call(A, &["FAILOVER"]);
         mesh.run(seconds(2));
         mesh.call(B, &["SET", "order", "paid"]);

@@ -123,7 +123,8 @@ fn keys_stay_at_the_source_while_the_disk_of_the_target_is_full() {
     assert!(status.contains("cannot write the keys to its disk: No space left"), "{status}");
     mesh.call(A, &["CLUSTER", "CANCELSLOTMIGRATIONS"]);
     mesh.run(seconds(1));
-    open_slot(&mut mesh, &ids);
+    assert!(mesh.text(B, &["CLUSTER", "SETSLOT", SLOT, "IMPORTING", &ids[A]]).starts_with("MISCONF"));
+    assert_eq!(mesh.text(A, &["CLUSTER", "SETSLOT", SLOT, "MIGRATING", &ids[B]]), "OK");
     assert!(mesh.text(A, &["MIGRATE", "10.0.0.1", &port(B), "b", "0", "5000"]).starts_with("IOERR"));
     assert_eq!(mesh.text(A, &["GET", "b"]), "saved");
 }

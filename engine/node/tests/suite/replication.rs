@@ -333,13 +333,14 @@ fn a_new_dataset_ends_a_save_of_the_old_one() {
     }
     mesh.servers[B].hold_disk = true;
     assert_eq!(mesh.text(B, &["BGSAVE"]), "Background saving started");
-    mesh.replica_of(B, A);
-    mesh.run(seconds(3));
+    // The reply comes when the server has stopped waiting for its disk.
+    mesh.send(B, &["REPLICAOF", "primary", "7000"]);
+    mesh.run(seconds(6));
     assert_in_step(&mut mesh, &[A, B]);
     mesh.servers[B].hold_disk = false;
     mesh.run(seconds(3));
     assert_eq!(mesh.info(B, "rdb_bgsave_in_progress"), "0");
-    assert!(mesh.servers[B].disk.files.is_empty(), "half a file is no file");
+    assert!(mesh.servers[B].disk.files.keys().eq(["decisions-7001.conf"]), "half a file is no file");
 }
 
 #[test]

@@ -153,7 +153,7 @@ fn a_base_of_commands_tells_the_database_of_the_stream() {
 /// A former replica restarted as a primary and continued the old id with its own writes: one id with two histories.
 #[test]
 fn a_restarted_primary_has_a_history_of_its_own() {
-    let mut mesh = pair(&[]);
+    let mut mesh = pair(&["--remember-role", "no"]);
     mesh.call(B, &["BGSAVE"]);
     mesh.run(seconds(1));
     let (id, offset) = mesh.position(B);
