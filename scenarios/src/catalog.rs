@@ -10,7 +10,7 @@ use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm, power_cut_swarm,
-    proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, threads,
+    procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, threads,
 };
 use crate::measures::{AllMeasures, lack_of_program};
 use crate::report::recording::Recording;
@@ -106,6 +106,10 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-former-primary-returns-empty",
     "sentinel-empty-primary-after-an-aborted-failover",
     "sentinel-power-cut-with-a-new-disk",
+    "upgrade-keeps-the-roles",
+    "sentinel-upgrade-keeps-the-roles",
+    "sentinel-keeps-a-restore",
+    "rewound-replica-crashes",
     "fullresync-offset-too-new",
     "half-command-in-the-backlog",
     "multi-without-exec-when-demoted-inside-a-transaction",
@@ -327,6 +331,12 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
         draw: |seed| loss_age::bounded(sentinel_swarm::draw(seed)),
+    },
+    GeneratedScenario {
+        name: "procedure-swarm",
+        title: "Each seed generates a set-up, upgrades, promotions and restores, and restarts during and after them",
+        is_clustered: false,
+        draw: procedure_swarm::draw,
     },
     GeneratedScenario {
         name: "proxy-swarm",

@@ -27,6 +27,8 @@ pub enum Excuse {
     AbandonedMember,
     LateCopy,
     UnevenData,
+    AbandonedWrite,
+    StalledHandover,
     StandbyConsumer,
     RottenStore,
     UnconfirmedBackup,
@@ -77,6 +79,12 @@ impl Excuse {
             Excuse::LateCopy => ("late-copy", "steps whose new copy of a shard was seen up to 200 ms late"),
             Excuse::UnevenData => {
                 ("uneven-data", "slots moved beyond the limit while datasets differed in size")
+            }
+            Excuse::AbandonedWrite => {
+                ("abandoned-write", "writes that the operator gave up with a restore or a demotion")
+            }
+            Excuse::StalledHandover => {
+                ("stalled-handover", "planned failovers that the operator had to finish with a promotion")
             }
             Excuse::StandbyConsumer => (
                 "standby-consumer",

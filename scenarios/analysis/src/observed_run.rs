@@ -83,7 +83,7 @@ impl CompletedOrder {
     /// The replica that the order made a primary.
     pub fn promoted(&self) -> Option<&str> {
         match &self.order {
-            Order::Promote { node } | Order::HandOver { node, .. } => Some(node),
+            Order::Promote { node } | Order::HandOver { node, .. } | Order::SwitchOver { node } => Some(node),
             _ => None,
         }
     }
@@ -91,7 +91,8 @@ impl CompletedOrder {
     /// Whether the order ends a process, or replaces a primary that may have writes which its successor lacks.
     pub fn may_lose_writes(&self) -> bool {
         match &self.order {
-            Order::Promote { .. } | Order::Replicate { .. } => true,
+            Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } => true,
+            Order::Stop { .. } | Order::Restore { .. } => true,
             Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
             Order::Failover { how, .. } => *how != FailoverMode::Agreed,
             Order::Send { words, .. } | Order::SendOnce { words, .. } => {
@@ -104,6 +105,11 @@ impl CompletedOrder {
 
     /// Whether the order asked a working primary to hand over to its replica.
     pub fn is_hand_over(&self) -> bool {
-        matches!(self.order, Order::Failover { how: FailoverMode::Agreed, .. } | Order::HandOver { .. })
+        matches!(
+            self.order,
+            Order::Failover { how: FailoverMode::Agreed, .. }
+                | Order::HandOver { .. }
+                | Order::SwitchOver { .. }
+        )
     }
 }

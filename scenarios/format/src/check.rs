@@ -402,7 +402,10 @@ impl Checker<'_> {
             for node in order.node_names() {
                 match order {
                     // Sentinels take commands as nodes do.
-                    Order::Send { .. } | Order::SendOnce { .. } | Order::Upgrade { .. }
+                    Order::Send { .. }
+                    | Order::SendOnce { .. }
+                    | Order::Upgrade { .. }
+                    | Order::Interrupt { .. }
                         if self.is_sentinel(node) => {}
                     _ => self.check_node_name(step.span(), node)?,
                 }

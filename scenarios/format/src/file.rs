@@ -18,6 +18,7 @@ use crate::sentinel_group::SentinelGroup;
 
 pub use crate::compatible::Compatible;
 pub use crate::order::{Condition, FailoverMode, Order};
+pub use crate::procedures::ConfigFile;
 pub use crate::setting::Setting;
 pub use crate::site_spec::SiteSpec;
 
@@ -62,6 +63,9 @@ pub struct Scenario {
     /// redis.conf for every node: `repl-timeout = 10`. A list repeats the directive, and `{node}` is the node's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub server: BTreeMap<String, Setting>,
+    /// Puts the configuration of each simulated node into the file `squall.conf` on its disk, which each start reads.
+    /// Default: there is no file, as with options on the command line.
+    pub config_file: Option<ConfigFile>,
     /// A cluster, instead of nodes.
     pub cluster: Option<ClusterSpec>,
     /// A server.
@@ -433,6 +437,12 @@ impl Scenario {
         let configs = Vec::from_iter(nodes.chain(restarts).chain([&self.server]));
         let sets = |name| configs.iter().any(|config| config.contains_key(name));
         sets("shards") && (self.cluster.is_some() || sets("cluster-enabled"))
+    }
+
+    /// Tells whether the scenario has configuration files or steps of procedures, which need simulated nodes.
+    pub fn has_procedures(&self) -> bool {
+        self.config_file.is_some()
+            || self.operator.iter().any(|step| step.get_ref().order.is_procedure_step())
     }
 
     /// Tells whether the cluster runs itself.

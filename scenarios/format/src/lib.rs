@@ -47,6 +47,7 @@ pub mod measure_table;
 mod names;
 mod order;
 mod order_text;
+mod procedures;
 pub mod programs;
 mod replica_sets;
 pub mod roles;

@@ -240,8 +240,20 @@ impl Order {
             | Order::Upgrade { node, .. }
             | Order::Failover { node, .. }
             | Order::Transaction { node, .. }
+            | Order::Demote { node, .. }
+            | Order::Stop { node, .. }
+            | Order::Start { node, .. }
+            | Order::Interrupt { node, .. }
+            | Order::SwitchOver { node }
+            | Order::BackUp { node }
+            | Order::Restore { node }
             | Order::Await { node, .. } => Some(node),
-            Order::RollingRestart { .. } | Order::Reshard { .. } | Order::Close { .. } | Order::Heal => None,
+            Order::RollingRestart { .. }
+            | Order::Reshard { .. }
+            | Order::Close { .. }
+            | Order::Heal
+            | Order::Wait { .. }
+            | Order::Settle => None,
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use squall_sim::Span;
 
 use crate::setting::Setting;
 
@@ -114,6 +115,70 @@ pub enum Order {
     },
     /// Ends all faults now.
     Heal,
+    /// Sends `SHUTDOWN`, and waits until the process has ended. This order and those below are the steps of procedures.
+    /// They need simulated nodes, and the time of `[faults]` lasts until they are done.
+    Stop {
+        /// The node.
+        node: String,
+        /// Sends `SHUTDOWN FAILOVER` instead.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        failover: bool,
+    },
+    /// Starts a node that was stopped.
+    Start {
+        /// The node.
+        node: String,
+        /// Empties its data directory first. Its configuration file stays.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        empty: bool,
+    },
+    /// Schedules a crash, and goes on at once. Its time counts from this order, so it can hit the next one.
+    Interrupt {
+        /// A node or a sentinel.
+        node: String,
+        /// The time until the crash.
+        #[serde(default)]
+        after: Span,
+        /// How long the process stays down.
+        #[serde(rename = "for")]
+        lasting: Span,
+        /// The machine loses power, too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        power_loss: bool,
+    },
+    /// A planned failover with the command of the set-up: `FAILOVER TO` at the node's primary, `SENTINEL FAILOVER name
+    /// COORDINATED`, or `CLUSTER FAILOVER`. It is repeated until the node leads. Sentinels choose by `replica-priority`.
+    SwitchOver {
+        /// The replica that takes over.
+        node: String,
+    },
+    /// As `replicate`, and gives up the appends that the node has acknowledged since the last `promote`. They do not
+    /// count as lost, and the run fails if they are there at the end.
+    Demote {
+        /// The primary that steps down.
+        node: String,
+        /// The node that it follows from then on.
+        of: String,
+    },
+    /// Runs `--backup` beside a node, to a folder of the operator. Without `appendonly`, `SAVE` comes first.
+    BackUp {
+        /// The node.
+        node: String,
+    },
+    /// Replaces the data of a stopped node by the last `back-up`, with `--restore`. That gives up the appends since the
+    /// backup. They do not count as lost, and the run fails if they are there at the end.
+    Restore {
+        /// The node.
+        node: String,
+    },
+    /// Lets time pass before the next order.
+    Wait {
+        /// How long.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// Waits until all nodes and sentinels agree on the roles, as for `[recovery]`.
+    Settle,
 }
 
 /// How a replica takes over.
@@ -157,11 +222,19 @@ impl Order {
             | Order::Upgrade { node, .. }
             | Order::Transaction { node, .. }
             | Order::Failover { node, .. }
+            | Order::Stop { node, .. }
+            | Order::Start { node, .. }
+            | Order::Interrupt { node, .. }
+            | Order::SwitchOver { node }
+            | Order::BackUp { node }
+            | Order::Restore { node }
             | Order::Await { node, .. } => vec![node],
-            Order::Replicate { node, of } | Order::HandOver { node, of } => vec![node, of],
+            Order::Replicate { node, of } | Order::HandOver { node, of } | Order::Demote { node, of } => {
+                vec![node, of]
+            }
             Order::Reshard { from, to, .. } => vec![from, to],
             Order::RollingRestart { nodes } => nodes.iter().map(String::as_str).collect(),
-            Order::Close { .. } | Order::Heal => Vec::new(),
+            Order::Close { .. } | Order::Heal | Order::Wait { .. } | Order::Settle => Vec::new(),
         }
     }
 }

@@ -36,6 +36,17 @@ impl fmt::Display for Order {
             }
             Order::Await { node, until } => write!(f, "wait until {node} is {until}"),
             Order::Heal => f.write_str("end all faults"),
+            Order::Stop { node, failover: false } => write!(f, "stop {node}"),
+            Order::Stop { node, failover: true } => write!(f, "stop {node} after a failover"),
+            Order::Start { node, empty: false } => write!(f, "start {node}"),
+            Order::Start { node, empty: true } => write!(f, "start {node} without data"),
+            Order::Interrupt { node, after, .. } => write!(f, "interrupt {node} after {after}"),
+            Order::SwitchOver { node } => write!(f, "switch over to {node}"),
+            Order::Demote { node, of } => write!(f, "demote {node} to a replica of {of}"),
+            Order::BackUp { node } => write!(f, "back up {node}"),
+            Order::Restore { node } => write!(f, "restore {node}"),
+            Order::Wait { lasting } => write!(f, "wait for {lasting}"),
+            Order::Settle => f.write_str("wait until the nodes agree"),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! group, [`cluster_group_swarm`] with a cluster of groups, [`managed_swarm`] with one that runs itself,
 //! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`,
 //! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
-//! [`backup_swarm`] with backups.
+//! [`backup_swarm`] with backups, [`procedure_swarm`] with an operator who follows the manual.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads.
 
@@ -16,6 +16,7 @@ pub(crate) mod loss_age;
 pub mod managed_swarm;
 pub(crate) mod own_setup;
 pub mod power_cut_swarm;
+pub mod procedure_swarm;
 pub mod proxy_swarm;
 pub mod query_swarm;
 pub mod sentinel_swarm;

@@ -17,6 +17,7 @@ pub(crate) mod poller;
 pub(crate) mod recovery_watch;
 pub mod roles;
 pub mod sampler;
+pub(crate) mod server_disk;
 pub(crate) mod shard_log;
 pub(crate) mod site_state;
 pub(crate) mod sites;

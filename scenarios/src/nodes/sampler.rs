@@ -3,12 +3,13 @@
 //! it.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Observe;
 use squall_sim::checkers::{DatasetSample, MemorySample};
-use squall_sim::{Testbed, TestbedHost};
+use squall_sim::{SimHost, Testbed, TestbedHost};
 
 use crate::nodes::dataset_log::DatasetLog;
 use crate::nodes::exits::ServerExits;
@@ -47,6 +48,8 @@ pub struct Samples {
     pub(crate) datasets: DatasetLog,
     pub(crate) invariants: Rc<InvariantLog>,
     pub(crate) exits: ServerExits,
+    /// In a scenario with procedures, these let the operator reach the disk and the clock of each node.
+    pub(crate) hosts: Rc<RefCell<BTreeMap<String, SimHost>>>,
     /// Set if the scenario has backups.
     pub(crate) held_states: Option<StateHistory>,
 }
@@ -65,6 +68,7 @@ impl Samples {
             datasets: DatasetLog::default(),
             invariants: Rc::default(),
             exits: ServerExits::default(),
+            hosts: Rc::default(),
             held_states: None,
         }
     }

@@ -31,6 +31,11 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     let mut programs = scenario.programs.iter().map(toml::Spanned::get_ref);
     let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
     let simulated = [
+        (
+            scenario.has_procedures(),
+            "config_file and the steps of procedures",
+            "they act on simulated machines",
+        ),
         (scenario.upgrades().next().is_some(), "upgrade", "all servers are the one of --server"),
         (
             scenario.programs.iter().any(|spec| spec.get_ref().load.is_some()),

@@ -182,6 +182,8 @@ impl Report {
             ))
         }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
+        failures
+            .extend(record.undone_decisions.iter().cloned().map(|(text, proof)| Failure::new(text, proof)));
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
             failures.extend(unreached_probes(scenario, record.probes));

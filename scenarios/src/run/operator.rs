@@ -1,5 +1,5 @@
-//! The operator and the observer, which use the network only. The operator executes the scenario's orders, and
-//! repeats each one until the node accepts it. The observer, on another machine, asks all nodes for their state.
+//! The operator, who executes the scenario's orders over the network, and repeats each one until the node accepts it.
+//! The orders that need a node's disk are in `machine_room`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -7,27 +7,41 @@ use std::rc::Rc;
 
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
-use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order};
-use squall_sim::{FaultInjector, MachineId, Process, Testbed, TestbedHost};
+use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order, Scenario};
+use squall_sim::{Fault, FaultInjector, FaultPlan, FaultStep, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
+use crate::excuses::Excuse;
 use crate::nodes::binary::ServerProgram;
+use crate::nodes::convergence::disagreement;
+use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_client::{
-    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, client, send_to_until_accepted, send_until_accepted,
+    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, client, next_poll, query_roles, send_to_until_accepted,
+    send_until_accepted,
 };
+use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::roles::RoleDirectory;
+use crate::run::machine_room::MachineRoom;
 use crate::run::processes::NodeStarter;
 use crate::run::reshard::SlotMover;
+use crate::run::sentinel_process::sentinel_disagreement;
 
 /// A primary holds writes back for at most this time while its successor catches up.
 const HAND_OVER_TIMEOUT_MS: &str = "5000";
+/// A planned failover that is not over after this time has timed out, or is stuck.
+const HAND_OVER_OVERDUE: Nanos = Nanos::from_secs(6);
 
 /// Executes orders, with everything that they need besides sending commands.
 pub(crate) struct Operator<H: TestbedHost> {
     pub(crate) host: H,
+    pub(crate) scenario: Rc<Scenario>,
     pub(crate) faults: FaultInjector<H::Testbed>,
     pub(crate) starter: NodeStarter<H::Testbed>,
     pub(crate) roles: RoleDirectory,
+    /// Counts the excuses of the run.
+    pub(crate) invariants: Rc<InvariantLog>,
+    /// Only the simulator has one.
+    pub(crate) machine_room: Option<MachineRoom>,
     /// No order is tried after this time.
     pub(crate) deadline: Mono,
 }
@@ -90,7 +104,7 @@ impl<H: TestbedHost> Operator<H> {
             Order::Promote { node } => {
                 send_until_accepted(host, node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
             }
-            Order::Replicate { node, of } => {
+            Order::Replicate { node, of } | Order::Demote { node, of } => {
                 send_until_accepted(host, node, &[&["REPLICAOF", of, "6379"]], *deadline).await
             }
             Order::HandOver { node, of } => self.hand_over(of, node).await,
@@ -125,7 +139,136 @@ impl<H: TestbedHost> Operator<H> {
                     [&first[..]].into_iter().chain(commands).chain([&last[..]]).collect();
                 send_until_accepted(host, node, &all, *deadline).await
             }
+            Order::Stop { node, failover } => {
+                self.at_machine(order, node, async |room, node| room.stop(node, *failover).await).await
+            }
+            Order::Start { node, empty } => {
+                self.at_machine(order, node, async |room, node| room.start(node, *empty)).await
+            }
+            Order::BackUp { node } => {
+                self.at_machine(order, node, async |room, node| room.back_up(node).await).await
+            }
+            Order::Restore { node } => {
+                self.at_machine(order, node, async |room, node| room.restore(node).await).await
+            }
+            Order::Interrupt { node, after, lasting, power_loss } => {
+                let node = node.clone();
+                let fault = if *power_loss {
+                    Fault::PowerLoss { node, empty_disk: false }
+                } else {
+                    Fault::Crash { node }
+                };
+                let steps = vec![FaultStep { at: *after, lasting: Some(*lasting), fault }];
+                self.faults.schedule(&FaultPlan { steps }).is_ok()
+            }
+            Order::SwitchOver { node } => self.switch_over(node).await,
+            Order::Wait { lasting } => {
+                host.world().sleep(lasting.0).await;
+                true
+            }
+            Order::Settle => self.settle().await,
         }
+    }
+
+    /// Does the work of an order at the machine of a node, and notes the outcome in the trace.
+    async fn at_machine(
+        &self,
+        order: &Order,
+        node: &str,
+        work: impl AsyncFnOnce(&MachineRoom, &str) -> Result<(), String>,
+    ) -> bool {
+        let Some(room) = &self.machine_room else { return false };
+        let Some(node) = self.roles.resolve(node) else { return false };
+        let outcome = work(room, &node).await;
+        match &outcome {
+            Ok(()) => self.host.world().annotate("operator", format_args!("has done `{order}`")),
+            Err(cause) => self.host.world().annotate("operator", format_args!("cannot {order}: {cause}")),
+        }
+        outcome.is_ok()
+    }
+
+    /// Asks for a planned failover until the replica leads, because a restart can cancel one that was accepted.
+    async fn switch_over(&self, replica: &str) -> bool {
+        let Some(replica) = self.roles.resolve(replica) else { return false };
+        let began = self.host.now().mono;
+        while self.host.now().mono < self.deadline {
+            if let Some(primary) = self.primary_of(&replica).await {
+                let is_overdue =
+                    self.host.now().mono > began + HAND_OVER_OVERDUE && !self.scenario.elects_primaries();
+                // A crash in the middle of FAILOVER can leave two replicas of each other. Neither takes writes, and
+                // the manual tells the operator to promote the successor.
+                if is_overdue && self.primary_of(&primary).await.as_ref() == Some(&replica) {
+                    self.invariants.excuses.borrow_mut().grant(Excuse::StalledHandover, 1);
+                    self.send_once(&replica, &["REPLICAOF", "NO", "ONE"]).await;
+                } else {
+                    self.ask_for_switch_over(&primary, &replica).await;
+                }
+            }
+            let patience = self.host.now().mono + RETRY_AFTER;
+            while self.host.now().mono < patience {
+                let info = self.replication_info(&replica).await.unwrap_or_default();
+                // The steps of an upgrade go on only when the new role is on the disk.
+                if NodeState::parse_info(&info).is_primary && !info.contains("decisions_unsaved") {
+                    return true;
+                }
+                self.host.world().sleep(POLL_INTERVAL).await;
+            }
+        }
+        false
+    }
+
+    /// The machine that a node follows. `None` if the node leads, or does not answer.
+    async fn primary_of(&self, node: &str) -> Option<String> {
+        let state = NodeState::parse_info(&self.replication_info(node).await?);
+        self.host.world().machine_name_at(&state.primary)
+    }
+
+    async fn replication_info(&self, node: &str) -> Option<String> {
+        reply_text(client(&self.host, node, TIMEOUT).call(&[b"INFO", b"replication"]).await.ok()?)
+    }
+
+    /// Sends the command that the steps of an upgrade name for this set-up.
+    async fn ask_for_switch_over(&self, primary: &str, replica: &str) {
+        let set = self.scenario.replica_set_of(replica);
+        let mut sentinels = self.scenario.sentinels.iter().map(toml::Spanned::get_ref);
+        if let Some(group) = sentinels.find(|group| self.scenario.watched_primary(group) == set) {
+            let sentinel = group.machine_names().next().expect("a group has a sentinel");
+            self.send_once(&sentinel, &["SENTINEL", "FAILOVER", group.group(), "COORDINATED"]).await;
+        } else if self.roles.is_clustered() {
+            self.send_once(replica, &["CLUSTER", "FAILOVER"]).await;
+        } else {
+            self.send_failover(primary, replica).await;
+        }
+    }
+
+    async fn send_failover(&self, primary: &str, replica: &str) {
+        let world = self.host.world();
+        let address = world.address_of(replica);
+        // A group knows its members as `group-members` names them.
+        let host = if self.scenario.has_group() { address.host } else { world.ip_of(replica) };
+        let port = address.port.to_string();
+        self.send_once(primary, &["FAILOVER", "TO", &host, &port, "TIMEOUT", HAND_OVER_TIMEOUT_MS]).await;
+    }
+
+    async fn send_once(&self, node: &str, words: &[&str]) {
+        // The deadline of the command is over after its first attempt.
+        send_until_accepted(&self.host, node, &[words], self.host.now().mono + Nanos(1)).await;
+    }
+
+    /// Only asks, so that nodes which have forgotten their roles get no help.
+    async fn settle(&self) -> bool {
+        let mut nodes = NodeClient::for_all(&self.host, &self.scenario, TIMEOUT);
+        let since = self.host.now().mono;
+        while self.host.now().mono < self.deadline {
+            let states = query_roles(&mut nodes).await;
+            if disagreement(&self.scenario, &states).is_none()
+                && sentinel_disagreement(&self.host, &self.scenario, &states).await.is_none()
+            {
+                return true;
+            }
+            self.host.sleep_until(next_poll(since, self.host.now().mono)).await;
+        }
+        false
     }
 
     /// Each attempt goes to the machine that has the role at that time.
@@ -153,8 +296,7 @@ impl<H: TestbedHost> Operator<H> {
         let port = world.address_of(&replica).port.to_string();
         let words = ["FAILOVER", "TO", &ip, &port, "TIMEOUT", HAND_OVER_TIMEOUT_MS];
         while self.host.now().mono < self.deadline {
-            // The deadline of the command is over after its first attempt.
-            send_until_accepted(&self.host, &primary, &[&words], self.host.now().mono + Nanos(1)).await;
+            self.send_once(&primary, &words).await;
             let patience = self.host.now().mono + RETRY_AFTER;
             if self.await_condition(&replica, Condition::Primary, patience).await {
                 return true;

@@ -167,6 +167,7 @@ fn simulate(
             return RunRecord::default();
         };
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
+        super::decision_review::review(&mut record);
         record
     });
     if cancel.is_requested() {
@@ -178,6 +179,9 @@ fn simulate(
 /// Why the nodes cannot run in the simulator as they are configured.
 fn refusal(scenario: &Scenario) -> Option<String> {
     let real = scenario.real_servers();
+    if scenario.has_procedures() && !real.is_empty() {
+        return Some("`config_file` and the steps of procedures need simulated nodes".to_owned());
+    }
     let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
     let mut with_tls = nodes.filter(|node| {
         scenario.tls_port(&node.name).is_some() && !real.iter().any(|(name, _)| *name == node.name)

@@ -13,7 +13,7 @@ use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start_shards,
 };
 use squall_net::Host;
-use squall_scenario_format::file::{NodeSpec, Scenario, Setting};
+use squall_scenario_format::file::{ConfigFile, NodeSpec, Scenario, Setting};
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
 use crate::nodes::binary::InstalledServers;
@@ -23,6 +23,7 @@ use crate::nodes::exits::LastLines;
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::nodes::{change_cost, invariants};
+use crate::run::config_file::{CONFIG_PATH, ConfigOnDisk};
 use crate::tls::{ServerHost, TlsPorts};
 
 /// Counts the running clients, and tells them to stop.
@@ -191,14 +192,20 @@ pub(crate) fn server_program(
     reached: &ReachedProbes,
     tls: TlsPorts,
 ) -> Program {
-    let mut config = scenario.parsed_config(spec);
-    config.set_cores(CORES);
+    let config = scenario.parsed_config(spec);
+    let on_disk = scenario.config_file.map(|_| ConfigOnDisk::new(scenario, spec));
+    let read_only_file = (scenario.config_file == Some(ConfigFile::ReadOnly)).then_some(CONFIG_PATH);
+    let has_procedures = scenario.has_procedures();
     let (samples, reached, has_cluster_sites) =
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     let (has_programs, has_shards) = (!scenario.programs.is_empty(), scenario.has_shards());
     let change_cost = scenario.change_cost.map(|cost| cost.0);
     Rc::new(move |host: SimHost| {
-        let (config, with_tls) = (config.clone(), ServerHost::new(&host, &tls));
+        let config = on_disk.as_ref().map_or_else(|| Ok(config.clone()), |file| file.read(&host));
+        let with_tls = ServerHost::new(&host, &tls).with_read_only_file(read_only_file);
+        if has_procedures {
+            samples.hosts.borrow_mut().insert(host.name(), host.clone());
+        }
         let process = Rc::new(ServerProcess {
             host: host.clone(),
             samples: samples.clone(),
@@ -211,7 +218,12 @@ pub(crate) fn server_program(
         });
         Box::pin(async move {
             process.samples.exits.note_start(&host);
-            if process.samples.held_states.is_some() {
+            let mut config = match config {
+                Ok(config) => config,
+                Err(complaint) => return process.refuse_start(&complaint),
+            };
+            config.set_cores(CORES);
+            if process.samples.held_states.is_some() || has_procedures {
                 // As in `squall-server`, a failure does not prevent the start.
                 let _ = squall_backup::note_whether_log_is_used(host.disk(), &config).await;
             }
@@ -224,24 +236,31 @@ pub(crate) fn server_program(
             };
             let status = match running {
                 Ok(running) => running.exited().await,
-                Err(complaint) => {
-                    host.world().annotate(&host.name(), format_args!("log M Warning {complaint}"));
-                    process.last_warnings.push(&complaint.to_string());
-                    1
-                }
+                Err(complaint) => return process.refuse_start(&complaint.to_string()),
             };
-            drop(process.nodes.take());
-            if status != 0 {
-                let who = format!("the server on {}", host.name());
-                let status = format!("exit status: {status}");
-                process.samples.exits.note_failure(&host, &who, &status, &process.last_warnings);
-                restart_after_exit(&host);
-            }
+            process.exit(status);
         }) as Process
     })
 }
 
 impl ServerProcess {
+    fn refuse_start(&self, complaint: &str) {
+        self.host.world().annotate(&self.host.name(), format_args!("log M Warning {complaint}"));
+        self.last_warnings.push(complaint);
+        self.exit(1);
+    }
+
+    /// A service manager restarts only a process that has failed.
+    fn exit(&self, status: i32) {
+        drop(self.nodes.take());
+        if status != 0 {
+            let who = format!("the server on {}", self.host.name());
+            let status = format!("exit status: {status}");
+            self.samples.exits.note_failure(&self.host, &who, &status, &self.last_warnings);
+            restart_after_exit(&self.host);
+        }
+    }
+
     /// Starts the server's node, or one of its shards, with all that observes it.
     fn start_node(
         &self,

@@ -60,6 +60,8 @@ pub struct RunRecord {
     pub(crate) completed_orders: Vec<CompletedOrder>,
     /// Orders that no node accepted, or that were never given because of that.
     pub(crate) unfinished_orders: Vec<String>,
+    /// For each restore or demotion that did not last: the failure in words, and the writes that prove it.
+    pub(crate) undone_decisions: Vec<(String, Vec<OpId>)>,
     pub(crate) injected_faults: Vec<InjectedFault>,
     /// The coverage probes that any node has reached.
     pub(crate) probes: Probes,

@@ -1,6 +1,7 @@
 //! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
 //! faults end and the nodes must agree again; the clients and programs stop; the final state is read.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -16,7 +17,7 @@ use squall_scenario_format::programs::PROGRAM;
 use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::seeded_rng;
 use squall_sim::{
-    FaultInjector, FaultPlan, History, MachineId, Process, Program, Testbed, TestbedHost, World,
+    FaultInjector, FaultPlan, History, MachineId, Process, Program, SimHost, Testbed, TestbedHost, World,
 };
 
 use crate::backups::Backups;
@@ -37,6 +38,7 @@ use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::cancellation::Cancellation;
 use crate::run::command_trigger::await_command;
+use crate::run::machine_room::MachineRoom;
 use crate::run::operator::{Operator, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
@@ -51,9 +53,9 @@ const SYNC_TIMEOUT: Nanos = Nanos::from_secs(60);
 /// left its address, and keeps its log so long.
 const CATCH_UP_TIMEOUT: Nanos = Nanos::from_secs(90);
 const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
-/// For so long the plan of a cluster that runs itself has to stay empty.
+/// The plan of a cluster that runs itself has to stay empty for this time, because it is also empty between two changes.
 const SETTLED_FOR: Nanos = Nanos::from_secs(3);
-/// For so long subscribers at `proxy-port` show that they have not fallen silent.
+/// Clients go on for this time after the recovery, so that a subscriber at `proxy-port` that has fallen silent misses messages.
 const LISTENING: Nanos = Nanos::from_millis(1_500);
 const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
@@ -78,7 +80,7 @@ pub struct Runner<W: Testbed> {
     pub(crate) orders: Rc<RefCell<Vec<CompletedOrder>>>,
     /// Whether to find out when the nodes agree again, for the measure.
     pub(crate) times_recovery: bool,
-    /// The watcher of the recovery has to look after it.
+    /// Ends the run early on request. A world has only one watcher, so that of the recovery also polls this.
     pub(crate) cancellation: Cancellation,
     /// A run without faults goes on for as long as the run that is compared with it.
     pub(crate) lasts_at_least: Option<Nanos>,
@@ -427,7 +429,7 @@ impl<W: Testbed> Runner<W> {
         let end = begin + scenario.fault_phase.duration.0;
         self.start_operator(begin, end + scenario.recovery.within.0);
         self.await_end_of_faults(end).await;
-        self.await_rolling_restarts(end + scenario.recovery.within.0).await;
+        self.await_long_orders(end + scenario.recovery.within.0).await;
         self.faults.heal_all();
         self.world.annotate("*", format_args!("chaos ends"));
         self.world.now()
@@ -444,11 +446,13 @@ impl<W: Testbed> Runner<W> {
         }
     }
 
-    /// Between two restarts the nodes agree for a moment, which must not count as their recovery.
-    async fn await_rolling_restarts(&self, deadline: Mono) {
+    /// Waits for the last order that restarts nodes or changes their roles. Between two steps of such work the nodes
+    /// agree for a moment, which must not count as their recovery.
+    async fn await_long_orders(&self, deadline: Mono) {
         let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
         let takes_time = |order: &Order| {
             matches!(order, Order::RollingRestart { .. } | Order::Upgrade { .. } | Order::HandOver { .. })
+                || order.is_procedure_step()
         };
         let Some(last) = orders.rposition(takes_time) else { return };
         while self.orders.borrow().len() <= last && self.world.now() < deadline {
@@ -456,7 +460,7 @@ impl<W: Testbed> Runner<W> {
         }
     }
 
-    /// Asks each of them, so that each end has its own time.
+    /// Polls every program, also after one that still runs, so that the end of each is noted when it happens.
     fn have_guests_ended(&self) -> bool {
         self.guests.iter().filter(|guest| !guest.has_ended() && !guest.is_background()).count() == 0
     }
@@ -471,11 +475,30 @@ impl<W: Testbed> Runner<W> {
 
     fn start_operator(&self, begin: Mono, deadline: Mono) {
         let orders: Vec<_> = self.scenario.operator.iter().map(|step| step.get_ref().clone()).collect();
-        let (faults, starter) = (self.faults.clone(), self.starter.clone());
-        let (roles, completed) = (self.samples.roles.clone(), Rc::clone(&self.orders));
-        let program = move |host| {
-            let (faults, starter, roles) = (faults.clone(), starter.clone(), roles.clone());
-            let operator = Operator { host, faults, starter, roles, deadline };
+        let faults = self.faults.clone();
+        let starter = self.starter.clone();
+        let samples = self.samples.clone();
+        let scenario = Rc::clone(&self.scenario);
+        let completed = Rc::clone(&self.orders);
+        let program = move |host: W::Host| {
+            let simulated = (&host as &dyn Any).downcast_ref::<SimHost>();
+            let machine_room = simulated.map(|host| MachineRoom {
+                host: host.clone(),
+                scenario: Rc::clone(&scenario),
+                node_hosts: Rc::clone(&samples.hosts),
+                last_backup: RefCell::default(),
+                deadline,
+            });
+            let operator = Operator {
+                host,
+                scenario: Rc::clone(&scenario),
+                faults: faults.clone(),
+                starter: starter.clone(),
+                roles: samples.roles.clone(),
+                invariants: Rc::clone(&samples.invariants),
+                machine_room,
+                deadline,
+            };
             Box::pin(run_orders(operator, orders.clone(), begin, Rc::clone(&completed))) as Process
         };
         self.world.start(self.operator, Rc::new(program));
@@ -611,6 +634,8 @@ impl<W: Testbed> Runner<W> {
             async move {
                 loop {
                     let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
+                    // On a link that stays slow, a PING may always be on its way. A replica may lack it only after
+                    // half of the time has brought no exact match.
                     let allows_ping = scenario.fault_phase.permanent && is_late;
                     match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys).await {
                         Ok(state) => return Ok(state),

@@ -12,14 +12,16 @@ use rustls::{ServerConfig, ServerConnection};
 use send_wrapper::SendWrapper;
 use squall_clock::{Mono, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
-use squall_sim::{SimDisk, SimHost, SimListener};
+use squall_sim::{SimHost, SimListener};
 
 use super::stream::ServerStream;
 use super::{TlsPorts, server_config};
+use crate::nodes::server_disk::ServerDisk;
 
 #[derive(Clone)]
 pub(crate) struct ServerHost {
     host: SimHost,
+    disk: ServerDisk,
     ports: TlsPorts,
     config: Rc<RefCell<Option<ServerConfig>>>,
 }
@@ -41,7 +43,14 @@ impl TimeProvider for HandshakeTime {
 
 impl ServerHost {
     pub(crate) fn new(host: &SimHost, ports: &TlsPorts) -> ServerHost {
-        ServerHost { host: host.clone(), ports: ports.clone(), config: Rc::default() }
+        let disk = ServerDisk { disk: host.disk().clone(), read_only_file: None };
+        ServerHost { host: host.clone(), disk, ports: ports.clone(), config: Rc::default() }
+    }
+
+    /// Keeps the server from changing the file at `path`, if there is one.
+    pub(crate) fn with_read_only_file(mut self, path: Option<&'static str>) -> ServerHost {
+        self.disk.read_only_file = path;
+        self
     }
 
     /// A session that judges certificates by the machine's clock.
@@ -56,7 +65,7 @@ impl ServerHost {
 impl Host for ServerHost {
     type Listener = ServerListener;
     type Stream = ServerStream;
-    type Disk = SimDisk;
+    type Disk = ServerDisk;
 
     fn listen(
         &self,
@@ -138,8 +147,8 @@ impl Host for ServerHost {
         self.host.entropy(buffer);
     }
 
-    fn disk(&self) -> &SimDisk {
-        self.host.disk()
+    fn disk(&self) -> &ServerDisk {
+        &self.disk
     }
 }
 

@@ -36,6 +36,7 @@ mod old_words;
 mod operators;
 mod planted_bugs;
 mod planting;
+mod procedures;
 mod proxies;
 mod real;
 mod real_servers;

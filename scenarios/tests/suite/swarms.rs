@@ -2,7 +2,8 @@
 
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm, site_swarm, swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, sentinel_swarm,
+    site_swarm, swarm,
 };
 use squall_scenarios::{AllMeasures, Scenario};
 
@@ -19,6 +20,7 @@ fn a_file_can_hold_each_of(seeds: u64, draw: fn(u64) -> Scenario) {
 #[test]
 fn every_seed_generates_a_scenario_that_can_be_written_to_a_file() {
     a_file_can_hold_each_of(300, swarm::draw);
+    a_file_can_hold_each_of(50, procedure_swarm::draw);
 }
 
 #[test]

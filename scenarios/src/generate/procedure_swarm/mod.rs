@@ -1,0 +1,37 @@
+//! Generates from each seed an installation whose operator follows the procedures of the manual, while servers restart
+//! during and after them. The family of the seed decides the installation (`setup`), and the variant the procedures
+//! (`runbook`).
+//!
+//! No restart may take a decision back. So every seed expects that no write is lost unless the operator has given it
+//! up, and that all orders finish, among them those that wait for the chosen primary. The other swarms cannot expect
+//! that: their faults lose writes by design, and their operator sets all roles again at the end.
+
+mod runbook;
+mod setup;
+
+use squall_scenario_format::file::{OperatorStep, Scenario};
+use squall_sim::Span;
+use squall_sim::random::seeded_rng;
+
+use super::swarm::{expect_zero, family_of, scenario_of_course, unspanned};
+use runbook::Runbook;
+use setup::Setup;
+
+/// The clients write for this time before the first order. Each later order follows the one before it.
+const FIRST_ORDER_AT: Span = Span::from_secs(1);
+/// All procedures together have to be done within this time.
+const PROCEDURES_TIME_MAX: Span = Span::from_secs(180);
+
+/// Generates the scenario of a seed.
+pub fn draw(seed: u64) -> Scenario {
+    let mut family = seeded_rng(family_of(seed), "procedure swarm shape", 0);
+    let setup = Setup::draw(&mut family);
+    let runbook = Runbook::draw(seeded_rng(seed, "procedure swarm course", 0), &setup);
+    let steps = runbook.orders.into_iter().map(|order| OperatorStep { at: FIRST_ORDER_AT, order }).collect();
+    let mut scenario =
+        scenario_of_course(seed, setup.clients(), Vec::new(), steps, FIRST_ORDER_AT, PROCEDURES_TIME_MAX);
+    scenario.about = format!("The operator's procedures: {}.", runbook.titles.join(", "));
+    scenario.expectations = ["lost-writes", "unfinished-orders"].map(expect_zero).map(unspanned).to_vec();
+    setup.install(&mut family, &mut scenario);
+    scenario
+}

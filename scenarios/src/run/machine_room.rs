@@ -1,0 +1,130 @@
+//! What the operator does at the machines of simulated nodes: stopping and starting servers, emptying their
+//! directories, and running the production code of `--backup` and `--restore`.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use squall_backup::{Folder, Pace, Repository, RestorePoint, RestoreRequest, Source, back_up, restore};
+use squall_clock::{Mono, Nanos};
+use squall_net::{Disk, Host};
+use squall_scenario_format::file::Scenario;
+use squall_sim::{MachineId, MachineStatus, SimHost, World};
+
+use crate::nodes::node_client::{POLL_INTERVAL, client, send_until_accepted};
+use crate::run::config_file::CONFIG_PATH;
+
+/// All backups of a run go to this folder of the operator's machine.
+const TARGET: &str = "backups";
+/// SHUTDOWN gives the replicas ten seconds by default.
+const SHUTDOWN_TIMEOUT: Nanos = Nanos::from_secs(30);
+
+pub(crate) struct MachineRoom {
+    /// The operator's own machine.
+    pub(crate) host: SimHost,
+    pub(crate) scenario: Rc<Scenario>,
+    pub(crate) node_hosts: Rc<RefCell<BTreeMap<String, SimHost>>>,
+    /// The name of the backup that `restore` restores.
+    pub(crate) last_backup: RefCell<Option<String>>,
+    /// No command is repeated after this time.
+    pub(crate) deadline: Mono,
+}
+
+impl MachineRoom {
+    /// Sends SHUTDOWN until the process has ended.
+    pub(crate) async fn stop(&self, node: &str, fails_over: bool) -> Result<(), String> {
+        let request: &[&[u8]] = if fails_over { &[b"SHUTDOWN", b"FAILOVER"] } else { &[b"SHUTDOWN"] };
+        while self.is_running(node) {
+            let reply = client(&self.host, node, SHUTDOWN_TIMEOUT).call(request).await;
+            if self.world().now() >= self.deadline {
+                return Err(format!("the last reply was {reply:?}"));
+            }
+            self.world().sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn start(&self, node: &str, is_empty: bool) -> Result<(), String> {
+        if is_empty {
+            self.empty_directory(node)?;
+        }
+        self.world().restart(self.machine_of(node));
+        Ok(())
+    }
+
+    pub(crate) async fn back_up(&self, node: &str) -> Result<(), String> {
+        let mut specs = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        let spec = specs.find(|spec| spec.name == node).expect("the scenario has been checked");
+        let config = self.scenario.parsed_config(spec);
+        // Without a log, a backup has only the last snapshot.
+        if !config.appendonly && !send_until_accepted(&self.host, node, &[&["SAVE"]], self.deadline).await {
+            return Err("the node does not save".to_owned());
+        }
+        let mut source = Source::of(&config, Some(config.appendonly));
+        source.server = node.to_owned();
+        source.directory = ".".to_owned();
+        self.host.disk().create_dir(TARGET).await.map_err(|error| error.to_string())?;
+        let target = Folder::new(self.host.disk().clone(), TARGET);
+        let host = self.host_of(node);
+        let repository = Repository::new(&host, &target, None);
+        let made = back_up(&repository, &source, &Pace::new(&host, None, &|_| ())).await;
+        self.last_backup.replace(Some(made.map_err(|error| error.to_string())?.name));
+        Ok(())
+    }
+
+    /// Restores the last backup into a new folder, and makes that the directory of a stopped node.
+    pub(crate) async fn restore(&self, node: &str) -> Result<(), String> {
+        let name = self.last_backup.borrow().clone().ok_or("no `back-up` has come before it")?;
+        let target = Folder::new(self.host.disk().clone(), TARGET);
+        let repository = Repository::new(&self.host, &target, None);
+        let folder = format!("restored-{}", self.world().now().0);
+        let request = RestoreRequest::to(RestorePoint::Backup(name));
+        let restored = restore(&repository, &folder, &request, &Pace::new(&self.host, None, &|_| ())).await;
+        restored.map_err(|error| error.to_string())?;
+        self.empty_directory(node)?;
+        self.copy_to_node(&format!("{folder}/"), node).await.map_err(|error| error.to_string())
+    }
+
+    /// Copies what lies below `prefix` on the operator's disk, and makes it durable.
+    async fn copy_to_node(&self, prefix: &str, node: &str) -> std::io::Result<()> {
+        let destination = self.host_of(node);
+        for path in self.world().paths_on_disk(self.host.machine()) {
+            let Some(name) = path.strip_prefix(prefix) else { continue };
+            match self.world().read_file(self.host.machine(), &path) {
+                Some(content) => self.world().install_file(destination.machine(), name, &content),
+                None => destination.disk().create_dir(name).await?,
+            }
+        }
+        destination.disk().sync_dir(".").await
+    }
+
+    /// The configuration file stays as it is, because a real one lies outside the data directory.
+    fn empty_directory(&self, node: &str) -> Result<(), String> {
+        if self.is_running(node) {
+            return Err(format!("{node} has not been stopped"));
+        }
+        let machine = self.machine_of(node);
+        let config = self.world().read_file(machine, CONFIG_PATH);
+        self.world().replace_disk(machine);
+        if let Some(text) = config {
+            self.world().install_file(machine, CONFIG_PATH, &text);
+        }
+        Ok(())
+    }
+
+    fn is_running(&self, node: &str) -> bool {
+        matches!(self.world().status(self.machine_of(node)), MachineStatus::Running | MachineStatus::Paused)
+    }
+
+    fn machine_of(&self, node: &str) -> MachineId {
+        self.world().machine_by_name(node).expect("the scenario has been checked")
+    }
+
+    fn host_of(&self, node: &str) -> SimHost {
+        self.node_hosts.borrow()[node].clone()
+    }
+
+    fn world(&self) -> &World {
+        self.host.world()
+    }
+}

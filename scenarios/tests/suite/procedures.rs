@@ -1,0 +1,75 @@
+//! Configuration files on the simulated disk, and the verdict on writes that the operator has given up.
+
+use squall_scenarios::excuses::Excuse;
+use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+
+/// Plays the orders one after the other. A client appends ten times a second at the primary `a`, whose replica is `b`.
+fn played(settings: &str, orders: &[&str]) -> Report {
+    let orders: Vec<String> = orders.iter().map(|order| format!("{{ at = '1s', do = {order} }}")).collect();
+    let text = format!(
+        "{settings}
+        node = [{{ name = 'a' }}, {{ name = 'b', replica_of = 'a' }}]
+        server = {{ appendonly = true, repl-diskless-sync-delay = 0 }}
+        clients = [{{ work = {{ kind = 'appends', rate = 10 }} }}]
+        recovery.within = '10s'
+        operator = [{}]",
+        orders.join(", ")
+    );
+    let scenario = Scenario::read("test.toml", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}"));
+    play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
+}
+
+#[test]
+fn only_a_writable_file_keeps_a_rewritten_setting() {
+    let orders = [
+        "'send', node = 'b', words = ['CONFIG', 'SET', 'replica-read-only', 'no']",
+        "'send-once', node = 'b', words = ['CONFIG', 'REWRITE']",
+        "'stop', node = 'b'",
+        "'start', node = 'b'",
+        "'send', node = 'b', words = ['DEL', 'missing']",
+    ];
+    for (settings, unfinished) in [("config_file = 'writable'", 0), ("config_file = 'read-only'", 1), ("", 1)]
+    {
+        let report = played(settings, &orders);
+        assert_eq!(report.measures.get("unfinished-orders"), Amount::Count(unfinished), "{report}");
+    }
+}
+
+#[test]
+fn a_restore_excuses_only_the_writes_since_its_backup() {
+    let orders = [
+        "'send', node = 'a', words = ['FLUSHALL']",
+        "'back-up', node = 'a'",
+        "'wait', for = '2s'",
+        "'stop', node = 'a'",
+        "'restore', node = 'a'",
+        "'start', node = 'a'",
+    ];
+    let report = played("", &orders);
+    assert!(report.passed(), "{report}");
+    assert_eq!(report.measures.get("lost-writes"), Amount::Count(10), "{report}");
+    assert!((20..=21).contains(&report.measures.excuses.count(Excuse::AbandonedWrite)), "{report}");
+}
+
+#[test]
+fn a_restore_whose_writes_return_fails_the_run() {
+    // The restored server is a replica, so it gets the later writes again.
+    let orders = [
+        "'back-up', node = 'a'",
+        "'wait', for = '1s'",
+        "'stop', node = 'b'",
+        "'restore', node = 'b'",
+        "'start', node = 'b'",
+    ];
+    let report = played("", &orders);
+    assert!(!report.passed() && report.to_string().contains("`restore b` was undone"), "{report}");
+}
+
+#[test]
+fn a_demotion_gives_up_writes_that_replicate_loses() {
+    for (order, lost) in [("'demote', node = 'a', of = 'b'", 0), ("'replicate', node = 'a', of = 'b'", 10)] {
+        let report = played("", &["'promote', node = 'b'", "'wait', for = '1s'", order]);
+        assert_eq!(report.measures.get("lost-writes"), Amount::Count(lost), "{report}");
+        assert_eq!(report.measures.excuses.count(Excuse::AbandonedWrite), 10 - lost, "{report}");
+    }
+}
