@@ -54,6 +54,10 @@ impl Runbook<'_> {
         };
         let procedures: &[Procedure] = match setup.topology {
             Topology::Plain => &[UPGRADE, HANDOVER, PROMOTION, MISTAKE, RESTORE],
+            // A restored snapshot looks most like the crash for which sentinels replace a primary.
+            Topology::Sentinel if setup.survives == Ending::Shutdown => {
+                &[UPGRADE, HANDOVER, MISTAKE, RESTORE, RESTORE, RESTORE]
+            }
             Topology::Sentinel => &[UPGRADE, HANDOVER, MISTAKE, RESTORE],
             Topology::Group => &[UPGRADE, HANDOVER, GROUP_RESTORE, MEMBER_RESTORE],
             Topology::Cluster => &[UPGRADE, HANDOVER, SHUTDOWN_FAILOVER],

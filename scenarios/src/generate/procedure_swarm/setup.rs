@@ -79,6 +79,8 @@ impl Setup {
         // A retransmission would delay replication beyond the time for which a promotion may lose writes.
         scenario.links.loss = 0.0;
         set(scenario, "repl-diskless-sync-delay", Setting::Number(*pick(rng, &[0, 0, 1])));
+        // This is the default of the server, but not that of a scenario without `config_file`.
+        set(scenario, "remember-role", Setting::Flag(true));
         set(scenario, "appendonly", Setting::Flag(self.survives != Ending::Shutdown));
         let (name, value) = match self.survives {
             // SHUTDOWN saves only where a save point is set.
