@@ -107,7 +107,7 @@ pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
-pub use replication::ReplicationStatus;
+pub use replication::{ReplicationStatus, promotions_of};
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
 pub use squall_commands::rounds::{Borrower, Loan, Repayment};

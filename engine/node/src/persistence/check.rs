@@ -12,6 +12,7 @@ use squall_store::{Keyspace, Partitioning, Slot};
 
 use super::Mark;
 pub use super::aof::SILENCE_SECONDS_MAX;
+pub use super::aof::flushes::{Flush, FlushFinder};
 pub use super::aof::manifest::{LogFile, Manifest, ManifestError};
 pub use super::aof::reader::{
     LogCut, LogHistory, LogProgress, LogReader, LogStop, LogTimes, log_began_at, log_ended_at,
@@ -213,10 +214,15 @@ pub struct BaseHeader {
     pub dataset_ids: Vec<String>,
     /// The server says that it has no dataset id, as a replica does before its first synchronisation.
     pub denies_dataset: bool,
+    /// In a cluster: whether a node has created the dataset because it restarted without its shard's data.
+    /// None if the file does not say how the dataset began.
+    pub follows_loss: Option<bool>,
     /// The Unix second in which the file was written, or zero if that is unknown.
     pub created: u64,
     /// The replication id and offset.
     pub position: Option<(String, u64)>,
+    /// The replication id of a promoted server that counts no offset, because it has no replicas.
+    pub id_without_offset: Option<String>,
     /// Whether the file is a snapshot of a server that also had an append-only file in use.
     pub is_beside_log: bool,
 }
@@ -228,7 +234,9 @@ impl BaseHeader {
         if let Some(rest) = front.strip_prefix(b"#LINEAGE:") {
             let line = rest.split(|byte| *byte == b'\r').next().unwrap_or_default();
             let header = BaseHeader::of_dataset(Some(&String::from_utf8_lossy(line)));
-            return BaseHeader { position: position_in_last_group(tail), ..header };
+            let position = position_in_last_group(tail);
+            let id_without_offset = id_in_first_group(front).filter(|_| position.is_none());
+            return BaseHeader { position, id_without_offset, ..header };
         }
         // The header precedes all keys, so it does not matter that those of other databases are refused.
         let mut entries = Keyspace::new(1, 0, Partitioning::ByHash);
@@ -239,6 +247,7 @@ impl BaseHeader {
         };
         BaseHeader {
             is_beside_log: Mark::BesideLog.of(&aux).is_some(),
+            id_without_offset: Mark::History.of(&aux).map(str::to_owned),
             created: aux.created_s,
             position: aux.replication.map(|position| (position.id, position.offset)),
             ..BaseHeader::of_dataset(aux.dataset_id.as_deref())
@@ -251,9 +260,20 @@ impl BaseHeader {
         BaseHeader {
             dataset_ids: ids.map(str::to_owned).collect(),
             denies_dataset: field == Some(NO_DATASET_ID),
+            follows_loss: field.iter().flat_map(|text| text.split(' ')).find_map(|word| match word {
+                "restart" => Some(true),
+                "first-start" => Some(false),
+                _ => None,
+            }),
             ..BaseHeader::default()
         }
     }
+}
+
+fn id_in_first_group(front: &[u8]) -> Option<String> {
+    let mut annotations = front.split(|byte| *byte == b'\n').take_while(|line| line.starts_with(b"#"));
+    let id = annotations.find_map(|line| line.trim_ascii_end().strip_prefix(b"#ID:"))?;
+    ReplId::parse(id).map(|id| id.to_string())
 }
 
 fn position_in_last_group(tail: &[u8]) -> Option<(String, u64)> {

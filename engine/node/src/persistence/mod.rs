@@ -499,6 +499,7 @@ impl Persistence {
         self.abort_needless_base(engine, effects);
         self.backup.expire(engine, effects);
         self.log.clean_up(&engine.config, effects);
+        self.log.release_shipped(self.backup_status.followed_until, engine);
         self.log.note_time(engine);
         self.import_log.flush(effects, engine.data.now.mono);
         engine.data.propagation.feeds_aof =

@@ -72,6 +72,11 @@ impl Generation {
     }
 }
 
+/// The number of promotions that the history with this replication id has seen, if the id tells it.
+pub fn promotions_of(id: &str) -> Option<u32> {
+    Some(Generation::of(ReplId::parse(id.as_bytes())?)?.promotions)
+}
+
 /// Whether operators or sentinels choose this server's primary.
 pub(super) fn is_plain(engine: &Engine) -> bool {
     let config = &engine.config;

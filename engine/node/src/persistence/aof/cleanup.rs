@@ -2,16 +2,43 @@
 //! that the next process can finish the removal after a crash.
 //!
 //! The newest increments may stay (`aof-history-max-size`), so that the next backup finds the log without a
-//! gap.
+//! gap. A continuous backup needs no such setting: the increments stay until it has shipped them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_commands::Engine;
 use squall_commands::config::Config;
 
 use super::manifest::Manifest;
 use super::{AppendLog, FileNames};
 use crate::atomic_file::AtomicWrite;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects};
+
+/// A continuous backup with a longer lag has probably ended, so nothing is kept for it.
+const FOLLOWER_LAG_SECONDS_MAX: u64 = 3_600;
+/// The increments of earlier rewrites may wait for a continuous backup up to the size of the base, or up to
+/// this size if the base is smaller.
+const FOLLOWER_BACKLOG_BYTES_MIN: u64 = 64 << 20;
+
+/// What the log knows of the process that ships it (`--backup --follow`).
+#[derive(Default)]
+pub(super) struct Follower {
+    is_running: bool,
+    /// Replaced increments stay until the follower has shipped this second.
+    awaited_second: Option<u64>,
+}
+
+impl Follower {
+    /// Returns the bytes of history that a rewrite keeps for the follower, and notes that they wait for it.
+    /// The size is limited so that an outage of the backup's store cannot fill the server's disk.
+    pub fn hold(&mut self, replaced: &IncrementSizes, base_bytes: u64, unix_seconds: u64) -> u64 {
+        if !self.is_running {
+            return 0;
+        }
+        self.awaited_second = Some(unix_seconds);
+        replaced.0.values().sum::<u64>() + base_bytes.max(FOLLOWER_BACKLOG_BYTES_MIN)
+    }
+}
 
 /// Removes the files of the history, then drops them from the manifest.
 pub(super) struct Cleanup {
@@ -49,6 +76,25 @@ impl AppendLog {
     pub fn note_increments<'a>(&mut self, sizes: impl Iterator<Item = (&'a str, u64)>) {
         for size in sizes {
             self.increment_sizes.note(size);
+        }
+    }
+
+    /// Gives up the increments that were kept for a continuous backup, once it has shipped them or has ended.
+    /// It has shipped all that was written before the second `followed_until`.
+    #[inline]
+    pub fn release_shipped(&mut self, followed_until: Option<u64>, engine: &Engine) {
+        let now = || engine.data.now.unix_seconds();
+        self.follower.is_running =
+            followed_until.is_some_and(|until| now().saturating_sub(until) <= FOLLOWER_LAG_SECONDS_MAX);
+        let Some(awaited_second) = self.follower.awaited_second else { return };
+        if self.is_busy() {
+            // Only a round that begins after the rewrite is sure to find the old increments complete. And
+            // the manifest must not change while it is being written.
+            self.follower.awaited_second = Some(now());
+        } else if !self.follower.is_running || followed_until > Some(awaited_second) {
+            self.follower.awaited_second = None;
+            self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
+            self.has_leftovers = true;
         }
     }
 

@@ -25,7 +25,8 @@
 //!    clients are served (`rewrite`, `command_encoder`).
 //! 4. A new manifest names these two files, and the old ones are removed (`cleanup`).
 //!
-//! For backups, `time_notes` records when commands were written, and `reader` finds where to cut a log.
+//! For backups, `time_notes` records when commands were written, `reader` finds where to cut a log, and
+//! `flushes` finds the flushes that a restore can undo.
 //! `import_log` is the short-lived log of a node that has only snapshots, while keys move to it. `first_log`
 //! creates the files that replace those of shards.
 
@@ -33,6 +34,7 @@ mod annotation;
 mod cleanup;
 mod command_encoder;
 mod first_log;
+pub(super) mod flushes;
 mod import_log;
 mod info;
 mod load;
@@ -57,7 +59,7 @@ use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects, FileId};
 use crate::persistence::save::SaveTarget;
 use crate::probes::Probe;
-use cleanup::{Cleanup, IncrementSizes};
+use cleanup::{Cleanup, Follower, IncrementSizes};
 pub(crate) use command_encoder::CommandEncoder;
 pub use first_log::first_log;
 pub(crate) use import_log::{ImportLog, LogName};
@@ -99,6 +101,7 @@ pub(crate) struct AppendLog {
     rewrite: Option<Rewrite>,
     increment_sizes: IncrementSizes,
     cleanup: Option<Cleanup>,
+    follower: Follower,
     /// The manifest names files that are to be removed.
     has_leftovers: bool,
     /// BGREWRITEAOF waits for the snapshot cursor, or for another rewrite.
@@ -152,6 +155,7 @@ impl AppendLog {
             rewrite: None,
             increment_sizes: IncrementSizes::default(),
             cleanup: None,
+            follower: Follower::default(),
             has_leftovers: false,
             scheduled: false,
             unix_seconds: 0,
@@ -505,6 +509,7 @@ impl AppendLog {
         match result {
             Ok(bytes) => {
                 self.stats.earlier_bytes = bytes;
+                rewrite.keep_history_of(self.follower.hold(&self.increment_sizes, bytes, self.unix_seconds));
                 if self.writer.as_ref().is_some_and(Writer::has_unfinished_file) {
                     rewrite.keep_no_history();
                 }

@@ -44,7 +44,7 @@ pub(super) struct Rewrite {
     kind: Kind,
     base: LogFile,
     as_commands: bool,
-    /// The value of `aof-history-max-size`.
+    /// The value of `aof-history-max-size`, or more for a continuous backup.
     history_bytes_max: u64,
     increment: Option<(FileId, LogFile)>,
     stage: Stage,
@@ -159,6 +159,11 @@ impl Rewrite {
         let path = names.path_of(&self.base);
         let increment = self.increment.as_ref().map(|(file, entry)| (*file, names.path_of(entry)));
         (SaveTarget { path, as_commands: self.as_commands, sync_often }, increment)
+    }
+
+    /// Keeps replaced increments up to this size, even if `aof-history-max-size` is lower.
+    pub fn keep_history_of(&mut self, bytes: u64) {
+        self.history_bytes_max = self.history_bytes_max.max(bytes);
     }
 
     /// Keeps no replaced increment for backups. This is needed if one of them is unfinished: the writer drops
