@@ -6,12 +6,13 @@ use futures_util::{StreamExt, stream};
 use squall_net::Host;
 
 use crate::error::{BackupError, Result};
-use crate::index::{Backup, FORMAT, Span};
+use crate::index::Backup;
 use crate::inventory::Inventory;
 use crate::names::{INDEXES, IndexName, is_index};
-use crate::origin::Origin;
+use crate::order::{Order, PassedOver};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::standing::{Standing, is_behind};
+use crate::standing::Standing;
+use crate::summary::Summary;
 use crate::target::Target;
 
 /// How often a listing is repeated because a continuous backup has replaced its index meanwhile.
@@ -23,29 +24,6 @@ pub(crate) struct Catalog {
     pub entries: BTreeMap<IndexName, Result<Summary>>,
 }
 
-/// What is known of a backup without the list of its pieces.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Summary {
-    /// When it was made, in seconds since 1970.
-    pub made: u64,
-    /// The size of all its files.
-    pub bytes: u64,
-    /// The seconds that it can restore, besides its end.
-    pub spans: Vec<Span>,
-    /// Seconds in which its server was a replica. The primary may have had later data then.
-    pub replica_spans: Vec<Span>,
-    pub origin: Origin,
-    pub standing: Standing,
-    pub is_of_cluster: bool,
-    pub is_encrypted: bool,
-    pub(crate) is_of_earlier_release: bool,
-    /// Tells the base of its first shard from others.
-    pub(crate) base_mark: Option<String>,
-    /// The writes in its logs.
-    pub(crate) commands: u64,
-}
-
 /// One backup, as a list shows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -53,27 +31,9 @@ pub struct Listed {
     pub name: String,
     /// An error says what is missing or damaged.
     pub content: Result<Summary>,
-    /// An earlier backup has a newer state.
-    pub is_behind: bool,
-}
-
-impl Summary {
-    pub(crate) fn of(backup: &Backup) -> Summary {
-        let base = backup.last_datasets().next().and_then(|dataset| dataset.base.as_ref());
-        Summary {
-            made: backup.made,
-            bytes: backup.bytes(),
-            spans: backup.spans(false),
-            replica_spans: backup.spans(true),
-            origin: backup.origin.clone(),
-            standing: backup.standing.clone(),
-            is_of_cluster: !backup.shards.is_empty(),
-            is_encrypted: backup.is_encrypted,
-            is_of_earlier_release: backup.format < FORMAT,
-            base_mark: base.map(|base| base.mark.clone()),
-            commands: backup.last_datasets().map(|dataset| dataset.log().commands).sum(),
-        }
-    }
+    /// Why a restore of the newest state prefers another backup, unless this one is simply older.
+    pub passed_over: Option<PassedOver>,
+    pub is_newest: bool,
 }
 
 impl Catalog {
@@ -134,28 +94,8 @@ impl Catalog {
 
     /// The backup with the newest state.
     pub fn newest(&self) -> Option<(&IndexName, &Summary)> {
-        leading(self.summaries()).pop()
+        Order::of(self.summaries()).newest()
     }
-}
-
-/// Those of these backups that are not behind an earlier one, in order.
-pub(crate) fn leading<'a>(
-    backups: impl Iterator<Item = (&'a IndexName, &'a Summary)>,
-) -> Vec<(&'a IndexName, &'a Summary)> {
-    let mut leading: Vec<(&IndexName, &Summary)> = Vec::new();
-    // While two servers are primaries, their backups lead in turn. A stale replica of one must not pass for newer than the
-    // other. So each backup is also compared with the last one that has led in its own replication history.
-    let mut by_history: BTreeMap<&str, &Summary> = BTreeMap::new();
-    for (name, summary) in backups {
-        let id = summary.standing.position.as_ref().map(|(id, _)| id.as_str());
-        let newest = leading.last().map(|(_, newest)| *newest);
-        let of_own_history = id.and_then(|id| by_history.get(id).copied());
-        if !newest.into_iter().chain(of_own_history).any(|earlier| is_behind(summary, earlier)) {
-            leading.push((name, summary));
-            by_history.extend(id.map(|id| (id, summary)));
-        }
-    }
-    leading
 }
 
 pub(crate) async fn names_in<H: Host, T: Target>(
@@ -210,12 +150,12 @@ pub(crate) async fn survey<H: Host, T: Target>(
 /// All backups of a target, in order.
 pub async fn list<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Vec<Listed>> {
     let (catalog, mut lacking) = survey(repository).await?;
-    let leading: BTreeSet<&IndexName> =
-        leading(catalog.summaries()).into_iter().map(|(name, _)| name).collect();
+    let order = Order::of(catalog.summaries());
     let listed = catalog.entries.iter().map(|(name, summary)| Listed {
         name: name.text.clone(),
         content: lacking.remove(name).map_or_else(|| summary.clone(), Err),
-        is_behind: summary.is_ok() && !leading.contains(name),
+        passed_over: order.passed_over.get(name).cloned(),
+        is_newest: order.newest().is_some_and(|(newest, _)| newest == name),
     });
     Ok(listed.collect())
 }

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_net::Host;
 
-use crate::catalog::{Catalog, LISTINGS_MAX, Summary, leading, too_busy};
+use crate::catalog::{Catalog, LISTINGS_MAX, too_busy};
 use crate::command::time::text;
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, Span, merged, span_around};
 use crate::inventory::Inventory;
 use crate::names::IndexName;
+use crate::order::{Order, PassedOver, Reason};
 use crate::repository::Repository;
+use crate::summary::Summary;
 use crate::target::Target;
 
 /// What is to be restored.
@@ -40,6 +42,9 @@ pub enum RestorePoint {
     Second(u64),
 }
 
+/// Backups of other histories that a restore of the newest state has passed over, by name. The operator may have meant one.
+pub type Alternatives = BTreeMap<String, PassedOver>;
+
 /// A backup that lacks no piece.
 pub(crate) struct Chosen {
     pub name: IndexName,
@@ -47,6 +52,7 @@ pub(crate) struct Chosen {
     pub inventory: Inventory,
     /// The second at which its log is cut, and whether its server was a replica then. None for its end.
     pub second: Option<(u64, bool)>,
+    pub alternatives: Alternatives,
 }
 
 struct Candidate<'a> {
@@ -77,7 +83,10 @@ pub(crate) async fn choose<H: Host, T: Target>(
             check_kind(repository, name, &backup, is_for_cluster)?;
             let inventory = Inventory::read(repository).await?;
             match inventory.check(name, &backup) {
-                Ok(()) => return Ok(Chosen { name: name.clone(), backup, inventory, second }),
+                Ok(()) => {
+                    let alternatives = alternatives(&catalog, request);
+                    return Ok(Chosen { name: name.clone(), backup, inventory, second, alternatives });
+                }
                 // It is no damage if `--keep` is removing the backup.
                 Err(_) if repository.get(&name.path()).await?.is_none() => continue 'listing,
                 Err(lack) => damage = damage.or(Some(lack)),
@@ -86,6 +95,19 @@ pub(crate) async fn choose<H: Host, T: Target>(
         return Err(damage.map_or_else(no_backup, |damage| with_advice(&damage)));
     }
     Err(too_busy(repository))
+}
+
+/// The other heads, and the last backup if its history was given up.
+fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
+    if request.point != RestorePoint::Newest || request.timeline.is_some() {
+        return Alternatives::new();
+    }
+    let order = Order::of(catalog.summaries());
+    let candidates = order.heads.iter().copied().chain(catalog.summaries().next_back());
+    candidates
+        .filter_map(|(name, _)| Some((name.text.clone(), order.passed_over.get(name)?.clone())))
+        .filter(|(_, why)| !matches!(why.reason, Reason::FewerWrites | Reason::NoDataset))
+        .collect()
 }
 
 fn check_kind<H: Host, T: Target>(
@@ -133,10 +155,10 @@ fn candidates<'a>(
             }
             let covering = || catalog.summaries().filter(|(_, it)| ancestry.covers(it, *second));
             // The time of a backup stands for its name, even if one that overlapped it has a higher number.
-            let mut last = leading(covering().filter(|(_, it)| it.made == *second)).pop();
+            let mut last = Order::of(covering().filter(|(_, it)| it.made == *second)).newest();
             // The backup of a cluster has no log, so it stands for the time up to the next one.
             if last.is_none() && is_for_cluster {
-                last = leading(covering().filter(|(_, it)| it.made < *second)).pop();
+                last = Order::of(covering().filter(|(_, it)| it.made < *second)).newest();
             }
             last.map(|(name, _)| whole(name)).ok_or_else(|| refusal(catalog, &ancestry, *second))
         }
@@ -145,7 +167,8 @@ fn candidates<'a>(
 
 fn newest(catalog: &Catalog, timeline: Option<u32>) -> Result<&IndexName> {
     let is_wanted = |it: &Summary| timeline.is_none_or(|number| it.standing.timeline.number == number);
-    let newest = leading(catalog.summaries().filter(|(_, it)| is_wanted(it))).pop().map(|(name, _)| name);
+    let newest =
+        Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest().map(|(name, _)| name);
     // A later backup whose index cannot be read may have the newest state.
     let mut later = catalog.entries.iter().filter(|(name, _)| Some(*name) > newest);
     match later.find_map(|(_, summary)| summary.as_ref().err()) {
@@ -161,13 +184,21 @@ fn with_second<'a>(
     second: u64,
     as_replica: bool,
 ) -> Vec<Candidate<'a>> {
+    let latest = catalog.newest().map(|(_, newest)| newest.standing.timeline.number);
+    let of_latest = Ancestry::of(catalog, latest).unwrap_or(Ancestry(None));
     let mut ranked = Vec::new();
     for (name, summary) in catalog.summaries().filter(|(_, summary)| ancestry.covers(summary, second)) {
         let spans = if as_replica { &summary.replica_spans } else { &summary.spans };
         let Some((_, until)) = span_around(spans, second) else { continue };
+        // A timeline that was abandoned, such as that of a rehearsal, must not hide the past of the latest one.
+        let is_in_force = of_latest.covers(summary, second);
         // Of two servers that were primaries at once, the one that has stayed primary has the writes that were kept.
         // Earlier releases took a silent log for a complete one, so their backups come last.
-        let rank = (!summary.is_of_earlier_release).then_some((summary.standing.timeline.number, until));
+        let rank = (!summary.is_of_earlier_release).then_some((
+            is_in_force,
+            summary.standing.timeline.number,
+            until,
+        ));
         ranked.push((rank, name));
     }
     ranked.sort_unstable();
@@ -232,7 +263,7 @@ fn refusal(catalog: &Catalog, ancestry: &Ancestry, second: u64) -> BackupError {
     };
     let mut why = format!("no backup has {}: {reason}", text(second));
     let earlier = catalog.summaries().filter(|(_, it)| it.made < second && ancestry.covers(it, it.made));
-    if let Some((name, _)) = leading(earlier).pop() {
+    if let Some((name, _)) = Order::of(earlier).newest() {
         why += &format!(". The last backup before it is restored with --restore-to {}", name.text);
     }
     match catalog.entries.values().find_map(|summary| summary.as_ref().err()) {

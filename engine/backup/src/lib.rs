@@ -11,7 +11,8 @@
 //! ```
 //! - `source`: opens the files of one moment; `make`: copies what the target lacks; `follow`: does so continuously;
 //! - `copy`: one file, in pieces; `upload`: pieces on their way, and the index that publishes them;
-//! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline, and whether it is the newest;
+//! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline and its history;
+//! - `summary`: an index without its pieces; `order`: which backup has the newest state;
 //! - `catalog`: the backups of a target; `choice`: which one a restore takes; `inventory`: the pieces of a target;
 //! - `verify`, `restore`, `retention`: reading, restoring and removing backups; `read`: pieces, checked;
 //! - `garbage`: how pieces are removed while other processes make backups; `lease`: what those are spared by;
@@ -41,6 +42,7 @@ mod key;
 mod lease;
 mod make;
 mod names;
+mod order;
 mod origin;
 mod pace;
 mod read;
@@ -49,12 +51,13 @@ mod restore;
 mod retention;
 mod source;
 mod standing;
+mod summary;
 mod target;
 mod upload;
 mod verify;
 
-pub use catalog::{Listed, Summary, list};
-pub use choice::{RestorePoint, RestoreRequest};
+pub use catalog::{Listed, list};
+pub use choice::{Alternatives, RestorePoint, RestoreRequest};
 pub use error::{BackupError, Result};
 pub use follow::{FollowEvent, follow};
 pub use index::Span;
@@ -62,11 +65,13 @@ pub use key::Key;
 pub use make::{Made, back_up};
 #[cfg(feature = "object-store")]
 pub use object_store;
+pub use order::{PassedOver, Reason};
 pub use pace::{Pace, Progress};
 pub use repository::Repository;
 pub use restore::{LeftOut, NOTE as RESTORE_NOTE, Restored, restore, unfinished_restore};
 pub use retention::{Keep, Removed, remove_old};
 pub use source::{Source, note_whether_log_is_used};
+pub use summary::Summary;
 #[cfg(feature = "object-store")]
 pub use target::objects::{Objects, Patience, Settings};
 pub use target::{Listing, Target, folder::Folder};

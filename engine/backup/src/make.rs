@@ -4,16 +4,18 @@ use futures_util::future::try_join;
 use squall_net::{DiskFile, Host};
 use squall_node::check::{FileKind, SILENCE_SECONDS_MAX, log_began_at};
 
-use crate::catalog::{Catalog, Summary};
+use crate::catalog::Catalog;
 use crate::copy::{Copier, begins_with, is_same_base};
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, Dataset, FORMAT, Sharding, Span, StoredFile, log_through};
 use crate::names::IndexName;
+use crate::order::{Order, PassedOver};
 use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::{FileOf, OpenFile, Source, SourceFiles};
-use crate::standing::{Branch, Standing};
+use crate::standing::{Branch, Change, Standing, Timeline};
+use crate::summary::Summary;
 use crate::target::Target;
 use crate::upload::Uploader;
 
@@ -42,6 +44,8 @@ pub struct Made {
     pub begins_timeline: bool,
     /// An earlier backup that has a newer state.
     pub behind: Option<String>,
+    /// Why this backup does not have the newest state.
+    pub passed_over: Option<PassedOver>,
     /// The previous backup, if this one can restore all that it can.
     pub(crate) supersedes: Option<IndexName>,
 }
@@ -140,6 +144,14 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         backup.standing = Standing::of(source, &shards, &backup, branch.as_ref());
         backup.standing.timeline =
             backup.standing.timeline_among(&self.catalog.standings(), branch, is_other_dataset);
+        if source.begins_timeline {
+            backup.standing.timeline = self.next_timeline(&backup);
+        }
+        if backup.standing.ids().next().is_none() {
+            backup.standing.earlier_ids.extend(shards[0].header.id_without_offset.clone());
+        }
+        backup.standing.inherit_ids(&self.catalog.standings());
+        backup.standing.last_change = Some(self.last_change(&backup, sequence));
 
         let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };
         let mut made = Made::of(&name, &backup, &mut self.catalog, self.uploader.written_bytes.take());
@@ -150,6 +162,36 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             made.supersedes = extends_previous.then_some(previous_name);
         }
         Ok(Some(made))
+    }
+
+    /// `--new-timeline`: a timeline that continues the backup's own one, and comes after all others.
+    fn next_timeline(&self, backup: &Backup) -> Timeline {
+        let own = &backup.standing;
+        // The servers whose histories the operator has given up must not join the new timeline through a common ancestor.
+        let order = Order::of(self.catalog.summaries());
+        let given_up = order.heads.iter().filter_map(|(_, head)| head.standing.ids().next());
+        let branch = Branch {
+            id: self.uploader.lease.session.clone(),
+            parent: own.timeline.number,
+            shared_until: backup.made,
+            began: backup.made,
+            inherited_ids: given_up.filter(|id| own.ids().next() != Some(id)).cloned().collect(),
+        };
+        Timeline::after(&self.catalog.standings(), Some(branch))
+    }
+
+    /// When the server's files have changed last, for the backup with this sequence number.
+    fn last_change(&self, backup: &Backup, sequence: u64) -> Change {
+        let own = Summary::of(backup);
+        let previous = self.catalog.summaries().rfind(|(_, it)| it.standing.server == own.standing.server);
+        match previous {
+            None => Change { after: 0, before: sequence },
+            // Even the log of an idle server grows, if it has time notes or the offsets of pings.
+            Some((name, it)) if it.base_mark == own.base_mark && it.log_bytes == own.log_bytes => {
+                it.standing.last_change.unwrap_or(Change { after: 0, before: name.sequence })
+            }
+            Some((name, _)) => Change { after: name.sequence, before: sequence },
+        }
     }
 
     /// The previous backup is the last one of this server, or else the last one at all.
@@ -226,7 +268,8 @@ impl Made {
         let is_first = catalog.standings().iter().all(|other| other.timeline.number != number);
         let summary = Summary::of(backup);
         catalog.entries.insert(name.clone(), Ok(summary.clone()));
-        let newest = catalog.newest().map(|(newest, _)| newest);
+        let order = Order::of(catalog.summaries());
+        let newest = order.newest().map(|(newest, _)| newest);
         Made {
             name: name.text.clone(),
             summary,
@@ -236,6 +279,7 @@ impl Made {
             gap: None,
             begins_timeline: is_first && number > 1,
             behind: newest.filter(|newest| *newest < name).map(|newest| newest.text.clone()),
+            passed_over: order.passed_over.get(name).cloned(),
             supersedes: None,
         }
     }

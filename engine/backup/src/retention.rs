@@ -5,11 +5,12 @@ use std::str::FromStr;
 
 use squall_net::Host;
 
-use crate::catalog::{Summary, leading, survey};
+use crate::catalog::survey;
 use crate::error::{BackupError, Result};
 use crate::garbage::collect;
 use crate::make::Made;
 use crate::names::{INDEXES, IndexName};
+use crate::order::{Entry, Order};
 use crate::repository::Repository;
 use crate::target::Target;
 
@@ -73,13 +74,16 @@ async fn old_backups<H: Host, T: Target>(
     // Later backups neither count nor go. They may still be withdrawn, and two processes must not remove each other's.
     let is_good = |name: &IndexName| name <= own && !lacking.contains_key(name);
     let good: Vec<_> = catalog.summaries().filter(|(name, _)| is_good(name)).collect();
-    let leading = leading(good.iter().copied());
+    let order = Order::of(good.iter().copied());
     let recent = keep.of(&good);
     // A damaged backup goes only with a good one that is as old, because a later backup may still repair it.
     let Some((first_recent, _)) = recent.first().filter(|_| recent.len() < good.len()) else {
         return Ok(Vec::new());
     };
-    let protected: BTreeSet<&IndexName> = keep.of(&leading).iter().map(|(name, _)| *name).collect();
+    // Any of the heads may have the only copy of the newest writes.
+    let protected = keep.of(&order.leading).iter().chain(&order.heads);
+    let protected: BTreeSet<&IndexName> = protected.map(|(name, _)| *name).collect();
+    // An index that cannot be read could change which backups lead.
     for (name, summary) in catalog.entries.range(*first_recent..) {
         if let Err(damage) = summary {
             return Err(BackupError::Damaged(format!(
@@ -108,7 +112,7 @@ impl FromStr for Keep {
 
 impl Keep {
     /// The end of `backups` that stays.
-    fn of<'a, 'b>(self, backups: &'a [(&'b IndexName, &'b Summary)]) -> &'a [(&'b IndexName, &'b Summary)] {
+    fn of<'a, 'b>(self, backups: &'a [Entry<'b>]) -> &'a [Entry<'b>] {
         let count = match self {
             Keep::Count(count) => count.max(1),
             Keep::Seconds(seconds) => {

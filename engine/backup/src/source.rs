@@ -29,6 +29,8 @@ pub struct Source {
     pub nodes_conf: String,
     /// `--new-dataset`: the target may hold the backups of another dataset.
     pub is_new_dataset: bool,
+    /// `--new-timeline`: the operator declares that this server has the newest state.
+    pub begins_timeline: bool,
     /// `appendonly` in the configuration, if one was given.
     pub has_log: Option<bool>,
 }
@@ -75,6 +77,7 @@ impl Source {
             snapshot: config.dbfilename.clone(),
             nodes_conf: config.cluster_config_file.clone(),
             is_new_dataset: false,
+            begins_timeline: false,
             has_log,
         }
     }
@@ -189,8 +192,10 @@ impl Source {
     /// After `CONFIG SET appendonly yes` the server writes a base, and then the manifest that names it. Until then, an older
     /// snapshot would be all that there is to back up.
     async fn wait_for_first_log<H: Host>(&self, host: &H) {
-        let (disk, manifest) = (host.disk(), self.path_of(&self.manifest));
-        let (mut before, mut unchanged) = (0, 0);
+        let disk = host.disk();
+        let manifest = self.path_of(&self.manifest);
+        let mut before = 0;
+        let mut unchanged = 0;
         while self.has_log != Some(false) && unchanged < FIRST_LOG_POLLS {
             if disk.open(&manifest, OpenMode::Read).await.is_ok() {
                 return;
@@ -233,6 +238,10 @@ impl Source {
         for entry in manifest.kept().chain(manifest.files()) {
             let path = self.path_of(&format!("{folder}/{}", entry.name));
             match disk.open(&path, OpenMode::Read).await {
+                // The server removes a kept increment before it updates the manifest. Those before it now lead to a gap.
+                Err(error) if error.kind() == ErrorKind::NotFound && entry.kept_bytes.is_some() => {
+                    opened.clear()
+                }
                 Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
                 file => opened.push(OpenFile { entry: entry.clone(), file: file.about(&path)?, bytes: 0 }),
             }
@@ -241,7 +250,7 @@ impl Source {
         for OpenFile { entry, file, bytes } in opened.iter_mut().rev() {
             *bytes = file.len().await.about(&entry.name)?;
         }
-        let mut current = opened.split_off(manifest.kept().count());
+        let mut current = opened.split_off(opened.len() - manifest.files().count());
         let increments = current.split_off(usize::from(manifest.base.is_some()));
         let base = current.pop();
         let header = match &base {

@@ -1,26 +1,27 @@
-//! Where a backup stands among the others of its target: on which timeline, and whether it is behind an earlier backup.
+//! Where a backup stands among the others of its target: on which timeline, and at which place in which history.
 //!
 //! A restore goes back in a dataset's history, and the restored server goes on differently. As in PostgreSQL, that begins
 //! a new timeline, which remembers where it has left its parent. The restore leaves a [`Branch`] in the directory, and the
 //! first backup of that directory gives the timeline its number. Replicas have no such file. They are on the timeline of the
 //! backups that have their replication id.
 //!
-//! The backup that was made last need not have the newest state, because its server may be a replica that is cut off, or a
-//! primary that was replaced. Clocks may be wrong, so replication offsets decide.
+//! `order` compares standings to find the newest state.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use squall_net::Disk;
 use squall_node::check::SILENCE_SECONDS_MAX;
+use squall_node::promotions_of;
 
-use crate::catalog::Summary;
 use crate::error::Result;
 use crate::index::{Backup, Dataset};
 use crate::source::{Source, SourceFiles, read_small_file};
 
 /// The file in a restored directory that holds its [`Branch`].
 pub const BRANCH_FILE: &str = "restored-from";
-/// A backup opens its files within this time after it has drawn its number, even if the store is slow.
-const OVERLAP_SECONDS_MAX: u64 = 3_600;
+/// The number of replaced replication ids that a backup remembers.
+const EARLIER_IDS_MAX: usize = 16;
 
 /// Empty in the backups of earlier releases.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -32,7 +33,7 @@ pub struct Standing {
     pub restore: Option<String>,
     /// The replication id and offset of its end. None if the server counts no offset.
     pub position: Option<(String, u64)>,
-    /// The replication ids that its log had before, the latest one last.
+    /// The replication ids that its history had before, the latest one last.
     pub earlier_ids: Vec<String>,
     /// The role of its server at its end. Only a log with times tells it.
     pub is_primary: Option<bool>,
@@ -45,6 +46,17 @@ pub struct Standing {
     /// In the backup of a whole cluster, how far each shard was.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<ShardPosition>,
+    /// When the files of its server have changed last. None in the backups of release 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_change: Option<Change>,
+}
+
+/// The sequence numbers of two successive backups of one server, between which its files have changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Change {
+    /// Zero if the server had no earlier backup.
+    pub after: u64,
+    pub before: u64,
 }
 
 /// The place of a shard's snapshot in its replication history.
@@ -61,9 +73,12 @@ pub struct Timeline {
     pub number: u32,
     /// None for the first timeline of a dataset.
     pub branch: Option<Branch>,
+    /// The numbers of earlier timelines, by the ids of the restores that have begun them. They outlast their backups.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier_restores: BTreeMap<String, u32>,
 }
 
-/// How a restore has begun a timeline.
+/// How a restore, or `--new-timeline`, has begun a timeline.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Branch {
     pub id: String,
@@ -78,14 +93,47 @@ pub struct Branch {
 
 impl ShardPosition {
     /// Whether `other` is a later state of the same shard.
-    fn precedes(&self, other: &ShardPosition) -> bool {
+    pub(crate) fn precedes(&self, other: &ShardPosition) -> bool {
         if self.id == other.id { self.offset < other.offset } else { self.id == other.earlier_id }
+    }
+}
+
+impl Change {
+    /// Whether this change is known to be earlier than `other`.
+    pub(crate) fn precedes(self, other: Change) -> bool {
+        self.before <= other.after
+    }
+}
+
+impl Timeline {
+    fn latest(backups: &[&Standing]) -> Timeline {
+        let timelines = backups.iter().map(|backup| &backup.timeline);
+        timelines.max_by_key(|timeline| timeline.number).cloned().unwrap_or_default()
+    }
+
+    /// The timeline with this number, of which no backup may be left.
+    fn numbered(backups: &[&Standing], number: u32) -> Timeline {
+        let known = backups.iter().map(|backup| &backup.timeline).find(|timeline| timeline.number == number);
+        known.cloned().unwrap_or(Timeline { number, ..Timeline::default() })
+    }
+
+    /// The timeline that comes after all those of these backups.
+    pub(crate) fn after(backups: &[&Standing], branch: Option<Branch>) -> Timeline {
+        let latest = Timeline::latest(backups);
+        let parent = branch.as_ref().map_or(0, |branch| branch.parent);
+        Timeline { number: latest.number.max(parent) + 1, branch, earlier_restores: latest.restores() }
+    }
+
+    fn restores(&self) -> BTreeMap<String, u32> {
+        let mut restores = self.earlier_restores.clone();
+        restores.extend(self.branch.iter().map(|branch| (branch.id.clone(), self.number)));
+        restores
     }
 }
 
 impl Default for Timeline {
     fn default() -> Timeline {
-        Timeline { number: 1, branch: None }
+        Timeline { number: 1, branch: None, earlier_restores: BTreeMap::new() }
     }
 }
 
@@ -112,7 +160,8 @@ impl Standing {
             earlier_ids.extend(history.earlier_ids);
             position = history.id.zip(history.offset);
         }
-        // Each of several shards has a history of its own.
+        // Each of several shards has a history of its own. And the ids that a restore has brought belong to the timeline
+        // that it has left.
         let is_own =
             |id: &String| shards.len() == 1 && branch.is_none_or(|branch| !branch.inherited_ids.contains(id));
         let position = position.filter(|(id, _)| is_own(id));
@@ -131,12 +180,41 @@ impl Standing {
             is_live_primary: is_live && log.is_primary == Some(true),
             written: header.created.max(log.newest),
             shards: Vec::new(),
+            last_change: None,
         }
     }
 
     /// Its replication ids, the latest one first.
     pub(crate) fn ids(&self) -> impl Iterator<Item = &String> {
         self.position.iter().map(|(id, _)| id).chain(self.earlier_ids.iter().rev())
+    }
+
+    /// The number of promotions that its history has seen. None for the ids of groups, clusters and Redis.
+    pub(crate) fn promotions(&self) -> Option<u32> {
+        // A server that has been promoted names its id in all its files.
+        self.ids().next().map_or(Some(0), |id| promotions_of(id))
+    }
+
+    /// Whether its directory was filled by the restore that has begun its timeline.
+    pub(crate) fn has_begun_timeline(&self) -> bool {
+        self.timeline.branch.as_ref().is_some_and(|branch| self.restore.as_ref() == Some(&branch.id))
+    }
+
+    /// Adds the ancestry that the other backups of its timeline know. A snapshot or a rewritten log names only the current
+    /// replication id, and retention will remove the backups that have seen the failover.
+    pub(crate) fn inherit_ids(&mut self, others: &[&Standing]) {
+        let alike = || others.iter().filter(|other| other.timeline.number == self.timeline.number);
+        let of_server = alike().rfind(|other| other.server == self.server && other.restore == self.restore);
+        let of_history = self.ids().find_map(|id| alike().rfind(|other| other.ids().next() == Some(id)));
+        let mut ids: Vec<String> = Vec::new();
+        for id in self.ids().chain(of_server.into_iter().chain(of_history).flat_map(|other| other.ids())) {
+            let is_current = self.position.as_ref().is_some_and(|(current, _)| current == id);
+            if !is_current && !ids.contains(id) && ids.len() < EARLIER_IDS_MAX {
+                ids.push(id.clone());
+            }
+        }
+        ids.reverse();
+        self.earlier_ids = ids;
     }
 
     /// The timeline of a new backup with this standing. `others` are those of the target's backups, in order.
@@ -146,25 +224,28 @@ impl Standing {
         branch: Option<Branch>,
         is_other_dataset: bool,
     ) -> Timeline {
-        let timelines = others.iter().map(|other| &other.timeline);
-        let latest = timelines.max_by_key(|timeline| timeline.number).cloned().unwrap_or_default();
-        if let Some(branch) = branch.filter(|_| others.iter().all(|other| other.restore != self.restore)) {
-            return Timeline { number: latest.number.max(branch.parent) + 1, branch: Some(branch) };
+        let latest = Timeline::latest(others);
+        // A restore begins only one timeline. Otherwise the directory of a restored server that is long dead would begin
+        // another one, and provide the newest state, as soon as retention had removed its backups.
+        let begun = self.restore.as_ref().and_then(|id| latest.restores().remove(id));
+        if branch.is_some() && begun.is_none() && others.iter().all(|other| other.restore != self.restore) {
+            return Timeline::after(others, branch);
         }
         if is_other_dataset {
-            return Timeline { number: latest.number + 1, branch: None };
+            return Timeline::after(others, None);
         }
         let is_same_directory = |other: &&&Standing| {
             other.restore == self.restore && (self.restore.is_some() || other.server == self.server)
         };
         let own =
             others.iter().filter(is_same_directory).map(|other| &other.timeline).max_by_key(|it| it.number);
+        let own = own.cloned().or_else(|| begun.map(|number| Timeline::numbered(others, number)));
         let by_history = self.ids().find_map(|id| timeline_of_history(others, id));
         match (own, by_history) {
             // A directory never returns to an earlier timeline. Its replicas may still be there, until this backup is made.
-            (Some(own), Some(by_history)) if own.number > by_history.number => own.clone(),
+            (Some(own), Some(by_history)) if own.number > by_history.number => own,
             (_, Some(by_history)) => by_history,
-            (Some(own), None) if self.ids().next().is_none() => own.clone(),
+            (Some(own), None) if self.ids().next().is_none() => own,
             // A server with an unknown history may have been synchronised from anywhere. On a timeline that has been left,
             // its backups would be passed over for good.
             (_, None) => latest,
@@ -179,54 +260,7 @@ fn timeline_of_history(backups: &[&Standing], id: &String) -> Option<Timeline> {
         return Some(backup.timeline.clone());
     }
     // The backups of the timeline that a restore has left may all have been removed.
-    let timelines = || backups.iter().map(|backup| &backup.timeline);
-    let left =
-        timelines().filter_map(|it| it.branch.as_ref()).find(|branch| branch.inherited_ids.contains(id))?;
-    let parent = timelines().find(|timeline| timeline.number == left.parent);
-    Some(parent.cloned().unwrap_or(Timeline { number: left.parent, branch: None }))
-}
-
-/// Whether a backup has an older state than `newest`, although it comes after it.
-pub fn is_behind(later: &Summary, newest: &Summary) -> bool {
-    let own = &later.standing;
-    let other = &newest.standing;
-    if own.timeline.number != other.timeline.number {
-        return own.timeline.number < other.timeline.number;
-    }
-    if own.is_blank {
-        return !newest.origin.dataset_ids.is_empty();
-    }
-    // Two backups of a cluster that overlap may be numbered in either order. Each has all shards at one moment, so a single
-    // shard that has gone on between them tells which one is older.
-    if !own.shards.is_empty() {
-        return own.shards.iter().any(|shard| other.shards.iter().any(|its| shard.precedes(its)));
-    }
-    let positions = own.position.as_ref().zip(other.position.as_ref());
-    if let Some(((id, offset), (other_id, other_offset))) = positions
-        && id == other_id
-    {
-        return offset < other_offset;
-    }
-    if own.server == other.server {
-        // Two backups of one server at a time may be numbered in either order. A shorter log does not prove that alone,
-        // because a loss of power shortens the log, too, and the clock may have been set back since. Then the server has
-        // begun a new replication history, or the two times are too far apart.
-        let is_new_history = positions.is_some_and(|((id, _), _)| !other.earlier_ids.contains(id));
-        let may_overlap = newest.made.checked_sub(later.made).is_some_and(|gap| gap <= OVERLAP_SECONDS_MAX);
-        let has_shorter_log = later.base_mark == newest.base_mark && later.commands < newest.commands;
-        return has_shorter_log && may_overlap && !is_new_history;
-    }
-    // After a failover, the offset of the new primary may be lower than that of the old one.
-    if own.is_live_primary {
-        return false;
-    }
-    match (&own.position, &other.position) {
-        // The server is a replica or is down, and others have left its history.
-        (Some((id, _)), _) if own.is_primary.is_some() && other.earlier_ids.contains(id) => true,
-        (_, Some((other_id, _))) if own.earlier_ids.contains(other_id) => false,
-        (Some((_, offset)), Some((_, other_offset))) => offset < other_offset,
-        // The snapshot is from before the server had replicas.
-        (None, Some(_)) => own.written < other.written,
-        (_, None) => false,
-    }
+    let mut branches = backups.iter().filter_map(|backup| backup.timeline.branch.as_ref());
+    let left = branches.find(|branch| branch.inherited_ids.contains(id))?;
+    Some(Timeline::numbered(backups, left.parent))
 }

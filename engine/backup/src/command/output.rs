@@ -5,17 +5,19 @@ use std::io::Write;
 use squall_clock::Nanos;
 
 use super::time::text;
-use crate::catalog::{Listed, Summary};
+use crate::catalog::Listed;
 use crate::choice::{RestorePoint, RestoreRequest};
 use crate::cluster::RestoredCluster;
 use crate::index::Span;
 use crate::make::Made;
+use crate::order::{PassedOver, Reason};
 use crate::origin::Origin;
 use crate::pace::Progress;
 use crate::restore::Restored;
 use crate::retention::Removed;
 use crate::source::Source;
 use crate::standing::Timeline;
+use crate::summary::Summary;
 use crate::verify::Verified;
 
 /// A short operation shows no progress.
@@ -75,10 +77,11 @@ pub fn standing(made: &Made) {
     if made.begins_timeline {
         say(&format!("It begins {}.", timeline_text(&made.summary.standing.timeline)));
     }
-    if let Some(newest) = &made.behind {
-        say(&format!(
-            "Backup {newest} stays the newest state: this server lacks its writes, or is on an earlier timeline."
-        ));
+    if let Some(passed_over) = &made.passed_over {
+        say(&format!("It does not count as the newest state. It is {passed_over}."));
+        if !matches!(passed_over.reason, Reason::FewerWrites | Reason::NoDataset) {
+            say("If this server has the data that counts, back it up once with --new-timeline.");
+        }
     }
     if let Some((from, until)) = made.gap {
         say(&format!(
@@ -124,7 +127,7 @@ pub fn list(listed: &[Listed]) {
     say(&format!("{:40} {:>9}  {}", "backup", "size", "seconds that it can restore, besides its end"));
     let mut shown_origin = &Origin::default();
     let mut shown_timeline = Timeline::default().number;
-    for Listed { name, content, is_behind } in listed {
+    for Listed { name, content, passed_over, .. } in listed {
         let summary = match content {
             Ok(summary) => summary,
             Err(error) => {
@@ -144,18 +147,18 @@ pub fn list(listed: &[Listed]) {
             "{name:40} {:>9}  {}{}",
             size(summary.bytes),
             spans_text(&summary.spans),
-            remarks(summary, *is_behind)
+            remarks(summary, passed_over.as_ref())
         ));
     }
 }
 
-fn remarks(summary: &Summary, is_behind: bool) -> String {
+fn remarks(summary: &Summary, passed_over: Option<&PassedOver>) -> String {
     let mut remarks = String::new();
     if !summary.replica_spans.is_empty() {
         remarks += &format!("; with --accept-replica {}", spans_text(&summary.replica_spans));
     }
-    if is_behind {
-        remarks += "; behind an earlier backup";
+    if let Some(passed_over) = passed_over {
+        remarks += &format!("; {passed_over}");
     }
     remarks
 }

@@ -17,7 +17,7 @@ use squall_net::{Disk, Host};
 use squall_node::check::{LogStop, nodes_conf_with};
 use squall_node::resharding::Layout;
 
-use crate::choice::{Chosen, RestorePoint, RestoreRequest, choose};
+use crate::choice::{Alternatives, Chosen, RestorePoint, RestoreRequest, choose};
 use crate::error::{About, BackupError, Result};
 use crate::index::{Dataset, FORMAT};
 use crate::lease::Lease;
@@ -52,6 +52,7 @@ pub struct Restored {
     pub kept_keys: u64,
     pub origin: Origin,
     pub layout: Layout,
+    pub alternatives: Alternatives,
 }
 
 impl Restored {
@@ -203,6 +204,7 @@ impl Plan {
             kept_keys: 0,
             origin: backup.origin.clone(),
             layout: self.layout.clone(),
+            alternatives: self.chosen.alternatives.clone(),
         }
     }
 }

@@ -23,6 +23,7 @@ fn a_backup_takes_the_arguments_of_the_server() {
             snapshot: "dump.rdb".to_owned(),
             nodes_conf: "nodes.conf".to_owned(),
             is_new_dataset: false,
+            begins_timeline: false,
             has_log,
         },
         keep,

@@ -95,6 +95,7 @@ impl Machine {
             snapshot: "dump.rdb".to_owned(),
             nodes_conf: "nodes.conf".to_owned(),
             is_new_dataset: false,
+            begins_timeline: false,
             has_log: None,
         }
     }

@@ -1,0 +1,226 @@
+//! Which backup has the newest state.
+//!
+//! The backup that was made last need not have it, because its server may be a replica that is cut off, or a primary that
+//! was replaced. A cron job even goes on beside a server that is dead. Clocks may be wrong, so ancestry decides:
+//!
+//! - A **history** is the run of writes under one replication id. Offsets order the states of one history, and say nothing
+//!   about two: a primary that is cut off may write far more than its successor.
+//! - A history **replaces** another one if a server has left the other one for it, or if it has seen more promotions.
+//! - A backup **leads** if it had the newest state when it was made.
+//! - A **head** is a backup that no other one is known to succeed. If there are several, their order is unknown. One of
+//!   them has to count as the newest, but that is a guess, so retention keeps them all.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::names::IndexName;
+use crate::standing::Standing;
+use crate::summary::Summary;
+
+/// A backup opens its files within this time after it has drawn its number, even if the store is slow.
+const OVERLAP_SECONDS_MAX: u64 = 3_600;
+
+pub(crate) type Entry<'a> = (&'a IndexName, &'a Summary);
+
+/// The order of some backups.
+#[derive(Default)]
+pub(crate) struct Order<'a> {
+    /// The backups that lead, in order.
+    pub leading: Vec<Entry<'a>>,
+    pub heads: Vec<Entry<'a>>,
+    /// The backups that do not lead, and all heads but the newest one.
+    pub passed_over: BTreeMap<&'a IndexName, PassedOver>,
+    /// The backup with the highest offset, for each timeline and replication id.
+    furthest: BTreeMap<(u32, &'a str), Entry<'a>>,
+}
+
+/// Why a backup does not count as the newest state.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[non_exhaustive]
+pub struct PassedOver {
+    pub reason: Reason,
+    /// The name of the backup that it was compared with.
+    pub other: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Reason {
+    EarlierTimeline,
+    /// Its server is a replica that has never been synchronised.
+    NoDataset,
+    /// It has an earlier state of the same history.
+    FewerWrites,
+    ReplacedHistory,
+    UnknownOrder,
+}
+
+impl<'a> Order<'a> {
+    /// `backups` come in the order of their names.
+    pub fn of(backups: impl Iterator<Item = Entry<'a>>) -> Order<'a> {
+        let mut order = Order::default();
+        for backup in backups {
+            if let Some(passed_over) = order.add(backup) {
+                order.passed_over.insert(backup.0, passed_over);
+            }
+        }
+        if let Some((newest, _)) = order.newest() {
+            for (name, _) in order.heads.iter().filter(|(name, _)| *name != newest) {
+                order.passed_over.insert(name, Reason::UnknownOrder.beside(newest));
+            }
+        }
+        order
+    }
+
+    pub fn newest(&self) -> Option<Entry<'a>> {
+        self.leading.last().copied()
+    }
+
+    /// Adds the next backup. Returns why it does not lead.
+    fn add(&mut self, backup: Entry<'a>) -> Option<PassedOver> {
+        let (_, summary) = backup;
+        // A stale replica must not lead, even if the newest state is of another history than its primary's.
+        if let Some((id, _)) = &summary.standing.position {
+            let furthest = self.furthest.entry((summary.standing.timeline.number, id)).or_insert(backup);
+            if let Some(reason) = why_not_newer(summary, furthest.1) {
+                return Some(reason.beside(furthest.0));
+            }
+            *furthest = backup;
+        }
+        let rival = self.newest().filter(|(_, newest)| why_not_newer(summary, newest).is_some());
+        let mut heads = Vec::new();
+        for (name, head) in self.heads.iter().copied() {
+            match why_not_newer(summary, head) {
+                None => {}
+                // A backup that succeeds the newest one leads in any case, or an older state of its own would hide it.
+                Some(reason) if reason != Reason::UnknownOrder && rival.is_some() => {
+                    return Some(reason.beside(name));
+                }
+                Some(_) => heads.push((name, head)),
+            }
+        }
+        heads.push(backup);
+        self.heads = heads;
+        if let Some((name, newest)) = rival
+            && !seems_newer(&summary.standing, &newest.standing)
+        {
+            return Some(Reason::UnknownOrder.beside(name));
+        }
+        self.leading.push(backup);
+        None
+    }
+}
+
+impl Reason {
+    fn beside(self, other: &IndexName) -> PassedOver {
+        PassedOver { reason: self, other: other.text.clone() }
+    }
+}
+
+impl fmt::Display for PassedOver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let other = &self.other;
+        match self.reason {
+            Reason::EarlierTimeline => write!(f, "behind {other}, which is on a later timeline"),
+            Reason::NoDataset => write!(f, "behind {other}, because this replica was never synchronised"),
+            Reason::FewerWrites => write!(f, "behind {other}, which has later writes of the same history"),
+            Reason::ReplacedHistory => {
+                write!(f, "behind {other}, whose history has replaced this one in a failover or a restart")
+            }
+            Reason::UnknownOrder => write!(
+                f,
+                "in an unknown order with {other}, because neither history is known to have replaced the other"
+            ),
+        }
+    }
+}
+
+/// None if `later`, which has the higher number, is known to succeed `earlier` or to have the same state.
+fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
+    let own = &later.standing;
+    let other = &earlier.standing;
+    if own.timeline.number != other.timeline.number {
+        return (own.timeline.number < other.timeline.number).then_some(Reason::EarlierTimeline);
+    }
+    if own.is_blank {
+        return (!earlier.origin.dataset_ids.is_empty()).then_some(Reason::NoDataset);
+    }
+    // The backups of earlier releases name no history, so only their order of making is known.
+    if other.is_blank || earlier.is_of_earlier_release {
+        return None;
+    }
+    // Two backups of a cluster that overlap may be numbered in either order. Each has all shards at one moment, so a single
+    // shard that has gone on between them tells which one is older.
+    if !own.shards.is_empty() {
+        let is_older = own.shards.iter().any(|shard| other.shards.iter().any(|its| shard.precedes(its)));
+        return is_older.then_some(Reason::FewerWrites);
+    }
+    let positions = own.position.as_ref().zip(other.position.as_ref());
+    if let Some(((id, offset), (other_id, other_offset))) = positions
+        && id == other_id
+    {
+        return (offset < other_offset).then_some(Reason::FewerWrites);
+    }
+    if own.server == other.server {
+        // Two backups of one server at a time may be numbered in either order. A shorter log does not prove that alone,
+        // because a loss of power shortens the log, too, and the clock may have been set back since. Then the server has
+        // begun a new replication history, or the two times are too far apart.
+        let is_new_history = positions.is_some_and(|((id, _), _)| !other.earlier_ids.contains(id));
+        let may_overlap = earlier.made.checked_sub(later.made).is_some_and(|gap| gap <= OVERLAP_SECONDS_MAX);
+        let is_older = has_shorter_log(later, earlier) && may_overlap && !is_new_history;
+        return is_older.then_some(Reason::FewerWrites);
+    }
+    compare_histories(later, earlier)
+}
+
+/// The same for the backups of two servers that have no replication id in common at their ends.
+fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
+    let own = &later.standing;
+    let other = &earlier.standing;
+    match (replaces(own, other), replaces(other, own)) {
+        (true, false) => None,
+        (false, true) => Some(Reason::ReplacedHistory),
+        _ if is_renamed(later, earlier) => None,
+        // Either nothing links the histories, or servers have gone both ways, as after a promotion that was taken back.
+        _ => Some(Reason::UnknownOrder),
+    }
+}
+
+/// Whether there is evidence that the history of `one` has replaced that of `other`.
+fn replaces(one: &Standing, other: &Standing) -> bool {
+    let has_left = other.ids().next().is_some_and(|id| one.earlier_ids.contains(id));
+    // The count also orders a successor and an old primary that has restarted under a new id. It says nothing against a
+    // restored server, whose data may be from before a failover on purpose.
+    let counts = one.promotions().zip(other.promotions());
+    let has_more_promotions = counts.is_some_and(|(own, others)| own > others) && !other.has_begun_timeline();
+    has_left || has_more_promotions
+}
+
+/// Whether both backups seem to be of one server without replicas, whose machine has another name now. A container may get
+/// a new name for each backup, and retention would keep all of them if their order counted as unknown.
+fn is_renamed(later: &Summary, earlier: &Summary) -> bool {
+    let own = &later.standing;
+    let other = &earlier.standing;
+    let is_alike = own.position.is_none() && other.position.is_none() && own.restore == other.restore;
+    is_alike && own.written >= other.written && !has_shorter_log(later, earlier)
+}
+
+fn has_shorter_log(one: &Summary, other: &Summary) -> bool {
+    one.base_mark == other.base_mark && one.commands < other.commands
+}
+
+/// Guesses whether the later one of two backups with an unknown order is of the server that is in use.
+fn seems_newer(own: &Standing, other: &Standing) -> bool {
+    // The files of a dead server no longer change. The numbers of the backups show that without any clock.
+    let changes = own.last_change.zip(other.last_change);
+    if changes.is_some_and(|(own, other)| own.precedes(other)) {
+        return false;
+    }
+    let has_changed_since = changes.is_some_and(|(own, other)| other.precedes(own));
+    // A backup without any replication id is usually from before its server had replicas.
+    let has_got_replicas = own.position.is_some() && other.ids().next().is_none();
+    has_changed_since || own.is_live_primary || has_got_replicas || own.written >= other.written
+}
