@@ -7,11 +7,11 @@ use squall_net::Host;
 
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, FORMAT, Span};
-use crate::inventory::Inventory;
 use crate::names::{INDEXES, IndexName, is_index};
 use crate::origin::Origin;
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::standing::{Standing, is_behind};
+use crate::survey::{Depth, survey_with};
 use crate::target::Target;
 
 /// How often a listing is repeated because a continuous backup has replaced its index meanwhile.
@@ -172,44 +172,9 @@ pub(crate) fn too_busy<H: Host, T: Target>(repository: &Repository<'_, H, T>) ->
     ))
 }
 
-/// The backups of a target, and what each one lacks. Pieces are looked for, but not read: `verify` does that.
-pub(crate) async fn survey<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-) -> Result<(Catalog, BTreeMap<IndexName, BackupError>)> {
-    let inventory = Inventory::read(repository).await?;
-    let mut catalog = Catalog::default();
-    let mut suspects = Vec::new();
-    let look_for_pieces = |name: &IndexName, backup: &Backup| {
-        if inventory.check(name, backup).is_err() {
-            suspects.push(name.clone());
-        }
-    };
-    catalog.refresh_with(repository, look_for_pieces).await?;
-    let mut lacking = BTreeMap::new();
-    if suspects.is_empty() {
-        return Ok((catalog, lacking));
-    }
-    // A backup may be newer than the first inventory. And one that is removed loses its index before its pieces, so only
-    // an index that outlasts the second inventory shows damage.
-    let inventory = Inventory::read(repository).await?;
-    for name in suspects {
-        let checked = match repository.load(&name).await {
-            Ok(Some(backup)) => inventory.check(&name, &backup),
-            Ok(None) => {
-                catalog.entries.remove(&name);
-                continue;
-            }
-            Err(damage @ BackupError::Damaged(_)) => Err(damage),
-            Err(error) => return Err(error),
-        };
-        lacking.extend(checked.err().map(|damage| (name, damage)));
-    }
-    Ok((catalog, lacking))
-}
-
 /// All backups of a target, in order.
 pub async fn list<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Vec<Listed>> {
-    let (catalog, mut lacking) = survey(repository).await?;
+    let (catalog, mut lacking) = survey_with(repository, Depth::Probed).await?;
     let leading: BTreeSet<&IndexName> =
         leading(catalog.summaries()).into_iter().map(|(name, _)| name).collect();
     let listed = catalog.entries.iter().map(|(name, summary)| Listed {

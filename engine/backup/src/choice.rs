@@ -76,7 +76,7 @@ pub(crate) async fn choose<H: Host, T: Target>(
             let Some(backup) = repository.load(name).await? else { continue 'listing };
             check_kind(repository, name, &backup, is_for_cluster)?;
             let inventory = Inventory::read(repository).await?;
-            match inventory.check(name, &backup) {
+            match inventory.check_readable(repository, name, &backup).await? {
                 Ok(()) => return Ok(Chosen { name: name.clone(), backup, inventory, second }),
                 // It is no damage if `--keep` is removing the backup.
                 Err(_) if repository.get(&name.path()).await?.is_none() => continue 'listing,

@@ -13,21 +13,29 @@
 //! A collector empties its record when it is done, and leaves it for a later collector to remove. So the listing of
 //! `removals` changes with each collection and never changes back, and a backup that finds it unchanged need not list the
 //! pieces again.
+//!
+//! A full target may have no room for the record. The collector then announces and removes a single piece, which makes
+//! room for a longer record.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use squall_clock::Nanos;
 use squall_net::Host;
 
 use crate::catalog::Catalog;
-use crate::error::{BackupError, Result};
+use crate::error::{BackupError, Result, StorageFault};
 use crate::lease::Leases;
 use crate::names::{
-    DAMAGED, INDEXES, LEASES, PIECES, PieceName, REMOVALS, UNFINISHED, fresh_session, is_piece,
-    is_piece_or_unfinished, is_session, is_unfinished_index,
+    DAMAGED, INDEXES, LEASES, PIECES, PieceName, REMOVALS, UNFINISHED, fresh_session, is_piece_or_unfinished,
+    is_session_or_unfinished, is_unfinished_index,
 };
 use crate::repository::Repository;
 use crate::target::{Listing, Target};
+
+/// How long a store gets to remove the leases that have expired.
+const LEASE_REMOVAL_PATIENCE: Nanos = Nanos::from_secs(5);
 
 /// The pieces that the backups of a target need.
 #[derive(Default)]
@@ -65,12 +73,12 @@ pub(crate) async fn collect<H: Host, T: Target>(
 ) -> Result<Listing> {
     // The order matters. What a record or a mark names is older than it, so if that is missing from the later listing of
     // pieces, it is gone for good. A listed piece has its lease by then, or its index.
-    let records = repository.list(REMOVALS, is_session).await?;
-    let marks = repository.list(DAMAGED, is_piece).await?;
+    let records = repository.list(REMOVALS, is_session_or_unfinished).await?;
+    let marks = repository.list(DAMAGED, is_piece_or_unfinished).await?;
     let objects = repository.list(PIECES, is_piece_or_unfinished).await?;
     let unfinished_indexes = repository.list(INDEXES, is_unfinished_index).await?;
     let mut leases = Leases::read(repository).await?;
-    leases.backups.retain(|session| Some(session.as_str()) != own_session);
+    leases.backups.retain(|session| Some(session.as_str()) != own_session && !repository.is_exclusive);
     if leases.has_restore {
         return Ok(Listing::new());
     }
@@ -80,39 +88,92 @@ pub(crate) async fn collect<H: Host, T: Target>(
     garbage.retain(|name, _| !needs.include(name) && !is_leased(name, &leases));
 
     if !garbage.is_empty() {
-        remove_announced(repository, &mut garbage, &mut needs).await?;
+        garbage = remove_garbage(repository, garbage, &mut needs).await?;
+    }
+    // Removing a record without writing another one could change the listing of `removals` back to an earlier one.
+    if !garbage.keys().all(|name| name.ends_with(UNFINISHED)) {
         let is_left = |name: &String| objects.contains_key(name) && !garbage.contains_key(name);
+        let mut obsolete = Vec::new();
         for (record, bytes) in &records {
-            // The collector of an unfinished record may still be at work, so its pieces must stay announced.
+            // The collector of a record that is not empty may still be at work, so its pieces must stay announced.
             if *bytes == 0 || !announced_in(repository, record).await?.iter().any(is_left) {
-                repository.remove(&format!("{REMOVALS}/{record}")).await?;
+                obsolete.push(record);
             }
         }
-        repository.remove_all(DAMAGED, marks.keys().filter(|name| !is_left(name))).await?;
+        ignore_refusal(repository.remove_all(REMOVALS, obsolete.into_iter()).await)?;
+        ignore_refusal(repository.remove_all(DAMAGED, marks.keys().filter(|name| !is_left(name))).await)?;
     }
-    repository.remove_all(LEASES, leases.expired.iter()).await?;
+    repository
+        .best_effort(LEASE_REMOVAL_PATIENCE, repository.remove_all(LEASES, leases.expired.iter()))
+        .await;
     if leases.backups.is_empty() {
         repository.remove_all(INDEXES, unfinished_indexes.keys()).await?;
     }
     Ok(garbage)
 }
 
-/// Removes the garbage, except what a new backup needs. That is taken out of `garbage`.
+/// Removes the garbage, except what a new backup needs. Returns what was removed.
+async fn remove_garbage<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    garbage: Listing,
+    needs: &mut Needs,
+) -> Result<Listing> {
+    let (unfinished, mut pieces): (Vec<_>, Vec<_>) =
+        garbage.into_iter().partition(|(name, _)| name.ends_with(UNFINISHED));
+    // No backup builds on an unfinished file, so these need no announcement, and make room for one.
+    let mut removed = Listing::from_iter(unfinished);
+    repository.remove_all(PIECES, removed.keys()).await?;
+    // The largest pieces come first, because they make the most room.
+    pieces.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    let mut batch_len = pieces.len();
+    while !pieces.is_empty() {
+        let mut batch: Listing = pieces[..batch_len].iter().cloned().collect();
+        match remove_announced(repository, &mut batch, needs).await {
+            Ok(()) => {
+                removed.append(&mut batch);
+                pieces.drain(..batch_len);
+                batch_len = pieces.len().min(2 * batch_len);
+            }
+            Err(error) if error.is(StorageFault::Full) && batch_len > 1 => batch_len = 1,
+            Err(error) if error.is(StorageFault::Full) => return Err(no_room_to_announce(&error)),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(removed)
+}
+
+/// Announces and removes the garbage, except what a new backup needs. That is taken out of `garbage`.
 async fn remove_announced<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     garbage: &mut Listing,
     needs: &mut Needs,
 ) -> Result<()> {
     let record = format!("{REMOVALS}/{}", fresh_session(repository.host));
-    let announcement: String = garbage.keys().flat_map(|name| [name, "\n"]).collect();
-    repository.put(&record, announcement.into()).await?;
+    if !repository.is_exclusive {
+        let announcement: String = garbage.keys().flat_map(|name| [name, "\n"]).collect();
+        repository.put(&record, announcement.into()).await?;
+    }
     // A backup that was published before the announcement has not seen it.
     needs.refresh(repository).await?;
     garbage.retain(|name, _| !needs.include(name));
     repository.remove_all(PIECES, garbage.keys()).await?;
     repository.finish().await?;
     // After an error the record stays as it is, because a request may still arrive.
-    repository.put(&record, Bytes::new()).await
+    ignore_refusal(repository.put(&record, Bytes::new()).await)
+}
+
+fn no_room_to_announce(error: &BackupError) -> BackupError {
+    let advice = "The target has no room even for the note that tells running backups which piece is removed. Stop all \
+                  backups to it, and prune it with --exclusive";
+    BackupError::Storage(StorageFault::Full, format!("{error}. {advice}"))
+}
+
+/// For requests that only tidy up. A write-once or full target may refuse them, and a later collector tries again.
+fn ignore_refusal(result: Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.is(StorageFault::Forbidden) || error.is(StorageFault::Full) => Ok(()),
+        other => other,
+    }
 }
 
 fn is_leased(object: &str, leases: &Leases) -> bool {
@@ -136,6 +197,10 @@ async fn announced_in<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     record: &str,
 ) -> Result<BTreeSet<String>> {
-    let content = repository.get(&format!("{REMOVALS}/{record}")).await?.unwrap_or_default();
+    let content = match repository.get(&format!("{REMOVALS}/{record}")).await {
+        // A record is archived a day or more after its collector has died. It must not stop all backups from then on.
+        Err(error) if error.is(StorageFault::Archived) => Bytes::new(),
+        content => content?.unwrap_or_default(),
+    };
     Ok(String::from_utf8_lossy(&content).lines().map(str::to_owned).collect())
 }

@@ -2,14 +2,16 @@
 //! later backup repairs an earlier one by sending a damaged piece again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
 
 use futures_util::future::try_join;
+use futures_util::{StreamExt, stream};
 use squall_net::Host;
 
-use crate::error::{BackupError, Result};
+use crate::error::{BackupError, Result, StorageFault};
 use crate::index::{Backup, Piece};
 use crate::names::{DAMAGED, IndexName, PIECES, PieceName, is_piece};
-use crate::repository::Repository;
+use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::target::Target;
 
 #[derive(Default)]
@@ -27,7 +29,63 @@ pub(crate) struct StoredCopy {
     is_damaged: bool,
 }
 
+/// Why a piece, or one copy of it, cannot be used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Defect {
+    Missing,
+    Damaged,
+    WrongSize,
+    Archived,
+}
+
+impl Defect {
+    /// The defect that a failed read shows. None if the failure says nothing about the object, as in an outage.
+    pub fn shown_by(error: &io::Error) -> Option<Defect> {
+        match error.kind() {
+            ErrorKind::NotFound => Some(Defect::Missing),
+            ErrorKind::InvalidData => Some(Defect::Damaged),
+            _ => (StorageFault::of(error) == StorageFault::Archived).then_some(Defect::Archived),
+        }
+    }
+
+    /// The error of a backup that needs a piece with this defect.
+    pub fn error(self, backup: &str, piece: &Piece) -> BackupError {
+        let what = match self {
+            Defect::Missing => "is missing",
+            Defect::Damaged => "is damaged",
+            Defect::WrongSize => "has another size",
+            Defect::Archived => "is archived, and cannot be read until you retrieve it",
+        };
+        BackupError::Damaged(format!("backup {backup}: piece {} {what}", piece.id))
+    }
+}
+
 impl StoredCopy {
+    pub fn path(&self) -> String {
+        format!("{PIECES}/{}", self.name)
+    }
+
+    /// None if the copy can be read. Its content is not checked.
+    pub async fn probe<H: Host, T: Target>(
+        &self,
+        repository: &Repository<'_, H, T>,
+    ) -> Result<Option<Defect>> {
+        let Err(error) = repository.target.probe(&self.path()).await else { return Ok(None) };
+        Defect::shown_by(&error).map(Some).ok_or_else(|| self.failure(repository, &error))
+    }
+
+    /// Names the copy in the error of a read.
+    pub fn failure<H: Host, T: Target>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        error: &io::Error,
+    ) -> BackupError {
+        BackupError::Storage(
+            StorageFault::of(error),
+            format!("{}: {}: {error}", repository.name(), self.path()),
+        )
+    }
+
     fn is_intact(&self, piece: &Piece) -> bool {
         !self.is_damaged && self.bytes == self.encoded_bytes.unwrap_or(piece.bytes)
     }
@@ -54,9 +112,18 @@ impl Inventory {
 
     /// Leaves out the copies with these names.
     pub fn forget(&mut self, names: &BTreeSet<String>) {
-        for copies in self.copies.values_mut() {
-            copies.retain(|copy| !names.contains(&copy.name));
+        names.iter().for_each(|name| self.forget_copy(name));
+    }
+
+    pub fn forget_copy(&mut self, name: &str) {
+        if let Some(copies) = PieceName::parse(name).and_then(|parsed| self.copies.get_mut(parsed.id)) {
+            copies.retain(|copy| copy.name != name);
         }
+    }
+
+    pub fn has_copy(&self, name: &str) -> bool {
+        let copies = PieceName::parse(name).and_then(|parsed| self.copies.get(parsed.id));
+        copies.into_iter().flatten().any(|copy| copy.name == name)
     }
 
     /// The copies of a piece that have the right size, and were not found damaged.
@@ -68,14 +135,50 @@ impl Inventory {
         self.intact_copies(piece).next().is_some()
     }
 
-    /// Says which piece of a backup has no intact copy.
-    pub fn check(&self, name: &IndexName, backup: &Backup) -> Result<()> {
-        let Some(piece) = backup.pieces().find(|piece| !self.has(piece)) else { return Ok(()) };
-        let what = match self.copies.get(&piece.id).and_then(|copies| copies.first()) {
-            None => "is missing",
-            Some(copy) if copy.is_damaged => "is damaged",
-            Some(_) => "has another size",
-        };
-        Err(BackupError::Damaged(format!("backup {}: piece {} {what}", name.text, piece.id)))
+    /// None if the listing shows an intact copy of the piece.
+    pub fn defect_of(&self, piece: &Piece) -> Option<Defect> {
+        if self.has(piece) {
+            return None;
+        }
+        Some(match self.copies.get(&piece.id).and_then(|copies| copies.first()) {
+            None => Defect::Missing,
+            Some(copy) if copy.is_damaged => Defect::Damaged,
+            Some(_) => Defect::WrongSize,
+        })
+    }
+
+    /// None if an intact copy of the piece can be read.
+    pub async fn probe<H: Host, T: Target>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        piece: &Piece,
+    ) -> Result<Option<Defect>> {
+        let mut defect = self.defect_of(piece);
+        for copy in self.intact_copies(piece) {
+            defect = copy.probe(repository).await?;
+            if defect.is_none() {
+                break;
+            }
+        }
+        Ok(defect)
+    }
+
+    /// The inner error names a piece of the backup that has no intact copy that can be read. The outer error means that
+    /// the target cannot be read at all.
+    pub async fn check_readable<H: Host, T: Target>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        name: &IndexName,
+        backup: &Backup,
+    ) -> Result<Result<()>> {
+        let probes =
+            stream::iter(backup.pieces()).map(async |piece| (piece, self.probe(repository, piece).await));
+        let mut probes = probes.buffered(REQUESTS_AT_A_TIME);
+        while let Some((piece, defect)) = probes.next().await {
+            if let Some(defect) = defect? {
+                return Ok(Err(defect.error(&name.text, piece)));
+            }
+        }
+        Ok(Ok(()))
     }
 }

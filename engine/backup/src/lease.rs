@@ -1,21 +1,27 @@
 //! A process tells others that it is at work in a target, so that they spare the pieces which no index names yet, or which
 //! it is about to read. Leases only save work. They depend on clocks and on processes that may be stopped, so no backup's
-//! success rests on them: `garbage` describes what does.
+//! success rests on them: `garbage` describes what does. So a lease that cannot be written or removed is no error.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::pin::pin;
 
+use futures_util::future::{Either, select};
+use futures_util::{StreamExt, stream};
 use squall_clock::{Mono, Nanos};
 use squall_net::Host;
 
-use crate::error::Result;
-use crate::names::{LEASES, fresh_session, is_session};
-use crate::repository::Repository;
+use crate::error::{Result, StorageFault};
+use crate::names::{LEASES, UNFINISHED, fresh_session, is_session_or_unfinished};
+use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::target::Target;
 
 const RENEWAL_PERIOD: Nanos = Nanos::from_secs(300);
 /// A lease whose time is further from now belongs to a process that was killed, or has a wrong clock.
 const LIFETIME_SECONDS: u64 = 3_600;
+/// A request for a lease gets this long, even if the work beside it ends sooner. If it were dropped at once, it might arrive
+/// after the release, and keep collectors waiting for a whole lifetime.
+const PATIENCE: Nanos = Nanos::from_secs(1);
 const BACKUP: &str = "backup";
 const RESTORE: &str = "restore";
 
@@ -31,6 +37,7 @@ pub(crate) struct Leases {
     /// The sessions of backups that are under way.
     pub backups: BTreeSet<String>,
     pub has_restore: bool,
+    /// The objects that protect nothing any more.
     pub expired: BTreeSet<String>,
 }
 
@@ -43,25 +50,33 @@ impl Lease {
         Lease { purpose: RESTORE, ..Lease::for_backup(host) }
     }
 
-    /// Takes the lease, or renews it if that is due.
-    pub async fn hold<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) -> Result<()> {
+    /// Does `work`, and meanwhile takes the lease or renews it if that is due.
+    pub async fn hold_during<H: Host, T: Target, R>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        work: impl Future<Output = R>,
+    ) -> R {
         let now = repository.host.now();
         if self.renewed.get().is_some_and(|renewed| now.mono.since(renewed) < RENEWAL_PERIOD) {
-            return Ok(());
+            return work.await;
         }
         self.renewed.set(Some(now.mono));
-        repository.put(&self.path(), format!("{} {}", self.purpose, now.unix_seconds()).into()).await
-    }
-
-    /// The same for a restore, which may have no right to write.
-    pub async fn try_to_hold<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
-        let _ = self.hold(repository).await;
+        let path = self.path();
+        let renewal = pin!(repository.put(&path, format!("{} {}", self.purpose, now.unix_seconds()).into()));
+        let work = pin!(work);
+        match select(renewal, work).await {
+            Either::Left((_, work)) => work.await,
+            Either::Right((result, renewal)) => {
+                select(renewal, pin!(repository.host.sleep_until(now.mono + PATIENCE))).await;
+                result
+            }
+        }
     }
 
     /// A lease that cannot be removed expires.
     pub async fn release<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
         if self.renewed.take().is_some() {
-            let _ = repository.remove(&self.path()).await;
+            repository.best_effort(PATIENCE, repository.remove(&self.path())).await;
         }
     }
 
@@ -73,8 +88,24 @@ impl Lease {
 impl Leases {
     pub async fn read<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Leases> {
         let mut leases = Leases::default();
-        for session in repository.list(LEASES, is_session).await?.into_keys() {
-            let Some(content) = repository.get(&format!("{LEASES}/{session}")).await? else { continue };
+        let mut sessions = Vec::new();
+        for name in repository.list(LEASES, is_session_or_unfinished).await?.into_keys() {
+            if name.ends_with(UNFINISHED) {
+                leases.expired.insert(name);
+            } else {
+                sessions.push(name);
+            }
+        }
+        let reads = stream::iter(sessions)
+            .map(async |session| (repository.get(&format!("{LEASES}/{session}")).await, session));
+        let mut reads = reads.buffered(REQUESTS_AT_A_TIME);
+        while let Some((content, session)) = reads.next().await {
+            // Only an old object is archived.
+            if content.as_ref().is_err_and(|error| error.is(StorageFault::Archived)) {
+                leases.expired.insert(session);
+                continue;
+            }
+            let Some(content) = content? else { continue };
             let content = String::from_utf8_lossy(&content);
             let Some((purpose @ (BACKUP | RESTORE), time)) = content.split_once(' ') else { continue };
             let Ok(time) = time.parse::<u64>() else { continue };

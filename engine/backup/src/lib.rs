@@ -14,6 +14,7 @@
 //! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline, and whether it is the newest;
 //! - `catalog`: the backups of a target; `choice`: which one a restore takes; `inventory`: the pieces of a target;
 //! - `verify`, `restore`, `retention`: reading, restoring and removing backups; `read`: pieces, checked;
+//! - `survey`: which backups lack a piece; `reuse`: which stored pieces a new backup may build on;
 //! - `garbage`: how pieces are removed while other processes make backups; `lease`: what those are spared by;
 //! - `target`: where backups are kept; `names`: which objects there are Squall's; `repository`: their encoding; `key`:
 //!   their encryption; `pace`: the bandwidth limit and the progress;
@@ -47,15 +48,17 @@ mod read;
 mod repository;
 mod restore;
 mod retention;
+mod reuse;
 mod source;
 mod standing;
+mod survey;
 mod target;
 mod upload;
 mod verify;
 
 pub use catalog::{Listed, Summary, list};
 pub use choice::{RestorePoint, RestoreRequest};
-pub use error::{BackupError, Result};
+pub use error::{BackupError, Result, StorageFault};
 pub use follow::{FollowEvent, follow};
 pub use index::Span;
 pub use key::Key;

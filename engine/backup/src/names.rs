@@ -45,8 +45,7 @@ pub struct PieceName<'a> {
 
 impl IndexName {
     pub fn of(made: u64, sequence: u64, stored: &[u8]) -> IndexName {
-        let seconds = i64::try_from(made).unwrap_or(i64::MAX);
-        let time = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).strftime("%Y%m%dT%H%M%SZ");
+        let time = time_in_name(made);
         IndexName { sequence, text: format!("{time}-{sequence}-{}", &hash(stored)[..INDEX_HASH_DIGITS]) }
     }
 
@@ -64,6 +63,11 @@ impl IndexName {
     /// Whether these bytes are those that the name was made for.
     pub fn fits(&self, stored: &[u8]) -> bool {
         self.text.ends_with(&hash(stored)[..INDEX_HASH_DIGITS])
+    }
+
+    /// Whether the name has this time.
+    pub fn has_time(&self, made: u64) -> bool {
+        self.text.starts_with(&time_in_name(made))
     }
 
     pub fn path(&self) -> String {
@@ -114,6 +118,15 @@ pub fn is_piece_or_unfinished(name: &str) -> bool {
 
 pub fn is_session(name: &str) -> bool {
     is_hexadecimal(name, SESSION_DIGITS)
+}
+
+pub fn is_session_or_unfinished(name: &str) -> bool {
+    is_session(name.strip_suffix(UNFINISHED).unwrap_or(name))
+}
+
+fn time_in_name(made: u64) -> String {
+    let seconds = i64::try_from(made).unwrap_or(i64::MAX);
+    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 fn is_hexadecimal(text: &str, digits: usize) -> bool {

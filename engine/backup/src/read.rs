@@ -1,22 +1,23 @@
 //! Reads pieces and checks them.
 
-use std::io::ErrorKind;
-
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
+use squall_clock::Nanos;
 use squall_net::Host;
 
-use crate::error::{About, BackupError, Result};
+use crate::error::{About, Result};
 use crate::index::Piece;
-use crate::inventory::{Inventory, StoredCopy};
+use crate::inventory::{Defect, Inventory, StoredCopy};
 use crate::key::{Key, piece_id};
 use crate::lease::Lease;
-use crate::names::{DAMAGED, PIECES};
+use crate::names::DAMAGED;
 use crate::repository::{Repository, decode_piece};
 use crate::target::Target;
 
 /// Pieces that are read and checked at a time.
 pub(crate) const PIECES_AT_A_TIME: usize = 6;
+/// How long a store gets to take the mark of a damaged copy.
+const MARK_PATIENCE: Nanos = Nanos::from_secs(5);
 
 /// Reads the pieces of one backup.
 pub(crate) struct PieceReader<'a, H, T> {
@@ -29,64 +30,86 @@ pub(crate) struct PieceReader<'a, H, T> {
     pub lease: Option<&'a Lease>,
 }
 
-/// What a stored copy of a piece has turned out to be.
-pub(crate) enum Found {
-    Content(Bytes),
-    Missing,
-    Damaged,
-}
-
 impl<H: Host, T: Target> PieceReader<'_, H, T> {
     /// The contents of pieces, in order. The next ones are read while the caller works on one.
     pub fn read_all<'s>(&'s self, pieces: &'s [Piece]) -> impl Stream<Item = Result<Bytes>> + Unpin + 's {
         stream::iter(pieces).map(|piece| self.read(piece)).buffered(PIECES_AT_A_TIME)
     }
 
-    /// The content of a piece, from the first copy that has it.
     async fn read(&self, piece: &Piece) -> Result<Bytes> {
-        if let Some(lease) = self.lease {
-            lease.try_to_hold(self.repository).await;
+        let read = self.read_any_copy(piece);
+        match self.lease {
+            Some(lease) => lease.hold_during(self.repository, read).await,
+            None => read.await,
         }
-        let mut what = "is missing";
+    }
+
+    /// The content of a piece, from the first copy that has it.
+    async fn read_any_copy(&self, piece: &Piece) -> Result<Bytes> {
+        let mut last_defect = Defect::Missing;
         for copy in self.inventory.intact_copies(piece) {
-            match self.read_copy(piece, copy).await? {
-                Found::Content(content) => return Ok(content),
-                Found::Missing => {}
-                Found::Damaged => {
-                    what = "is damaged";
-                    self.mark_damaged(copy).await;
-                }
+            match read_copy(self.repository, piece, copy, self.key.as_ref()).await? {
+                Ok(content) => return Ok(content),
+                Err(defect) => last_defect = defect,
             }
         }
-        Err(BackupError::Damaged(format!("backup {}: piece {} {what}", self.backup, piece.id)))
+        Err(last_defect.error(self.backup, piece))
     }
+}
 
-    /// Notes the damage in the target, so that the next backup sends the piece again instead of building on this copy. A
-    /// target that is read-only takes no mark, which is no error: the caller reports the damage all the same.
-    pub async fn mark_damaged(&self, copy: &StoredCopy) {
-        if self.repository.put(&format!("{DAMAGED}/{}", copy.name), Bytes::new()).await.is_ok() {
-            let _ = self.repository.finish().await;
+/// Reads all copies of a piece, so that each damaged one is marked. None if one of them has the right content.
+pub(crate) async fn check_all_copies<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    inventory: &Inventory,
+    piece: &Piece,
+    key: Option<&Key>,
+) -> Result<Option<Defect>> {
+    let mut last_defect = inventory.defect_of(piece);
+    let mut has_intact_copy = false;
+    for copy in inventory.intact_copies(piece) {
+        match read_copy(repository, piece, copy, key).await? {
+            Ok(_) => has_intact_copy = true,
+            Err(defect) => last_defect = Some(defect),
         }
     }
+    Ok(last_defect.filter(|_| !has_intact_copy))
+}
 
-    /// An error means that the target cannot be read.
-    pub async fn read_copy(&self, piece: &Piece, copy: &StoredCopy) -> Result<Found> {
-        let about = format!("backup {}: piece {}", self.backup, piece.id);
-        // One byte more, so that a longer piece is noticed.
-        let stored =
-            match self.repository.target.get(&format!("{PIECES}/{}", copy.name), copy.bytes + 1).await {
-                Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Missing),
-                Err(error) if error.kind() == ErrorKind::InvalidData => return Ok(Found::Damaged),
-                stored => stored.about(&about)?,
+/// Reads one copy, and marks it if it is damaged. The outer error means that the target cannot be read.
+async fn read_copy<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    piece: &Piece,
+    copy: &StoredCopy,
+    key: Option<&Key>,
+) -> Result<std::result::Result<Bytes, Defect>> {
+    // One byte more, so that a longer piece is noticed.
+    let content = match repository.target.get(&copy.path(), copy.bytes + 1).await {
+        Ok(stored) => {
+            let is_encoded = copy.encoded_bytes.is_some();
+            let key = key.cloned();
+            let Piece { id, bytes, .. } = piece.clone();
+            let decode = move || {
+                let content =
+                    if is_encoded { decode_piece(&stored, key.as_ref(), &id, bytes)? } else { stored };
+                (piece_id(&content, key.as_ref()) == id).then_some(content)
             };
-        let is_encoded = copy.encoded_bytes.is_some();
-        let key = self.key.clone();
-        let Piece { id, bytes, .. } = piece.clone();
-        let decode = move || {
-            let content = if is_encoded { decode_piece(&stored, key.as_ref(), &id, bytes)? } else { stored };
-            (piece_id(&content, key.as_ref()) == id).then_some(content)
-        };
-        let content = self.repository.host.offload(decode).await.about(&about)?;
-        Ok(content.map_or(Found::Damaged, Found::Content))
+            repository.host.offload(decode).await.about("a piece")?.ok_or(Defect::Damaged)
+        }
+        Err(error) => Err(Defect::shown_by(&error).ok_or_else(|| copy.failure(repository, &error))?),
+    };
+    // An archived copy gets no mark, which would keep it from being used after its owner has retrieved it.
+    if content == Err(Defect::Damaged) {
+        mark_damaged(repository, copy).await;
     }
+    Ok(content)
+}
+
+/// Notes the damage in the target, so that the next backup sends the piece again instead of building on this copy. A
+/// target that is read-only takes no mark, which is no error: the caller reports the damage all the same.
+async fn mark_damaged<H: Host, T: Target>(repository: &Repository<'_, H, T>, copy: &StoredCopy) {
+    let mark = async {
+        repository.put(&format!("{DAMAGED}/{}", copy.name), Bytes::new()).await?;
+        repository.finish().await
+    };
+    repository.best_effort(MARK_PATIENCE, mark).await;
 }

@@ -4,16 +4,19 @@
 //! JSON, from which earlier releases can tell that they are too old for it.
 
 use std::io::{self, ErrorKind, Read, Write};
+use std::pin::pin;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::future::select;
+use serde::{Deserialize, Serialize};
+use squall_clock::Nanos;
 use squall_net::Host;
 
-use crate::error::{About, BackupError, Result};
+use crate::error::{About, BackupError, Result, StorageFault};
 use crate::index::{Backup, FORMAT};
 use crate::key::{Key, SALT_BYTES, STEP_BYTES, Unreadable, is_sealed};
 use crate::names::IndexName;
-use crate::target::{Listing, Target};
+use crate::target::{Listing, Target, ignore_missing};
 
 /// Higher levels save little on a dataset, and take the processor from the server.
 const COMPRESSION_LEVEL: i32 = 1;
@@ -31,11 +34,46 @@ pub struct Repository<'a, H, T> {
     pub(crate) target: &'a T,
     /// New backups are encrypted with it.
     pub(crate) key: Option<Key>,
+    /// The operator has promised that no backup to this target is running.
+    pub(crate) is_exclusive: bool,
+}
+
+/// An encrypted index also holds its sequence number, because the encryption does not protect the name. Earlier releases
+/// ignore this field.
+#[derive(Serialize)]
+struct NumberedIndex<'a> {
+    #[serde(flatten)]
+    backup: &'a Backup,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sequence: Option<u64>,
+}
+
+/// Reads only the number of a [`NumberedIndex`].
+#[derive(Deserialize)]
+struct IndexNumber {
+    sequence: Option<u64>,
 }
 
 impl<'a, H: Host, T: Target> Repository<'a, H, T> {
     pub fn new(host: &'a H, target: &'a T, key: Option<Key>) -> Repository<'a, H, T> {
-        Repository { host, target, key }
+        Repository { host, target, key, is_exclusive: false }
+    }
+
+    /// Promises that no backup to this target is running. Pieces can then be removed from a target that takes no writes.
+    pub fn exclusive(self) -> Repository<'a, H, T> {
+        Repository { is_exclusive: true, ..self }
+    }
+
+    /// Names the target in one of its errors.
+    fn failure(&self, error: &io::Error) -> BackupError {
+        BackupError::Storage(StorageFault::of(error), format!("{}: {error}", self.name()))
+    }
+
+    /// Sends requests that the caller can do without. An object store repeats a failed request for minutes, so they are
+    /// given up after `patience`.
+    pub(crate) async fn best_effort(&self, patience: Nanos, requests: impl Future<Output = Result<()>>) {
+        let timeout = self.host.sleep_until(self.host.now().mono + patience);
+        select(pin!(requests), pin!(timeout)).await;
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -48,46 +86,50 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
     }
 
     pub(crate) async fn put(&self, path: &str, data: Bytes) -> Result<()> {
-        self.target.put(path, data).await.about(self.name())
+        self.target.put(path, data).await.map_err(|error| self.failure(&error))
     }
 
     pub(crate) async fn finish(&self) -> Result<()> {
-        self.target.finish().await.about(self.name())
+        self.target.finish().await.map_err(|error| self.failure(&error))
     }
 
     pub(crate) async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> Result<Listing> {
-        self.target.list(folder, is_wanted).await.about(self.name())
+        self.target.list(folder, is_wanted).await.map_err(|error| self.failure(&error))
     }
 
     /// None if there is no such object.
     pub(crate) async fn get(&self, path: &str) -> Result<Option<Bytes>> {
         match self.target.get(path, INDEX_BYTES_MAX).await {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            found => found.map(Some).about(self.name()),
+            found => found.map(Some).map_err(|error| self.failure(&error)),
         }
     }
 
     /// It is no error if another process was first.
     pub(crate) async fn remove(&self, path: &str) -> Result<()> {
-        match self.target.remove(path).await {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed.about(self.name()),
-        }
+        ignore_missing(self.target.remove(path).await).map_err(|error| self.failure(&error))
     }
 
     pub(crate) async fn remove_all(&self, folder: &str, names: impl Iterator<Item = &String>) -> Result<()> {
-        let removals = stream::iter(names).map(async |name| self.remove(&format!("{folder}/{name}")).await);
-        removals.buffer_unordered(REQUESTS_AT_A_TIME).try_collect().await
+        let paths: Vec<String> = names.map(|name| format!("{folder}/{name}")).collect();
+        self.target.remove_all(&paths).await.map_err(|error| self.failure(&error))
     }
 
     /// None if the backup has been removed.
     pub(crate) async fn load(&self, name: &IndexName) -> Result<Option<Backup>> {
-        let stored = self.get(&name.path()).await?;
-        stored.map(|stored| self.decode_index(name, &stored)).transpose()
+        match self.get(&name.path()).await {
+            // Like damage, this concerns one backup, and must not stop the work with the others.
+            Err(error) if error.is(StorageFault::Archived) => Err(BackupError::Damaged(format!(
+                "backup {}: its index is archived, and cannot be read until you retrieve it",
+                name.text
+            ))),
+            stored => stored?.map(|stored| self.decode_index(name, &stored)).transpose(),
+        }
     }
 
-    pub(crate) fn encode_index(&self, backup: &Backup) -> Result<Bytes> {
-        let text = serde_json::to_vec(backup).expect("these types have a form in JSON");
+    pub(crate) fn encode_index(&self, backup: &Backup, sequence: u64) -> Result<Bytes> {
+        let index = NumberedIndex { backup, sequence: self.key.is_some().then_some(sequence) };
+        let text = serde_json::to_vec(&index).expect("these types have a form in JSON");
         if self.key.is_none() && text.len() <= PLAIN_INDEX_BYTES_MAX {
             return Ok(text.into());
         }
@@ -121,6 +163,12 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
                 "has format {}, which needs a newer version of this program",
                 backup.format
             )));
+        }
+        // Under a later name, an old index would pass for the newest state.
+        let has_other_number =
+            is_encrypted && sequence_in(&text).is_some_and(|sequence| sequence != name.sequence);
+        if has_other_number || !name.has_time(backup.made) {
+            return Err(damaged("its index was written under another name"));
         }
         Ok(Backup { is_encrypted, ..backup })
     }
@@ -162,6 +210,10 @@ pub(crate) fn decode_piece(stored: &[u8], key: Option<&Key>, id: &str, bytes: u6
         None => zstd::bulk::decompress(stored, capacity),
     };
     content.ok().map(Bytes::from)
+}
+
+fn sequence_in(index: &[u8]) -> Option<u64> {
+    serde_json::from_slice::<IndexNumber>(index).ok()?.sequence
 }
 
 fn decompress_index(compressed: &[u8]) -> io::Result<Vec<u8>> {

@@ -5,12 +5,13 @@ use std::str::FromStr;
 
 use squall_net::Host;
 
-use crate::catalog::{Summary, leading, survey};
+use crate::catalog::{Summary, leading};
 use crate::error::{BackupError, Result};
 use crate::garbage::collect;
 use crate::make::Made;
 use crate::names::{INDEXES, IndexName};
 use crate::repository::Repository;
+use crate::survey::survey;
 use crate::target::Target;
 
 /// So many backups stay, however old they seem.

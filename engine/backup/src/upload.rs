@@ -8,11 +8,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::future::{LocalBoxFuture, try_join};
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use squall_net::Host;
 
-use crate::error::{About, Result};
+use crate::error::{About, Result, StorageFault};
 use crate::garbage::announced;
 use crate::index::{Backup, Piece};
 use crate::inventory::Inventory;
@@ -20,6 +20,7 @@ use crate::key::piece_id;
 use crate::lease::Lease;
 use crate::names::{IndexName, PIECES, PieceName, REMOVALS, is_session};
 use crate::repository::{Repository, encode};
+use crate::reuse::ReusablePieces;
 use crate::target::{Listing, Target};
 
 /// Pieces that are hashed and compressed at a time, and pieces that are under way at all. These two bound the memory of a
@@ -31,8 +32,7 @@ const UPLOADS_MAX: usize = 8;
 pub(crate) struct Uploader<'a, H, T> {
     pub repository: &'a Repository<'a, H, T>,
     pub lease: Lease,
-    /// The pieces that a backup may rely on: they are there, and no collector has announced their removal.
-    inventory: RefCell<Inventory>,
+    reusable: ReusablePieces,
     /// The listing of `removals` before the inventory was read. None if it has to be read.
     removals: RefCell<Option<Listing>>,
     uploads: Cell<u64>,
@@ -54,7 +54,7 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         Uploader {
             repository,
             lease: Lease::for_backup(repository.host),
-            inventory: RefCell::default(),
+            reusable: ReusablePieces::default(),
             removals: RefCell::default(),
             uploads: Cell::new(0),
             written_bytes: Cell::new(0),
@@ -65,7 +65,7 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
     pub async fn prepare(&self) -> Result<()> {
         let is_known = self.removals.borrow().is_some();
         let read = async { if is_known { Ok(()) } else { self.update_inventory().await } };
-        try_join(self.lease.hold(self.repository), read).await.map(drop)
+        self.lease.hold_during(self.repository, read).await
     }
 
     /// The next backup lists the pieces again, and so notices those that were lost or found damaged.
@@ -84,23 +84,24 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         let announced = announced(self.repository, &removals).await?;
         let mut inventory = Inventory::read(self.repository).await?;
         inventory.forget(&announced);
-        self.inventory.replace(inventory);
+        self.reusable.replace_inventory(inventory);
         self.removals.replace(Some(removals));
         Ok(())
     }
 
+    /// Whether the target seems to have these pieces. `publish` makes sure that they can be read.
     pub fn has_all<'p>(&self, pieces: impl IntoIterator<Item = &'p Piece>) -> bool {
-        let inventory = self.inventory.borrow();
-        pieces.into_iter().all(|piece| inventory.has(piece))
+        pieces.into_iter().all(|piece| self.reusable.may_have(piece))
     }
 
-    /// Writes the index. None if another process is removing some of the pieces: then there is no such backup, and the
-    /// next attempt sends them again.
+    /// Writes the index. None if some of the pieces cannot be read, or another process is removing them: then there is no
+    /// such backup, and the next attempt sends them again.
     pub async fn publish(&self, backup: &Backup, sequence: u64) -> Result<Option<IndexName>> {
-        let stored = self.repository.encode_index(backup)?;
+        let stored = self.repository.encode_index(backup, sequence)?;
         let name = IndexName::of(backup.made, sequence, &stored);
         // The pieces are durable before the index that names them.
         self.repository.finish().await?;
+        self.reusable.recheck_oldest(self.repository, backup).await?;
         // The check after the index would suffice. This one keeps a doomed backup out of the list.
         if !self.confirm(backup).await? {
             return Ok(None);
@@ -109,15 +110,23 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         self.repository.finish().await?;
         // From now on a collector sees the index. One that has read the indexes before has announced what it removes.
         if !self.confirm(backup).await? {
-            self.repository.remove(&name.path()).await?;
+            self.withdraw(&name).await?;
             return Ok(None);
         }
         Ok(Some(name))
     }
 
+    async fn withdraw(&self, name: &IndexName) -> Result<()> {
+        match self.repository.remove(&name.path()).await {
+            // A write-once bucket keeps the index. That must not prevent the next attempt.
+            Err(error) if error.is(StorageFault::Forbidden) => Ok(()),
+            removed => removed,
+        }
+    }
+
     async fn confirm(&self, backup: &Backup) -> Result<bool> {
         self.update_inventory().await?;
-        Ok(self.has_all(backup.pieces()))
+        self.reusable.can_read_all(self.repository, backup).await
     }
 
     /// Returns the id of the piece, and what has to be stored for it unless the target has it.
@@ -126,7 +135,8 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         let key = self.repository.key.clone();
         let hashed = content.clone();
         let id = host.offload(move || piece_id(&hashed, key.as_ref())).await.about("a piece")?;
-        if self.has_all([&Piece { id: id.clone(), bytes: content.len() as u64, log: None }]) {
+        let piece = Piece { id: id.clone(), bytes: content.len() as u64, log: None };
+        if self.reusable.can_read(self.repository, &piece).await? {
             return Ok((id, None));
         }
         let key = self.repository.key.clone();
@@ -137,12 +147,12 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
     }
 
     async fn store(&self, id: &str, stored: Bytes) -> Result<()> {
-        self.lease.hold(self.repository).await?;
         self.uploads.update(|uploads| uploads + 1);
         let name = PieceName::text(id, &self.lease.session, self.uploads.get(), stored.len());
         let bytes = stored.len() as u64;
-        self.repository.put(&format!("{PIECES}/{name}"), stored).await?;
-        self.inventory.borrow_mut().add(name, bytes, false);
+        let path = format!("{PIECES}/{name}");
+        self.lease.hold_during(self.repository, self.repository.put(&path, stored)).await?;
+        self.reusable.add(name, bytes);
         self.written_bytes.update(|written| written + bytes);
         Ok(())
     }
@@ -178,11 +188,12 @@ impl<'a, H: Host, T: Target> Uploads<'a, H, T> {
     /// Waits for `work`, while the uploads go on.
     pub async fn beside<R>(&mut self, work: impl Future<Output = R>) -> Result<R> {
         let mut work = pin!(work);
-        poll_fn(|context| {
+        let result = poll_fn(|context| {
             self.advance(context)?;
             work.as_mut().poll(context).map(Ok)
         })
-        .await
+        .await;
+        self.drain_if_full(result).await
     }
 
     /// Waits for all uploads, and returns the ids of the pieces in the order in which they were begun.
@@ -192,11 +203,21 @@ impl<'a, H: Host, T: Target> Uploads<'a, H, T> {
     }
 
     async fn run_until(&mut self, condition: impl Fn(&Self) -> bool) -> Result<()> {
-        poll_fn(|context| {
+        let result = poll_fn(|context| {
             self.advance(context)?;
             if condition(self) { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
-        .await
+        .await;
+        self.drain_if_full(result).await
+    }
+
+    /// Lets the other uploads end if one has found the target full. An upload that is dropped leaves its unfinished file
+    /// in a folder, where it would take the last space.
+    async fn drain_if_full<R>(&mut self, result: Result<R>) -> Result<R> {
+        if result.as_ref().is_err_and(|error| error.is(StorageFault::Full)) {
+            while self.running.next().await.is_some() {}
+        }
+        result
     }
 
     fn advance(&mut self, context: &mut Context<'_>) -> Result<()> {

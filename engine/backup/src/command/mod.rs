@@ -77,7 +77,7 @@ pub fn run<D: Dialer>(
         eprintln!("{error}");
         match error {
             BackupError::Damaged(_) | BackupError::NotThere(_) => NOT_THERE,
-            BackupError::Failed(_) | BackupError::Refused(_) => FAILED,
+            BackupError::Failed(_) | BackupError::Refused(_) | BackupError::Storage(..) => FAILED,
         }
     })
 }

@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use squall_net::{Disk, DiskFile, OpenMode};
 
-use super::{Listing, Target};
+use super::{Listing, Target, ignore_missing};
 use crate::names::UNFINISHED;
 
 pub struct Folder<D: Disk> {
@@ -41,9 +41,33 @@ impl<D: Disk> Folder<D> {
 
     /// Creates the folder of an object.
     async fn create_folders(&self, folder: &str) -> io::Result<()> {
-        self.disk.create_dir(&self.path).await?;
-        self.disk.create_dir(&self.path_of(folder)).await?;
-        self.disk.sync_dir(&self.path).await
+        create_durable_dir(&self.disk, &self.path).await?;
+        create_durable_dir(&self.disk, &self.path_of(folder)).await
+    }
+}
+
+/// Creates a folder if it is missing, and syncs its parent. Otherwise a loss of power could take the folder's name, and
+/// with it all the files that were synced in there.
+pub(crate) async fn create_durable_dir(disk: &impl Disk, path: &str) -> io::Result<()> {
+    disk.create_dir(path).await?;
+    let parent = match path.trim_end_matches('/').rsplit_once('/') {
+        None => ".",
+        Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    };
+    match disk.sync_dir(parent).await {
+        // An administrator has made the folder, in a parent that this user may not read or that is on a read-only image.
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::PermissionDenied
+                    | io::ErrorKind::ReadOnlyFilesystem
+                    | io::ErrorKind::InvalidInput
+            ) =>
+        {
+            Ok(())
+        }
+        synced => synced,
     }
 }
 
@@ -62,19 +86,28 @@ impl<D: Disk> Target for Folder<D> {
             }
             opened => opened?,
         };
-        // One long write would keep the processor from others.
-        while !data.is_empty() {
-            file.append(data.split_to(data.len().min(WRITE_BYTES))).await?;
+        let write = async {
+            // One long write would keep the processor from others.
+            while !data.is_empty() {
+                file.append(data.split_to(data.len().min(WRITE_BYTES))).await?;
+            }
+            file.sync().await?;
+            self.note_change(name);
+            self.disk.rename(&path, &self.path_of(name)).await
+        };
+        let written = write.await;
+        if written.is_err() {
+            // On a full disk, each attempt would leave one more file. If this fails too, a collector removes it.
+            let _ = self.disk.remove(&path).await;
         }
-        file.sync().await?;
-        self.note_change(name);
-        self.disk.rename(&path, &self.path_of(name)).await
+        written
     }
 
     async fn finish(&self) -> io::Result<()> {
         let changed = self.changed.borrow().clone();
         for folder in changed {
-            self.disk.sync_dir(&self.path_of(&folder)).await?;
+            // Someone may have emptied the target. The next `put` creates the folder again.
+            ignore_missing(self.disk.sync_dir(&self.path_of(&folder)).await)?;
         }
         Ok(())
     }

@@ -11,11 +11,16 @@ use std::future::Future;
 use std::io;
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+
+/// Removals that are under way at a time, in a target that has no batches.
+const REMOVALS_AT_A_TIME: usize = 16;
 
 /// The names of objects, and their sizes.
 pub type Listing = BTreeMap<String, u64>;
 
-/// A place for backups. Names are `folder/object`. Several operations may be under way at a time.
+/// A place for backups. Names are `folder/object`. Several operations may be under way at a time. Errors are
+/// classified by [`StorageFault::of`](crate::StorageFault::of).
 pub trait Target {
     /// What an operator calls it.
     fn name(&self) -> &str;
@@ -31,9 +36,36 @@ pub trait Target {
     /// Reads an object, but no more than `bytes_max` of it.
     fn get(&self, name: &str, bytes_max: u64) -> impl Future<Output = io::Result<Bytes>>;
 
+    /// Fails as `get` would, but transfers as little as possible.
+    fn probe(&self, name: &str) -> impl Future<Output = io::Result<()>> {
+        async { self.get(name, 1).await.map(drop) }
+    }
+
     /// The wanted objects of a folder. A folder that does not exist has none.
     fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> impl Future<Output = io::Result<Listing>>;
 
     /// Removes an object.
     fn remove(&self, name: &str) -> impl Future<Output = io::Result<()>>;
+
+    /// Removes objects. It is no error if one of them is gone already.
+    fn remove_all(&self, names: &[String]) -> impl Future<Output = io::Result<()>> {
+        async move {
+            let removals = stream::iter(names).map(|name| self.remove(name));
+            let mut removals = removals.buffer_unordered(REMOVALS_AT_A_TIME);
+            // One object that cannot be removed must not keep the others.
+            let mut result = Ok(());
+            while let Some(removed) = removals.next().await {
+                result = result.and(ignore_missing(removed));
+            }
+            result
+        }
+    }
+}
+
+/// Takes it for a success if the object or the folder does not exist.
+pub(crate) fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -18,8 +18,8 @@ use object_store::{
 use tokio::time::{Instant, timeout};
 use url::Url;
 
-use super::{Listing, Target, access};
-use crate::error::{BackupError, Result};
+use super::{Listing, Target, access, ignore_missing};
+use crate::error::{BackupError, Result, StorageFault};
 
 pub struct Objects {
     name: String,
@@ -54,6 +54,31 @@ const PAUSE_MAX: Duration = Duration::from_secs(15);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(240);
 /// A listing takes a request for each thousand objects, and is waited for like this many answers.
 const LISTING_ANSWERS: u32 = 10;
+/// S3 removes so many objects with one request.
+const REMOVALS_PER_BATCH: usize = 1_000;
+
+/// How stores name their faults. The library passes on an answer only as text, and the status alone does not suffice: S3
+/// answers 403 for an archived object, and 400 for an expired token. The first match counts.
+const FAULT_CODES: [(StorageFault, &[&str]); 4] = [
+    (StorageFault::Archived, &["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"]),
+    (StorageFault::Full, &["QuotaExceeded", "StorageFull", "507 Insufficient Storage"]),
+    (
+        StorageFault::Credentials,
+        &[
+            "ExpiredToken",
+            "InvalidToken",
+            "TokenRefreshRequired",
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+            "AuthenticationFailed",
+            "invalid_grant",
+            "401 Unauthorized",
+        ],
+    ),
+    (StorageFault::Forbidden, &["403 Forbidden", "AccessDenied", "BlobImmutable"]),
+];
+/// The library's complaint about a store that sends the whole object instead of a range.
+const RANGE_IGNORED: &str = "non-partial response";
 
 /// Environment variables.
 pub type Settings = Vec<(String, String)>;
@@ -148,10 +173,24 @@ impl Target for Objects {
         Ok(content.freeze())
     }
 
+    async fn probe(&self, name: &str) -> io::Result<()> {
+        let path = self.path_of(name);
+        // A HEAD request would succeed for an archived object.
+        match self.answered(self.patience.answer, async || self.store.get_range(&path, 0..1).await).await {
+            Err(error) if error.to_string().contains(RANGE_IGNORED) => Ok(()),
+            read => read.map(drop),
+        }
+    }
+
     async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
         let path = self.path_of(folder);
         let request = async || self.store.list_with_delimiter(Some(&path)).await;
-        let found = self.answered(self.patience.answer * LISTING_ANSWERS, request).await?;
+        let found = self.answered(self.patience.answer * LISTING_ANSWERS, request).await;
+        let found = found.map_err(|error| match StorageFault::of(&error) {
+            // No rule about single objects forbids a listing, and no command can do without one.
+            StorageFault::Forbidden => StorageFault::Credentials.error(&error.to_string()),
+            _ => error,
+        })?;
         let mut listing = Listing::new();
         for object in found.objects {
             if let Some(name) = object.location.filename().filter(|name| is_wanted(name)) {
@@ -164,6 +203,23 @@ impl Target for Objects {
     async fn remove(&self, name: &str) -> io::Result<()> {
         let path = self.path_of(name);
         self.answered(self.patience.answer, async || self.store.delete(&path).await).await
+    }
+
+    async fn remove_all(&self, names: &[String]) -> io::Result<()> {
+        let mut result = Ok(());
+        for batch in names.chunks(REMOVALS_PER_BATCH) {
+            let paths: Vec<_> = batch.iter().map(|name| Ok(self.path_of(name))).collect();
+            let mut removals = self.store.delete_stream(stream::iter(paths).boxed());
+            let limit = self.patience.retries + self.patience.answer;
+            while let Some(removed) = timeout(limit, removals.next()).await.map_err(|_| silence(limit))? {
+                match ignore_missing(removed.map(drop).map_err(failed)) {
+                    // An object that is still locked must not keep the others.
+                    Err(error) if StorageFault::of(&error) == StorageFault::Forbidden => result = Err(error),
+                    removed => removed?,
+                }
+            }
+        }
+        result
     }
 }
 
@@ -243,7 +299,11 @@ fn silence(duration: Duration) -> io::Error {
 
 fn failed(error: Error) -> io::Error {
     let text = explained(&error);
-    io::Error::new(io::Error::from(error).kind(), text)
+    if matches!(error, Error::NotFound { .. }) {
+        return io::Error::new(io::ErrorKind::NotFound, text);
+    }
+    let known = FAULT_CODES.iter().find(|(_, codes)| codes.iter().any(|code| text.contains(code)));
+    known.map_or(StorageFault::Other, |(fault, _)| *fault).error(&text)
 }
 
 /// An error with its causes. Libraries often show the last step only, such as "builder error".
