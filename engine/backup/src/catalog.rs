@@ -7,9 +7,8 @@ use squall_net::Host;
 
 use crate::error::{BackupError, Result};
 use crate::index::Backup;
-use crate::inventory::Inventory;
 use crate::names::{INDEXES, IndexName, is_index};
-use crate::order::{Order, PassedOver};
+use crate::order::Order;
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::standing::Standing;
 use crate::summary::Summary;
@@ -22,18 +21,6 @@ pub(crate) const LISTINGS_MAX: usize = 20;
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     pub entries: BTreeMap<IndexName, Result<Summary>>,
-}
-
-/// One backup, as a list shows it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Listed {
-    pub name: String,
-    /// An error says what is missing or damaged.
-    pub content: Result<Summary>,
-    /// Why a restore of the newest state prefers another backup, unless this one is simply older.
-    pub passed_over: Option<PassedOver>,
-    pub is_newest: bool,
 }
 
 impl Catalog {
@@ -110,52 +97,4 @@ pub(crate) fn too_busy<H: Host, T: Target>(repository: &Repository<'_, H, T>) ->
         "{}: its backups are replaced faster than they can be read",
         repository.name()
     ))
-}
-
-/// The backups of a target, and what each one lacks. Pieces are looked for, but not read: `verify` does that.
-pub(crate) async fn survey<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-) -> Result<(Catalog, BTreeMap<IndexName, BackupError>)> {
-    let inventory = Inventory::read(repository).await?;
-    let mut catalog = Catalog::default();
-    let mut suspects = Vec::new();
-    let look_for_pieces = |name: &IndexName, backup: &Backup| {
-        if inventory.check(name, backup).is_err() {
-            suspects.push(name.clone());
-        }
-    };
-    catalog.refresh_with(repository, look_for_pieces).await?;
-    let mut lacking = BTreeMap::new();
-    if suspects.is_empty() {
-        return Ok((catalog, lacking));
-    }
-    // A backup may be newer than the first inventory. And one that is removed loses its index before its pieces, so only
-    // an index that outlasts the second inventory shows damage.
-    let inventory = Inventory::read(repository).await?;
-    for name in suspects {
-        let checked = match repository.load(&name).await {
-            Ok(Some(backup)) => inventory.check(&name, &backup),
-            Ok(None) => {
-                catalog.entries.remove(&name);
-                continue;
-            }
-            Err(damage @ BackupError::Damaged(_)) => Err(damage),
-            Err(error) => return Err(error),
-        };
-        lacking.extend(checked.err().map(|damage| (name, damage)));
-    }
-    Ok((catalog, lacking))
-}
-
-/// All backups of a target, in order.
-pub async fn list<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Vec<Listed>> {
-    let (catalog, mut lacking) = survey(repository).await?;
-    let order = Order::of(catalog.summaries());
-    let listed = catalog.entries.iter().map(|(name, summary)| Listed {
-        name: name.text.clone(),
-        content: lacking.remove(name).map_or_else(|| summary.clone(), Err),
-        passed_over: order.passed_over.get(name).cloned(),
-        is_newest: order.newest().is_some_and(|(newest, _)| newest == name),
-    });
-    Ok(listed.collect())
 }

@@ -15,6 +15,8 @@
 //! - `summary`: an index without its pieces; `order`: which backup has the newest state;
 //! - `catalog`: the backups of a target; `choice`: which one a restore takes; `inventory`: the pieces of a target;
 //! - `verify`, `restore`, `retention`: reading, restoring and removing backups; `read`: pieces, checked;
+//! - `list`: the backups as an operator sees them;
+//! - `survey`: which backups lack a piece; `reuse`: which stored pieces a new backup may build on;
 //! - `garbage`: how pieces are removed while other processes make backups; `lease`: what those are spared by;
 //! - `target`: where backups are kept; `names`: which objects there are Squall's; `repository`: their encoding; `key`:
 //!   their encryption; `pace`: the bandwidth limit and the progress;
@@ -40,6 +42,7 @@ mod index;
 mod inventory;
 mod key;
 mod lease;
+mod list;
 mod make;
 mod names;
 mod order;
@@ -49,19 +52,21 @@ mod read;
 mod repository;
 mod restore;
 mod retention;
+mod reuse;
 mod source;
 mod standing;
 mod summary;
+mod survey;
 mod target;
 mod upload;
 mod verify;
 
-pub use catalog::{Listed, list};
 pub use choice::{Alternatives, RestorePoint, RestoreRequest};
-pub use error::{BackupError, Result};
+pub use error::{BackupError, Result, StorageFault};
 pub use follow::{FollowEvent, follow};
 pub use index::Span;
 pub use key::Key;
+pub use list::{Listed, list};
 pub use make::{Made, back_up};
 #[cfg(feature = "object-store")]
 pub use object_store;

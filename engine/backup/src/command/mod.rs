@@ -17,11 +17,11 @@ use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
 
-use crate::catalog::list;
 use crate::cluster::{Dialer, back_up_cluster, restore_cluster};
 use crate::error::{About, BackupError, Result};
 use crate::follow::{FollowEvent, follow};
 use crate::key::Key;
+use crate::list::list;
 use crate::make::back_up;
 use crate::pace::{Pace, Progress};
 use crate::repository::Repository;
@@ -77,7 +77,7 @@ pub fn run<D: Dialer>(
         eprintln!("{error}");
         match error {
             BackupError::Damaged(_) | BackupError::NotThere(_) => NOT_THERE,
-            BackupError::Failed(_) | BackupError::Refused(_) => FAILED,
+            BackupError::Failed(_) | BackupError::Refused(_) | BackupError::Storage(..) => FAILED,
         }
     })
 }

@@ -5,10 +5,10 @@ use std::io::Write;
 use squall_clock::Nanos;
 
 use super::time::text;
-use crate::catalog::Listed;
 use crate::choice::{RestorePoint, RestoreRequest};
 use crate::cluster::RestoredCluster;
 use crate::index::Span;
+use crate::list::Listed;
 use crate::make::Made;
 use crate::order::{PassedOver, Reason};
 use crate::origin::Origin;
