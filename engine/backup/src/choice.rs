@@ -25,8 +25,11 @@ pub struct RestoreRequest {
     pub timeline: Option<u32>,
     /// A second may come from the log of a replica, which may have lacked writes of its primary then.
     pub accepts_replica: bool,
-    /// The log ends before its last FLUSHALL or FLUSHDB.
+    /// The log ends before a FLUSHALL or FLUSHDB. Those of empty databases do not count.
     pub before_flush: bool,
+    /// The number of that flush, counted from 1. Default: the last one.
+    #[serde(default)]
+    pub flush: Option<usize>,
     /// What has expired since the restored moment loses its expiry time.
     pub keeps_expired: bool,
 }

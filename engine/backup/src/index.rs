@@ -149,7 +149,8 @@ impl Backup {
         self.by_shard().map(of_shard).reduce(|one, other| intersection(&one, &other)).unwrap_or_default()
     }
 
-    fn by_shard(&self) -> impl Iterator<Item = &[Dataset]> {
+    /// The datasets of each shard.
+    pub fn by_shard(&self) -> impl Iterator<Item = &[Dataset]> {
         self.datasets.chunk_by(|one, other| one.folder == other.folder)
     }
 

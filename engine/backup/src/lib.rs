@@ -63,7 +63,7 @@ mod verify;
 
 pub use choice::{Alternatives, RestorePoint, RestoreRequest};
 pub use error::{BackupError, Result, StorageFault};
-pub use follow::{FollowEvent, follow};
+pub use follow::{FollowEvent, FollowOptions, follow, follow_until};
 pub use index::Span;
 pub use key::Key;
 pub use list::{Listed, list};
@@ -73,8 +73,10 @@ pub use object_store;
 pub use order::{PassedOver, Reason};
 pub use pace::{Pace, Progress};
 pub use repository::Repository;
-pub use restore::{LeftOut, NOTE as RESTORE_NOTE, Restored, restore, unfinished_restore};
-pub use retention::{Keep, Removed, remove_old};
+pub use restore::{
+    Flushes, LeftOut, NOTE as RESTORE_NOTE, Restored, plan_restore, restore, unfinished_restore,
+};
+pub use retention::{Keep, Removed, plan_pruning, prune, remove_old};
 pub use source::{Source, note_whether_log_is_used};
 pub use summary::Summary;
 #[cfg(feature = "object-store")]

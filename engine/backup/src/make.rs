@@ -120,7 +120,9 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         try_join(self.catalog.refresh(repository), self.uploader.prepare()).await?;
         self.find_previous(source).await?;
         // The files are opened after the number is drawn. So they are newer than those of all complete backups.
-        let sequence = self.catalog.next_sequence();
+        // The backup with the new base has begun earlier, and may have drawn the next number. It must not hide later writes.
+        let sequence =
+            self.catalog.next_sequence().saturating_add(u64::from(extent == Extent::LogBehindOldBase));
         let (layout, shards) = source.open_shards(repository.host).await?;
         let branch = Branch::read(disk, source).await?;
         let origin = Origin::of(disk, source, &shards).await;

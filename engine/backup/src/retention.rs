@@ -5,10 +5,12 @@ use std::str::FromStr;
 
 use squall_net::Host;
 
+use crate::catalog::names_in;
 use crate::error::{BackupError, Result};
-use crate::garbage::collect;
+use crate::garbage::{announced, collect};
+use crate::inventory::Inventory;
 use crate::make::Made;
-use crate::names::{INDEXES, IndexName};
+use crate::names::{INDEXES, IndexName, REMOVALS, is_session};
 use crate::order::{Entry, Order};
 use crate::repository::Repository;
 use crate::survey::survey;
@@ -44,19 +46,58 @@ pub async fn remove_old<H: Host, T: Target>(
 ) -> Result<Removed> {
     let name = IndexName::parse(&made.name)
         .ok_or_else(|| BackupError::Failed(format!("{} is no backup", made.name)))?;
-    remove_up_to(repository, Some(keep), &name, None).await
+    remove_up_to(repository, Some(keep), Some(&name), None).await
 }
 
-/// `own` is a backup that the caller has just made, in `own_session` if that goes on.
+/// Removes old backups without making one, so it also works on a target that is full.
+pub async fn prune<H: Host, T: Target>(repository: &Repository<'_, H, T>, keep: Keep) -> Result<Removed> {
+    remove_up_to(repository, Some(keep), None, None).await
+}
+
+/// The names of the backups that [`prune`] would remove.
+pub async fn plan_pruning<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    keep: Keep,
+) -> Result<Vec<String>> {
+    match last_confirmed(repository).await? {
+        Some(last) => old_backups(repository, keep, &last).await,
+        None => Ok(Vec::new()),
+    }
+}
+
+/// The last backup none of whose pieces is about to be removed. A later one will be withdrawn by the process that is making
+/// it, so it must not take the place of an earlier one.
+async fn last_confirmed<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Option<IndexName>> {
+    let mut names = names_in(repository).await?;
+    let records = repository.list(REMOVALS, is_session).await?;
+    let announced = announced(repository, &records).await?;
+    if announced.is_empty() || repository.is_exclusive {
+        return Ok(names.pop_last());
+    }
+    let mut inventory = Inventory::read(repository).await?;
+    inventory.forget(&announced);
+    while let Some(name) = names.pop_last() {
+        let backup = repository.load(&name).await?;
+        if backup.is_some_and(|backup| backup.pieces().all(|piece| inventory.defect_of(piece).is_none())) {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+/// `own` is a backup that the caller has just made. `own_session` is a session of the caller that uploads nothing more.
 pub(crate) async fn remove_up_to<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     keep: Option<Keep>,
-    own: &IndexName,
+    own: Option<&IndexName>,
     own_session: Option<&str>,
 ) -> Result<Removed> {
     let mut old = Vec::new();
     if let Some(keep) = keep {
-        old = old_backups(repository, keep, own).await?;
+        old = match own {
+            Some(own) => old_backups(repository, keep, own).await?,
+            None => plan_pruning(repository, keep).await?,
+        };
         repository.remove_all(INDEXES, old.iter()).await?;
         // After a loss of power, no index may return without its pieces.
         repository.finish().await?;

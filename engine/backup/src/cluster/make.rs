@@ -5,6 +5,7 @@
 //! before and after that: a slot's keys are those of its owner, and of a node that imports it key by key. Otherwise the
 //! attempt is given up, and repeated.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
@@ -15,6 +16,7 @@ use squall_clock::Nanos;
 use squall_net::Host;
 use squall_node::check::{BACKED_UP, BaseHeader, FileCheck, FileKind};
 
+use super::datasets::{ShardDataset, check_no_loss, origin_of};
 use super::view::View;
 use super::{Dialer, Info, Link, Socket};
 use crate::catalog::Catalog;
@@ -82,19 +84,28 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
         catalog.refresh(repository).await?;
         uploader.prepare().await?;
         let downloads = begin(host, dialer).await?;
-        let origin = Origin { shards: downloads.len(), ..Origin::default() };
-        let mut backup = Backup::new(host.now().unix_seconds(), origin, repository.key.is_some());
+        let mut backup = Backup::new(host.now().unix_seconds(), Origin::default(), repository.key.is_some());
         backup.standing.shards = downloads.iter().map(|download| download.position.clone()).collect();
+        let newest = catalog.newest().map(|(_, summary)| &summary.origin);
+        let is_other_dataset = Cell::new(false);
+        let accept = |origin: &Origin, shards: &[ShardDataset]| {
+            let is_other_cluster = origin.replaces(newest, repository.name(), is_new_dataset)?;
+            let checked = newest.map_or(Ok(()), |earlier| check_no_loss(shards, earlier, repository.name()));
+            is_other_dataset.set(is_other_cluster || checked.is_err());
+            if is_new_dataset { Ok(()) } else { checked }
+        };
+        let received = receive(downloads, &mut backup, &uploader, pace, accept).await;
+        if matches!(received, Err(BackupError::Refused(_))) {
+            uploader.lease.release(repository).await;
+        }
         // While the target stalls, nothing is read from the nodes, and they close their links after `repl-timeout`.
-        if let Err(broken) = receive(downloads, &mut backup, &uploader, pace).await? {
+        if let Err(broken) = received? {
             failure = broken;
             continue;
         }
-        let newest = catalog.newest().map(|(_, summary)| &summary.origin);
-        let is_other_dataset = backup.origin.replaces(newest, repository.name(), is_new_dataset)?;
         backup.standing.written = backup.made;
         backup.standing.timeline =
-            backup.standing.timeline_among(&catalog.standings(), None, is_other_dataset);
+            backup.standing.timeline_among(&catalog.standings(), None, is_other_dataset.get());
         if let Some(name) = uploader.publish(&backup, catalog.next_sequence()).await? {
             uploader.lease.release(repository).await;
             select(Box::pin(tell_nodes(dialer)), Box::pin(host.sleep_until(host.now().mono + TELLING_MAX)))
@@ -106,12 +117,16 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
 }
 
 /// Sends the snapshots to the target, and enters them into `backup`. The inner error is that of a node's link.
+/// `accept` judges the datasets as soon as all have begun to arrive, so that a refused backup sends little.
 async fn receive<H: Host, T: Target, S: Socket>(
     downloads: Vec<Download<S>>,
     backup: &mut Backup,
     uploader: &Uploader<'_, H, T>,
     pace: &Pace<'_, H>,
+    accept: impl Fn(&Origin, &[ShardDataset]) -> Result<()>,
 ) -> Result<Result<()>> {
+    let shard_count = downloads.len();
+    let mut datasets = Vec::new();
     let mut uploads = Uploads::new(uploader);
     let mut upload_count = 0;
     let mut complete = Vec::new();
@@ -123,7 +138,16 @@ async fn receive<H: Host, T: Target, S: Socket>(
         };
         if download.uploads.is_empty() {
             let header = BaseHeader::read(&piece[..piece.len().min(HEADER_BYTES)], &[]);
-            backup.origin.dataset_ids.extend(header.dataset_ids);
+            datasets.push(ShardDataset {
+                node: download.link.name.clone(),
+                first_slot: download.shard.slots.first().map(|(first, _)| *first),
+                has_keys: !download.shard.databases.is_empty(),
+                header,
+            });
+            if datasets.len() == shard_count {
+                backup.origin = origin_of(&mut datasets);
+                accept(&backup.origin, &datasets)?;
+            }
             pace.expect((piece.len() + download.left_bytes.unwrap_or(0)) as u64);
         }
         download.check.take(FileKind::Rdb, &piece);
@@ -149,7 +173,6 @@ async fn receive<H: Host, T: Target, S: Socket>(
         }
         backup.shards.push(shard);
     }
-    backup.origin.dataset_ids.sort();
     backup.shards.sort_by(|one, other| one.slots.cmp(&other.slots));
     Ok(Ok(()))
 }

@@ -1,8 +1,9 @@
 //! Backups of a whole cluster at one moment, made and restored over the network.
 //!
 //! `make` pauses the writes of all primaries until each has begun a snapshot. `restore` sends each key to its owner in a
-//! running cluster, whatever shards that has. `view` reads CLUSTER NODES.
+//! running cluster, whatever shards that has. `view` reads CLUSTER NODES. `datasets` notices a shard that has lost its data.
 
+mod datasets;
 mod make;
 mod restore;
 mod view;
@@ -16,7 +17,7 @@ use squall_resp::{Value, decode, encode_command};
 
 use crate::error::{About, BackupError, Result};
 pub use make::back_up_cluster;
-pub use restore::{RestoredCluster, restore_cluster};
+pub use restore::{RestoredCluster, plan_cluster_restore, restore_cluster};
 
 /// How the nodes of a cluster are reached.
 pub trait Dialer {

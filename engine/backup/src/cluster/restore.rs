@@ -130,6 +130,18 @@ pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
     })
 }
 
+/// `--dry-run`: makes the checks of [`restore_cluster`], and writes nothing. No keys are counted.
+pub async fn plan_cluster_restore<H: Host, T: Target, D: Dialer>(
+    repository: &Repository<'_, H, T>,
+    dialer: &D,
+    request: &RestoreRequest,
+) -> Result<RestoredCluster> {
+    let Chosen { name, backup, .. } = choose(repository, request, true).await?;
+    let mut to = Destination::of(dialer).await?;
+    to.check(&backup.shards).await?;
+    Ok(RestoredCluster { backup: name.text, keys: 0, expired_keys: 0, kept_keys: 0, shards: to.links.len() })
+}
+
 /// What the primaries have in all.
 #[derive(Default)]
 struct Census {

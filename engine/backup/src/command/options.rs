@@ -1,10 +1,12 @@
 //! The options of `--backup` and its relatives.
 
+use squall_clock::Nanos;
 use squall_node::Config;
 use squall_node::config::kinds::parse_memory;
 
 use super::time;
 use crate::choice::{RestorePoint, RestoreRequest};
+use crate::follow::FollowOptions;
 use crate::names::is_index;
 use crate::retention::Keep;
 use crate::source::Source;
@@ -18,6 +20,10 @@ pub struct Command {
     pub bytes_per_second: Option<u64>,
     /// `--key-file`
     pub key_file: Option<String>,
+    /// `--json`
+    pub prints_json: bool,
+    /// `--dry-run`
+    pub is_dry_run: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,13 +34,20 @@ pub enum Task {
     },
     Follow {
         source: Source,
-        keep: Option<Keep>,
+        options: FollowOptions,
+    },
+    Prune {
+        keep: Keep,
+        /// `--exclusive`: no backup is running on the target.
+        is_exclusive: bool,
     },
     List,
     Verify,
     Restore {
         directory: String,
         request: RestoreRequest,
+        /// False with `--no-count`.
+        counts_keys: bool,
     },
     /// `node` is the words that name a node, as for `status`.
     BackUpCluster {
@@ -52,19 +65,26 @@ const BACKUP: &str = "--backup";
 const LIST: &str = "--list-backups";
 const VERIFY: &str = "--verify-backups";
 const RESTORE: &str = "--restore";
+const PRUNE: &str = "--prune-backups";
+const TASKS: [&str; 5] = [BACKUP, LIST, VERIFY, PRUNE, RESTORE];
+
+/// The server keeps replaced files only for a follower whose lag is below an hour.
+const INTERVAL_SECONDS_MAX: u64 = 1_800;
 
 const USAGE: &str = "\
-Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--follow] [--keep COUNT|DAYSd] [--new-dataset]
+Usage: squall-server [FILE] --backup TARGET [--dir DIR] [--follow [--interval SECONDS]] [--keep COUNT|DAYSd]
+                     [--new-dataset] [--new-timeline]
        squall-server --list-backups TARGET
        squall-server --verify-backups TARGET
+       squall-server --prune-backups TARGET --keep COUNT|DAYSd [--exclusive] [--dry-run]
        squall-server --restore TARGET --dir DIR [--restore-to NAME|TIME] [--timeline NUMBER] [--accept-replica]
-                     [--before-flush] [--keep-expired]
-All take --key-file FILE for encrypted backups, and --limit BYTES for the most bytes a second.
+                     [--before-flush [NUMBER]] [--keep-expired] [--no-count] [--dry-run]
+All take --key-file FILE for encrypted backups, --limit BYTES for the most bytes a second, and --json.
 For all shards of a running cluster, --cluster [HOST:PORT] [FILE] names any node, in place of --dir.";
 
 /// Whether the arguments are about backups.
 pub fn is_about_backups(arguments: &[String]) -> bool {
-    arguments.iter().any(|word| [BACKUP, LIST, VERIFY, RESTORE].contains(&word.as_str()))
+    arguments.iter().any(|word| TASKS.contains(&word.as_str()))
 }
 
 /// Reads the arguments. `configure` reads those that the server has, too.
@@ -73,7 +93,7 @@ pub fn read(
     configure: impl FnOnce(&[String]) -> Result<Config, String>,
 ) -> Result<Command, String> {
     let mut tasks = Vec::new();
-    for name in [BACKUP, LIST, VERIFY, RESTORE] {
+    for name in TASKS {
         tasks.extend(take(&mut arguments, name)?.map(|target| (name, target)));
     }
     let [(name, target)] = <[_; 1]>::try_from(tasks).map_err(|_| USAGE.to_owned())?;
@@ -83,15 +103,53 @@ pub fn read(
         _ => Err(format!("--limit {limit}: write the bytes per second like '50mb'")),
     });
     let key_file = take(&mut arguments, "--key-file")?;
+    check_target(&target)?;
+    let prints_json = take_flag(&mut arguments, "--json");
+    let is_dry_run = take_flag(&mut arguments, "--dry-run");
+    if is_dry_run && name != RESTORE && name != PRUNE {
+        return Err(format!("'--dry-run' goes only with {RESTORE} and {PRUNE}.\n{USAGE}"));
+    }
     let task = match name {
         BACKUP => read_backup(&mut arguments, configure)?,
         RESTORE => read_restore(&mut arguments)?,
+        PRUNE => read_pruning(&mut arguments)?,
         VERIFY => Task::Verify,
         _ => Task::List,
     };
     match arguments.first() {
         Some(word) => Err(format!("'{word}' does not go with {name}.\n{USAGE}")),
-        None => Ok(Command { target, task, bytes_per_second: bytes_per_second.transpose()?, key_file }),
+        None => Ok(Command {
+            target,
+            task,
+            bytes_per_second: bytes_per_second.transpose()?,
+            key_file,
+            prints_json,
+            is_dry_run,
+        }),
+    }
+}
+
+/// Other tools write `s3:bucket` or `user@host:path`. Such a target would be a local folder, and be lost with the machine.
+fn check_target(target: &str) -> Result<(), String> {
+    let first_part = target.split('/').next().unwrap_or_default();
+    if first_part.contains(':') && !target.contains("://") {
+        return Err(format!(
+            "'{target}' is no target: write an object store like 's3://bucket/path', or a local folder like './{target}'"
+        ));
+    }
+    Ok(())
+}
+
+fn read_pruning(arguments: &mut Vec<String>) -> Result<Task, String> {
+    let missing = || format!("--keep is missing: how many backups stay, or those of how many days.\n{USAGE}");
+    let keep = take(arguments, "--keep")?.ok_or_else(missing)?.parse()?;
+    Ok(Task::Prune { keep, is_exclusive: take_flag(arguments, "--exclusive") })
+}
+
+fn parse_interval(text: &str) -> Result<Nanos, String> {
+    match text.strip_suffix('s').unwrap_or(text).parse() {
+        Ok(seconds @ 1..=INTERVAL_SECONDS_MAX) => Ok(Nanos::from_secs(seconds)),
+        _ => Err(format!("--interval {text}: write a number of seconds from 1 to {INTERVAL_SECONDS_MAX}")),
     }
 }
 
@@ -101,9 +159,20 @@ fn read_backup(
 ) -> Result<Task, String> {
     let keep = take(arguments, "--keep")?.map(|keep| keep.parse()).transpose()?;
     let is_new_dataset = take_flag(arguments, "--new-dataset");
+    let begins_timeline = take_flag(arguments, "--new-timeline");
+    let interval = take(arguments, "--interval")?.map(|text| parse_interval(&text)).transpose()?;
     let follows = take_flag(arguments, "--follow");
     let is_cluster = take_flag(arguments, "--cluster");
     let server = std::mem::take(arguments);
+    if interval.is_some() && !follows {
+        return Err("--interval goes only with --follow".to_owned());
+    }
+    // A service manager would repeat the flag at each restart, even beside a server that has long been replaced.
+    if begins_timeline && (follows || is_cluster) {
+        return Err(
+            "--new-timeline is for one backup of one server, without --follow or --cluster".to_owned()
+        );
+    }
     if is_cluster && follows {
         return Err(
             "--follow does not go with --cluster: follow each node, with a target for each shard".to_owned()
@@ -115,9 +184,13 @@ fn read_backup(
     let names_appendonly = server.first().is_some_and(|word| !word.starts_with("--"))
         || server.iter().any(|word| word == "--appendonly");
     let config = configure(&server)?;
-    let source =
-        Source { is_new_dataset, ..Source::of(&config, names_appendonly.then_some(config.appendonly)) };
-    Ok(if follows { Task::Follow { source, keep } } else { Task::BackUp { source, keep } })
+    let source = Source {
+        is_new_dataset,
+        begins_timeline,
+        ..Source::of(&config, names_appendonly.then_some(config.appendonly))
+    };
+    let options = FollowOptions { keep, interval: interval.unwrap_or(FollowOptions::default().interval) };
+    Ok(if follows { Task::Follow { source, options } } else { Task::BackUp { source, keep } })
 }
 
 fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
@@ -129,11 +202,13 @@ fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
     let timeline = take(arguments, "--timeline")?.map(|text| {
         text.parse().map_err(|_| format!("--timeline {text}: write a number that --list-backups shows"))
     });
+    let flush = take_number_after(arguments, "--before-flush");
     let request = RestoreRequest {
         point,
         timeline: timeline.transpose()?,
         accepts_replica: take_flag(arguments, "--accept-replica"),
         before_flush: take_flag(arguments, "--before-flush"),
+        flush,
         keeps_expired: take_flag(arguments, "--keep-expired"),
     };
     let is_cluster = take_flag(arguments, "--cluster");
@@ -141,7 +216,9 @@ fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
         return Err("--before-flush goes neither with a time nor with --cluster".to_owned());
     }
     match (take(arguments, "--dir")?, is_cluster) {
-        (Some(directory), false) => Ok(Task::Restore { directory, request }),
+        (Some(directory), false) => {
+            Ok(Task::Restore { directory, request, counts_keys: !take_flag(arguments, "--no-count") })
+        }
         (None, true) => Ok(Task::RestoreCluster { node: std::mem::take(arguments), request }),
         (None, false) => Err(format!("--dir is missing: an empty directory for the data.\n{USAGE}")),
         (Some(_), true) => Err(format!("'--dir' does not go with --cluster.\n{USAGE}")),
@@ -151,6 +228,14 @@ fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
 /// Removes an option without a value from the arguments. True if it was there.
 fn take_flag(arguments: &mut Vec<String>, name: &str) -> bool {
     arguments.extract_if(.., |word| word == name).count() > 0
+}
+
+/// Removes the number that may follow an option, and leaves the option.
+fn take_number_after(arguments: &mut Vec<String>, name: &str) -> Option<usize> {
+    let at = arguments.iter().position(|word| word == name)? + 1;
+    let number = arguments.get(at)?.parse().ok()?;
+    arguments.remove(at);
+    Some(number)
 }
 
 /// Removes an option and its value from the arguments.

@@ -4,6 +4,7 @@ use std::io::Write;
 
 use squall_clock::Nanos;
 
+use super::report::Report;
 use super::time::text;
 use crate::choice::{RestorePoint, RestoreRequest};
 use crate::cluster::RestoredCluster;
@@ -13,7 +14,7 @@ use crate::make::Made;
 use crate::order::{PassedOver, Reason};
 use crate::origin::Origin;
 use crate::pace::Progress;
-use crate::restore::Restored;
+use crate::restore::{Flushes, Restored};
 use crate::retention::Removed;
 use crate::source::Source;
 use crate::standing::Timeline;
@@ -22,6 +23,52 @@ use crate::verify::Verified;
 
 /// A short operation shows no progress.
 const QUIET: Nanos = Nanos::from_secs(2);
+/// Of the flushes of a log, so many are shown on each side of the chosen one.
+const SHOWN_FLUSHES: usize = 5;
+
+pub(super) fn print(report: &Report<'_>) {
+    match *report {
+        Report::Made(backup, Some(source)) => made(backup, source),
+        Report::Made(backup, None) => made_of_cluster(backup),
+        Report::Removed(Removed { backups: 0, .. }) => {}
+        Report::Removed(removed) | Report::Pruned(removed) => {
+            say(&format!(
+                "Removed {}, {}.",
+                counted(removed.backups as u64, "old backup"),
+                size(removed.bytes)
+            ));
+        }
+        Report::WouldPrune(names) => {
+            say(&format!("Would remove {}.", counted(names.len() as u64, "old backup")));
+            names.iter().for_each(|name| say(name));
+        }
+        Report::Listed(listed) => list(listed),
+        Report::Verified(results) => verified(results),
+        Report::Restored { restored: result, directory, request } => restored(result, directory, request),
+        Report::WouldRestore { restored, directory, request } => {
+            let state = state_text(restored, request);
+            say(&format!("Would restore {state}: at most {}, into {directory}.", size(restored.bytes)));
+            other_choices(restored);
+        }
+        Report::Counted(Ok(0)) => {
+            say("It has NO KEYS. --list-backups shows other backups, and --before-flush undoes a flush.")
+        }
+        Report::Counted(Ok(keys)) => say(&format!("It has {}.", counted(*keys, "key"))),
+        Report::Counted(Err(why)) => {
+            say(&format!("Its keys were not counted: {why}. A server shows them in INFO keyspace."));
+        }
+        Report::RestoredCluster(restored) => restored_cluster(restored),
+        Report::WouldRestoreCluster(planned) => {
+            let shards = counted(planned.shards as u64, "shard");
+            say(&format!("Would restore backup {} into {shards}.", planned.backup));
+        }
+        Report::Retrying(error) => eprintln!("{error}. Trying again."),
+        Report::Recovered => say("The log is shipped again."),
+        Report::Stopping => say("Shipping the last writes. Another signal ends this process at once."),
+        Report::Stopped => say("All writes are shipped."),
+        Report::Failed(error) => eprintln!("{error}"),
+    }
+}
 
 /// True if something was shown.
 pub fn show_progress(progress: &Progress) -> bool {
@@ -42,7 +89,7 @@ pub fn clear_progress(shown: bool) {
     }
 }
 
-pub fn made(made: &Made, source: &Source) {
+fn made(made: &Made, source: &Source) {
     let all = size(made.summary.bytes);
     say(&format!(
         "Backup {}: {all}, of which {} are new after compression.",
@@ -51,9 +98,11 @@ pub fn made(made: &Made, source: &Source) {
     ));
     match made.summary.spans.as_slice() {
         _ if !made.has_log => say(&format!(
-            "It is {} as it was last saved. Only a server with 'appendonly yes' can be restored to a second. If \
+            "It is {} as it was last saved{}. Only a server with 'appendonly yes' can be restored to a second. If \
              it has that, name its configuration file: there is no {} in use.",
-            source.snapshot, source.manifest
+            source.snapshot,
+            saved_at(&made.summary),
+            source.manifest
         )),
         [] if made.summary.standing.is_primary == Some(false) => {
             say("It can be restored to its end. It is of a replica, so its seconds need --accept-replica.")
@@ -72,8 +121,15 @@ pub fn made(made: &Made, source: &Source) {
     standing(made);
 }
 
+fn saved_at(summary: &Summary) -> String {
+    match summary.standing.written {
+        0 => String::new(),
+        second => format!(", at {}", text(second)),
+    }
+}
+
 /// What an operator has to know about a backup among the others.
-pub fn standing(made: &Made) {
+fn standing(made: &Made) {
     if made.begins_timeline {
         say(&format!("It begins {}.", timeline_text(&made.summary.standing.timeline)));
     }
@@ -93,14 +149,14 @@ pub fn standing(made: &Made) {
     }
 }
 
-pub fn made_of_cluster(made: &Made) {
+fn made_of_cluster(made: &Made) {
     say(&format!("Backup {}: {}, with all shards at one moment.", made.name, size(made.summary.bytes)));
     standing(made);
 }
 
-pub fn restored_cluster(restored: &RestoredCluster) {
+fn restored_cluster(restored: &RestoredCluster) {
     let RestoredCluster { backup, keys, expired_keys, kept_keys, shards } = restored;
-    let into = if *shards == 1 { "1 shard".to_owned() } else { format!("{shards} shards") };
+    let into = counted(*shards as u64, "shard");
     say(&format!("Restored {keys} keys from backup {backup} into {into}."));
     if *expired_keys > 0 {
         say(&format!("Left out: {expired_keys} keys that have expired since. --keep-expired keeps them."));
@@ -116,16 +172,9 @@ fn kept(keys: u64) {
     }
 }
 
-pub fn removed(removed: &Removed) {
-    if removed.backups > 0 {
-        let noun = if removed.backups == 1 { "backup" } else { "backups" };
-        say(&format!("Removed {} old {noun}, {}.", removed.backups, size(removed.bytes)));
-    }
-}
-
-pub fn list(listed: &[Listed]) {
+fn list(listed: &[Listed]) {
     say(&format!("{:40} {:>9}  {}", "backup", "size", "seconds that it can restore, besides its end"));
-    let mut shown_origin = &Origin::default();
+    let mut shown_origin = String::new();
     let mut shown_timeline = Timeline::default().number;
     for Listed { name, content, passed_over, .. } in listed {
         let summary = match content {
@@ -135,8 +184,9 @@ pub fn list(listed: &[Listed]) {
                 continue;
             }
         };
-        if summary.origin != *shown_origin {
-            shown_origin = &summary.origin;
+        // The servers of one dataset differ in ids that are not shown, such as that of a dataset which a replica has given up.
+        if summary.origin != Origin::default() && summary.origin.to_string() != shown_origin {
+            shown_origin = summary.origin.to_string();
             say(&format!("of {shown_origin}:"));
         }
         if summary.standing.timeline.number != shown_timeline {
@@ -175,7 +225,7 @@ fn timeline_text(timeline: &Timeline) -> String {
     }
 }
 
-pub fn verified(verified: &[Verified]) {
+fn verified(verified: &[Verified]) {
     for Verified { name, result } in verified {
         match result {
             Ok(()) => say(&format!("{name} whole")),
@@ -184,18 +234,45 @@ pub fn verified(verified: &[Verified]) {
     }
 }
 
-pub fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) {
+/// Which state a restore takes, and from where.
+fn state_text(restored: &Restored, request: &RestoreRequest) -> String {
     let what = match restored.second {
         Some(second) if restored.is_of_replica => {
             format!("what a replica had at the end of {}", text(second))
         }
         Some(second) => format!("the state at the end of {}", text(second)),
-        None if request.before_flush => "the state before the last flush".to_owned(),
+        None if request.before_flush => match request.flush {
+            Some(number) => format!("the state before flush {number}"),
+            None => "the state before the last flush".to_owned(),
+        },
         None if request.point == RestorePoint::Newest => "the newest state".to_owned(),
         None => "the last state".to_owned(),
     };
-    let Restored { backup, timeline, left_out, .. } = restored;
-    say(&format!("Restored {what} from backup {backup}, on timeline {timeline}: {}.", size(restored.bytes)));
+    format!("{what} from backup {}, on timeline {}", restored.backup, restored.timeline)
+}
+
+/// The backups and flushes that the operator may have meant instead.
+fn other_choices(restored: &Restored) {
+    for (name, passed_over) in &restored.alternatives {
+        say(&format!("Passed over: backup {name}, which --restore-to takes. It is {passed_over}."));
+    }
+    let Some(Flushes { all, chosen }) = restored.flushes.as_ref().filter(|it| it.all.len() > 1) else {
+        return;
+    };
+    say(&format!("The log has {} flushes. --before-flush NUMBER chooses another one:", all.len()));
+    for (place, flush) in all.iter().enumerate().filter(|(place, _)| place.abs_diff(*chosen) <= SHOWN_FLUSHES)
+    {
+        let command = flush.database.map_or("FLUSHALL".to_owned(), |db| format!("FLUSHDB of database {db}"));
+        let time = flush.second.map(|second| format!(" at {}", text(second))).unwrap_or_default();
+        let writes = counted(flush.writes_before, "write");
+        let mark = if place == *chosen { " (chosen)" } else { "" };
+        say(&format!("{:>4}  {command}{time}, after {writes}{mark}", place + 1));
+    }
+}
+
+fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) {
+    say(&format!("Restored {}: {}.", state_text(restored, request), size(restored.bytes)));
+    let left_out = restored.left_out;
     let noun = if left_out.commands == 1 { "write" } else { "writes" };
     if left_out.commands == 0 {
         say("Left out: nothing of this backup.");
@@ -209,6 +286,7 @@ pub fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) 
         ));
     }
     kept(restored.kept_keys);
+    other_choices(restored);
     if restored.has_nodes_conf() {
         say(&format!("It is of {}. A new nodes.conf gives the node these slots.", restored.origin));
     } else if !restored.origin.slots.is_empty() {
@@ -249,6 +327,10 @@ fn spans_text(spans: &[Span]) -> String {
 pub fn say(line: &str) {
     // The reader may close the pipe early.
     let _ = writeln!(std::io::stdout(), "{line}");
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
 fn size(bytes: u64) -> String {

@@ -5,11 +5,10 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use squall_clock::UnixMs;
 use squall_net::{Disk, DiskFile, Host, OpenMode};
-use squall_node::check::{
-    ExpiredBetween, FileCheck, FileKind, LogCut, LogFile, LogReader, LogStop, Manifest,
-};
+use squall_node::check::{ExpiredBetween, FileKind, LogCut, LogFile, LogReader, LogStop, Manifest};
 
 use super::expired::rewrite_without_expiry;
+use super::load::check_file;
 use super::syncs::Syncs;
 use crate::error::{About, BackupError, Result};
 use crate::index::{Dataset, Log, Piece, StoredFile, log_through};
@@ -66,10 +65,10 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         }
         if let Some(base) = &dataset.base {
             let path = self.base_path(dataset, &base.name);
-            let file = self.write_pieces(&path, &base.pieces).await?;
+            self.write_pieces(&path, &base.pieces).await?;
             if self.checks_base {
                 let kind = if dataset.manifest.is_some() { FileKind::Log } else { FileKind::Rdb };
-                self.check_base(&path, &file, kind).await?;
+                self.check_base(&path, kind).await?;
             }
             self.manifest.base = Some(entry_of(base));
         }
@@ -219,17 +218,8 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         Ok(count)
     }
 
-    async fn check_base(&self, path: &str, file: &FileOf<H>, kind: FileKind) -> Result<()> {
-        let mut check = FileCheck::begin(kind);
-        let mut offset = 0;
-        loop {
-            let chunk = file.read(offset, CHUNK_BYTES).await.about(path)?;
-            offset += chunk.len() as u64;
-            if chunk.is_empty() || !check.take(kind, &chunk) {
-                break;
-            }
-        }
-        match check.finish(offset).fault {
+    async fn check_base(&self, path: &str, kind: FileKind) -> Result<()> {
+        match check_file(self.disk(), path, kind).await.about(path)?.fault {
             Some(fault) => {
                 Err(self.damage(&format!("its snapshot was damaged before it was copied: {fault}")))
             }

@@ -2,10 +2,12 @@
 //! that was interrupted goes on where it stopped: what is already there is compared with the backup.
 //!
 //! `files` writes the files of one shard, and reads them back. `expired` keeps the keys that have expired since. `syncs` makes
-//! files durable meanwhile.
+//! files durable meanwhile. `flushes` chooses the flush to undo. `load` counts the restored keys.
 
 mod expired;
 mod files;
+mod flushes;
+mod load;
 mod syncs;
 
 use std::io::ErrorKind;
@@ -28,7 +30,11 @@ use crate::repository::Repository;
 use crate::source::read_small_file;
 use crate::standing::{BRANCH_FILE, Branch};
 use crate::target::Target;
+use crate::target::folder::create_durable_dir;
 use files::{ShardRestore, write_whole};
+pub use flushes::Flushes;
+use flushes::choose_flush;
+pub(crate) use load::count_keys;
 
 /// What was restored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,6 +59,8 @@ pub struct Restored {
     pub origin: Origin,
     pub layout: Layout,
     pub alternatives: Alternatives,
+    /// Only with `--before-flush`.
+    pub flushes: Option<Flushes>,
 }
 
 impl Restored {
@@ -91,6 +99,7 @@ struct Plan {
     /// One for each shard, with the place where its log ends.
     datasets: Vec<(Dataset, Option<LogStop>)>,
     layout: Layout,
+    flushes: Option<Flushes>,
 }
 
 pub async fn restore<H: Host, T: Target>(
@@ -102,12 +111,10 @@ pub async fn restore<H: Host, T: Target>(
     let earlier = interrupted(repository.host.disk(), directory, request).await?;
     let lease = Lease::for_restore(repository.host);
     let restored = async {
-        let plan = match &earlier {
-            Some(earlier) => plan_again(repository, earlier).await?,
-            None => Plan::of(choose(repository, request, false).await?, request)?,
-        };
+        let plan = plan(repository, request, earlier.as_ref(), Some(&lease)).await?;
         let restored = carry_out(repository, directory, request, &plan, &lease, pace).await;
         let name = &plan.chosen.name;
+        // Retention removes an index before its pieces, so missing pieces are no damage if the index is gone.
         if matches!(restored, Err(BackupError::Damaged(_))) && repository.get(&name.path()).await?.is_none() {
             return Err(BackupError::Failed(format!(
                 "backup {} was removed while it was restored. Try again",
@@ -121,52 +128,71 @@ pub async fn restore<H: Host, T: Target>(
     restored
 }
 
-/// The plan of a restore that was interrupted. A continuous backup has replaced its index since, and kept its bases.
-async fn plan_again<H: Host, T: Target>(repository: &Repository<'_, H, T>, earlier: &Note) -> Result<Plan> {
-    let request = &earlier.request;
-    let mut chosen = choose(repository, request, false).await.and_then(|chosen| Plan::of(chosen, request));
-    if !chosen.as_ref().is_ok_and(|plan| plan.bases() == earlier.bases) {
-        let by_name = RestoreRequest::to(RestorePoint::Backup(earlier.backup.clone()));
-        chosen = choose(repository, &by_name, false).await.and_then(|mut chosen| {
-            if let RestorePoint::Second(second) = request.point {
-                let roles =
-                    [false, true].into_iter().filter(|as_replica| !as_replica || request.accepts_replica);
-                let mut roles =
-                    roles.filter(|as_replica| chosen.backup.datasets_at(second, *as_replica).is_some());
-                chosen.second = roles.next().map(|as_replica| (second, as_replica));
-            }
-            Plan::of(chosen, request)
-        });
-    }
-    chosen.map_err(|error| match error {
+/// `--dry-run`: what [`restore`] would restore, without writing anything. The size is that of the uncut files, and no
+/// writes are counted.
+pub async fn plan_restore<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    directory: &str,
+    request: &RestoreRequest,
+) -> Result<Restored> {
+    let earlier = interrupted(repository.host.disk(), directory, request).await?;
+    let plan = plan(repository, request, earlier.as_ref(), None).await?;
+    Ok(Restored { bytes: plan.bytes(), ..plan.describe() })
+}
+
+/// `earlier` is the note of an interrupted restore with the same request.
+async fn plan<H: Host, T: Target>(
+    repository: &Repository<'_, H, T>,
+    request: &RestoreRequest,
+    earlier: Option<&Note>,
+    lease: Option<&Lease>,
+) -> Result<Plan> {
+    let fresh = match choose(repository, request, false).await {
+        Ok(chosen) => Plan::of(repository, chosen, request, lease).await,
+        Err(error) => Err(error),
+    };
+    // A continuous backup has replaced its index since the interruption, but the files still fit if it has the same bases.
+    let Some(earlier) = earlier.filter(|it| !fresh.as_ref().is_ok_and(|plan| plan.bases() == it.bases))
+    else {
+        return fresh;
+    };
+    let by_name = RestoreRequest::to(RestorePoint::Backup(earlier.backup.clone()));
+    let mut chosen = choose(repository, &by_name, false).await.map_err(|error| match error {
         BackupError::NotThere(_) => BackupError::NotThere(format!(
             "backup {} is gone, which the restore has begun with. Empty the directory to restore another one",
             earlier.backup
         )),
         other => other,
-    })
+    })?;
+    if let RestorePoint::Second(second) = request.point {
+        let mut roles = [false, true].into_iter().filter(|as_replica| !as_replica || request.accepts_replica);
+        let role = roles.find(|as_replica| chosen.backup.datasets_at(second, *as_replica).is_some());
+        chosen.second = role.map(|as_replica| (second, as_replica));
+    }
+    Plan::of(repository, chosen, request, lease).await
 }
 
 impl Plan {
-    fn of(chosen: Chosen, request: &RestoreRequest) -> Result<Plan> {
-        let Chosen { name, backup, second, .. } = &chosen;
+    async fn of<H: Host, T: Target>(
+        repository: &Repository<'_, H, T>,
+        chosen: Chosen,
+        request: &RestoreRequest,
+        lease: Option<&Lease>,
+    ) -> Result<Plan> {
+        let Chosen { name, backup, second, inventory, .. } = &chosen;
+        let mut flushes = None;
         let mut datasets = Vec::new();
         if let Some((second, as_replica)) = *second {
             let stop = LogStop::AfterSecond { second, as_replica };
             let found = backup.datasets_at(second, as_replica).unwrap_or_default();
             datasets.extend(found.into_iter().map(|dataset| (dataset, Some(stop))));
         } else if request.before_flush {
-            for last in backup.last_datasets() {
-                let of_shard =
-                    |dataset: &&Dataset| dataset.folder == last.folder && dataset.log().flushes > 0;
-                let Some(dataset) = backup.datasets.iter().rfind(of_shard) else {
-                    return Err(BackupError::NotThere(format!(
-                        "the log of backup {} has no FLUSHALL and no FLUSHDB. If it was rewritten since, restore an \
-                         earlier backup",
-                        name.text
-                    )));
-                };
-                datasets.push((dataset.clone(), Some(LogStop::BeforeFlush(dataset.log().flushes))));
+            let key = repository.key_of(backup);
+            let reader = PieceReader { repository, inventory, backup: &name.text, key, lease };
+            for of_shard in backup.by_shard() {
+                let (dataset, found) = choose_flush(&reader, of_shard, request.flush).await?;
+                datasets.push((dataset.clone(), Some(LogStop::BeforeFlush(found.all[found.chosen].number))));
+                flushes = Some(found);
             }
         } else {
             datasets.extend(backup.last_datasets().map(|dataset| (dataset.clone(), None)));
@@ -180,7 +206,12 @@ impl Plan {
                 name.text
             )));
         };
-        Ok(Plan { chosen, datasets, layout })
+        Ok(Plan { chosen, datasets, layout, flushes })
+    }
+
+    /// The size of the files before any log is cut.
+    fn bytes(&self) -> u64 {
+        self.datasets.iter().flat_map(|(dataset, _)| dataset.files()).map(|file| file.bytes()).sum()
     }
 
     fn bases(&self) -> Vec<Option<String>> {
@@ -205,6 +236,7 @@ impl Plan {
             origin: backup.origin.clone(),
             layout: self.layout.clone(),
             alternatives: self.chosen.alternatives.clone(),
+            flushes: self.flushes.clone(),
         }
     }
 }
@@ -221,14 +253,14 @@ async fn carry_out<H: Host, T: Target>(
     let disk = host.disk();
     let Chosen { name, backup, inventory, .. } = &plan.chosen;
     let mut restored = plan.describe();
-    disk.create_dir(directory).await.about(directory)?;
+    create_durable_dir(disk, directory).await.about(directory)?;
     let note = Note { request: request.clone(), backup: name.text.clone(), bases: plan.bases() };
     write_whole(disk, &format!("{directory}/{NOTE}"), json(&note)).await?;
     disk.sync_dir(directory).await.about(directory)?;
     if let Some(sharding) = &backup.sharding {
         prepare_shards(disk, directory, &restored, &sharding.snapshot).await?;
     }
-    pace.expect(plan.datasets.iter().flat_map(|(dataset, _)| dataset.files()).map(|file| file.bytes()).sum());
+    pace.expect(plan.bytes());
     let key = repository.key_of(backup);
     let reader = PieceReader { repository, inventory, backup: &name.text, key, lease: Some(lease) };
     let mut shared_until = restored.second.unwrap_or(backup.made);
@@ -250,6 +282,7 @@ async fn carry_out<H: Host, T: Target>(
             (None, Some(cut)) => cut.newest,
             (None, None) => backup.standing.written,
         };
+        // The second of an undone flush ends differently on the two timelines.
         if restored.second.is_none() && cut.is_some() && moment > 0 {
             shared_until = shared_until.min(moment - 1);
         }

@@ -56,6 +56,13 @@ fn mistakes_are_named() {
         ("--restore /b --dir /d --timeline last", "--timeline last:"),
         ("--restore /b --dir /d --restore-to 5 --before-flush", "neither with a time"),
         ("--backup /b --follow --cluster a:1", "--follow does not go with --cluster"),
+        ("--backup s3:bucket", "is no target"),
+        ("--restore user@host:backups/cache --dir /d", "is no target"),
+        ("--backup /b --interval 5", "only with --follow"),
+        ("--backup /b --follow --interval 0", "--interval 0:"),
+        ("--backup /b --follow --new-timeline", "--new-timeline is for one backup"),
+        ("--backup /b --dry-run", "'--dry-run' goes only with"),
+        ("--prune-backups /b", "--keep is missing"),
         ("--list-backups /b --keep 7", "'--keep' does not go with --list-backups"),
     ] {
         let error = parse(line).expect_err(line);

@@ -2,10 +2,12 @@
 
 mod command;
 mod damage;
+mod flushes;
 mod following;
 mod log;
 mod machine;
 #[cfg(feature = "object-store")]
 mod objects;
+mod order;
 mod retention;
 mod seconds;

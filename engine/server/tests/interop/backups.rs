@@ -6,10 +6,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::{
-    Program, Server, copy_folder, eventually, free_port, installed, is_listening, path_text,
+    Program, Server, copy_folder, eventually, free_port, installed, is_listening, path_text, run,
 };
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -50,6 +51,12 @@ impl Target {
         let output = self.command(task, options).output().expect("the program starts");
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if output.status.success() { Ok(said) } else { Err(said) }
+    }
+
+    /// The objects that a command prints with `--json`.
+    fn json(&self, task: &str, options: &[&str]) -> Vec<Value> {
+        let said = self.run(task, &[options, &["--json"]].concat()).unwrap_or_else(|said| said);
+        said.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
     }
 
     fn back_up(&self, server: &Server, options: &[&str]) -> Result<String, String> {
@@ -139,6 +146,74 @@ fn the_lag_of_a_continuous_backup_grows_when_it_stops() {
     eventually("the lag is gone", || lag() < 4);
 }
 
+/// With the long interval, only the first and the last round are made.
+#[test]
+fn replaced_files_wait_for_a_follower_that_ships_its_last_round_when_it_is_stopped() {
+    let target = Target::folder();
+    let server = Server::squall(&LOG);
+    let mut follower = target.follow(&server, &["--interval", "1800"]);
+    eventually("the server knows its follower", || {
+        server.file("last-backup").exists() && server.info("squall_backup_lag_time_sec") != "-1"
+    });
+    let mut client = server.client();
+    for request in [&["SET", "orders", "1"][..], &["FLUSHALL"], &["BGREWRITEAOF"]] {
+        client.done(request);
+    }
+    eventually("the log is rewritten", || !server.file("appendonlydir/appendonly.aof.1.base.rdb").exists());
+    client.done(&["SET", "orders", "2"]);
+    run("kill", &["-TERM", &follower.0.id().to_string()], b"");
+    assert!(follower.0.wait().unwrap().success());
+    assert_eq!(target.restored_value(&[], "orders"), value("2"));
+    assert_eq!(target.restored_value(&["--before-flush"], "orders"), value("1"));
+    let _follower = target.follow(&server, &[]);
+    eventually("the shipped file is gone", || {
+        !server.file("appendonlydir/appendonly.aof.1.incr.aof").exists()
+    });
+}
+
+#[test]
+fn the_tools_print_json_and_a_restore_counts_its_keys() {
+    for options in [&LOG[..], &["--save", ""]] {
+        let target = Target::folder();
+        assert_eq!(target.json("--prune-backups", &["--keep", "1"])[0]["event"], "failed");
+        let server = Server::squall(options);
+        let names = ["a", "b"].map(|key| {
+            server.client().done(&["SET", key, "1"]);
+            server.client().done(&["SAVE"]);
+            target.json("--backup", &["--dir", path_text(server.directory().path())])[0]["name"].clone()
+        });
+        assert_eq!(target.json("--prune-backups", &["--keep", "1", "--dry-run"])[0]["names"][0], names[0]);
+        assert_eq!(target.json("--list-backups", &[])[0]["backups"][1]["newest"], true);
+        assert_eq!(target.json("--prune-backups", &["--keep", "1"])[0]["backups"], 1);
+        assert_eq!(target.json("--verify-backups", &[])[0]["backups"][0]["whole"], true);
+        let directory = target.scratch.path().join("restored");
+        assert_eq!(
+            target.json("--restore", &["--dir", path_text(&directory), "--dry-run"])[0]["backup"],
+            names[1]
+        );
+        assert!(!directory.exists());
+        assert_eq!(target.json("--restore", &["--dir", path_text(&directory)])[1]["keys"], 2);
+    }
+}
+
+#[test]
+fn the_snapshots_of_a_replaced_primary_are_listed_as_behind_under_one_heading() {
+    let target = Target::folder();
+    let old = Server::squall(&["--repl-diskless-sync-delay", "0"]);
+    let successor = Server::squall(&[]);
+    successor.client().done(&["REPLICAOF", "127.0.0.1", &old.port().to_string()]);
+    eventually("the replica is synchronised", || successor.info("master_link_status") == "up");
+    successor.client().done(&["REPLICAOF", "NO", "ONE"]);
+    for (server, orders) in [(&successor, "2"), (&old, "a longer write that was not replicated")] {
+        server.client().done(&["SET", "orders", orders]);
+        server.client().done(&["SAVE"]);
+        target.back_up(server, &["--keep", "1"]).unwrap();
+    }
+    let said = target.run("--list-backups", &[]).unwrap();
+    assert!(said.matches("of dataset").count() == 1 && said.contains("has replaced this one"), "{said}");
+    assert_eq!(target.restored_value(&[], "orders"), value("2"));
+}
+
 #[test]
 fn a_backup_takes_the_files_that_the_server_uses() {
     let target = Target::folder();
@@ -207,7 +282,7 @@ fn a_flush_is_undone_without_times_in_the_log() {
     client.done(&["SET", "orders", "1"]);
     target.back_up(&server, &[]).unwrap();
     assert!(target.restored_value(&["--before-flush"], "orders").unwrap_err().contains("has no FLUSHALL"));
-    for request in [&["INCR", "orders"][..], &["FLUSHALL"], &["SET", "orders", "later"]] {
+    for request in [&["INCR", "orders"][..], &["FLUSHALL"], &["FLUSHALL"], &["SET", "orders", "later"]] {
         client.done(request);
     }
     target.back_up(&server, &[]).unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Server, eventually, free_port, path_text, run};
+use crate::harness::{Program, Server, eventually, free_port, path_text, run};
 use crate::proxy::Proxy;
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -168,6 +168,24 @@ fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
 }
 
 #[test]
+fn a_shard_that_has_restarted_without_its_data_is_refused() {
+    let mut nodes = cluster(2, &["--save", ""]);
+    await_cluster(&nodes);
+    let folder = tempfile::tempdir().expect("a directory");
+    let backup = format!("--backup {} --keep 1 --cluster", path_text(folder.path()));
+    assert_eq!(squall(&backup, nodes[1].port()).0, 0);
+    nodes[1].signal("TERM");
+    nodes[1].await_exit();
+    let options = ["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string(), "--save", ""];
+    nodes[1] = Server::start_in(&nodes[1].directory(), Program::Squall, &options);
+    await_cluster(&nodes);
+    let (status, said) = squall(&backup, nodes[1].port());
+    assert!(status == 2 && said.contains("a restart without its data"), "{said}");
+    assert_eq!(squall(&format!("--new-dataset {backup}"), nodes[1].port()).0, 0);
+    assert_eq!(squall(&backup, nodes[1].port()).0, 0);
+}
+
+#[test]
 fn a_restore_counts_the_keys_that_have_arrived() {
     let source = cluster(1, &[]);
     await_cluster(&source);
@@ -187,6 +205,7 @@ fn a_restore_counts_the_keys_that_have_arrived() {
         [("", "1 keys that have expired", -2), (" --keep-expired", "Restored 101 keys", -1)]
     {
         let server = Server::squall(&[]);
+        assert_eq!(squall(&format!("--restore {target} --dry-run --cluster"), server.port()).0, 0);
         let (status, said) = squall(&format!("--restore {target}{option} --cluster"), server.port());
         assert!(status == 0 && said.contains(expected), "{said}");
         assert_eq!(server.client().integer(&["TTL", "session"]), ttl);

@@ -25,18 +25,25 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
 
   --backup TARGET      copies the data of a server, while it runs, to a folder or to s3://, gs:// or az://; FILE or
                        --dir DIR tells which server; --keep 7 or 30d removes older backups; --limit 50mb a second;
-                       --follow goes on, and ships the append-only file every second;
+                       --follow goes on, and ships the append-only file every second, or at an --interval of 60;
                        --key-file FILE encrypts with the key that 'openssl rand -hex 32' has put there;
-                       --new-dataset accepts a target that holds the backups of another dataset
+                       --new-dataset accepts a target that holds the backups of another dataset;
+                       --new-timeline declares once that this server has the newest state
   --list-backups TARGET, --verify-backups TARGET
                        what there is to restore, and whether it is whole
+  --prune-backups TARGET --keep 7|30d
+                       only removes old backups, also from a full target; --dry-run names them;
+                       --exclusive is for a target that takes no write at all, while no backup is running
   --restore TARGET --dir DIR [--restore-to NAME|'2026-12-20 14:03:05']
                        puts the newest state, or that of a backup or a second, into an empty directory;
-                       --before-flush ends before the last FLUSHALL or FLUSHDB; --keep-expired keeps the keys
-                       that have expired since; --timeline 1 takes a history that an earlier restore has left;
+                       --before-flush ends before the last FLUSHALL or FLUSHDB, --before-flush 1 before the first;
+                       --dry-run says what would be restored; --no-count does not load the data to count its keys;
+                       --keep-expired keeps the keys that have expired since;
+                       --timeline 1 takes a history that an earlier restore has left;
                        --accept-replica takes a second from the log of a replica, which may have been behind
   --backup TARGET --cluster HOST:PORT, --restore TARGET --cluster HOST:PORT
                        all shards at one moment; into a running cluster without keys, with any number of shards
+  --json               makes each of these backup tools print its results as JSON, one object a line
 
   --health-check [HOST:PORT]
                        whether a server is alive: any reply will do

@@ -1,0 +1,193 @@
+//! Several servers share a target. Ancestry decides which backup has the newest state, and which ones retention keeps.
+
+use squall_backup::{Keep, Made, Reason, Source, back_up, remove_old};
+
+use crate::log::{Log, command, load};
+use crate::machine::{Machine, on_machine};
+
+/// A server whose log names replication ids and offsets, but no times. Its directory has its name.
+struct Server<'a> {
+    machine: &'a Machine,
+    name: &'static str,
+}
+
+impl<'a> Server<'a> {
+    fn start(machine: &'a Machine, name: &'static str) -> Server<'a> {
+        let server = Server { machine, name };
+        machine.write(&format!("{name}/log/a.manifest"), b"file a.1.incr seq 1 type i\n");
+        server.forget_log();
+        server
+    }
+
+    /// After a rewrite, the files name no earlier id.
+    fn forget_log(&self) {
+        self.machine.write(&format!("{}/log/a.1.incr", self.name), b"");
+    }
+
+    /// A write whose value is its offset.
+    fn write(&self, id: &str, offset: u32) {
+        let group = format!("#SYNCED:{:016}\r\n#ID:{id}\r\n{}#AT:{offset}:", 0, command(&offset.to_string()));
+        let text = format!("{group}{:016x}\r\n", checksum(&group));
+        self.machine.append(&format!("{}/log/a.1.incr", self.name), text.as_bytes());
+    }
+
+    async fn back_up(&self, begins_timeline: bool) -> Made {
+        let machine = self.machine;
+        let name = self.name.to_owned();
+        let source = Source { server: name.clone(), directory: name, begins_timeline, ..machine.source() };
+        back_up(&machine.repository(machine.target()), &source, &machine.pace()).await.unwrap()
+    }
+
+    /// A backup with `--keep 1`. Returns why it is passed over.
+    async fn cron(&self) -> Option<Reason> {
+        self.machine.wait(3_600);
+        let made = self.back_up(false).await;
+        remove_old(&self.machine.repository(self.machine.target()), Keep::Count(1), &made).await.unwrap();
+        made.passed_over.map(|passed_over| passed_over.reason)
+    }
+}
+
+/// The CRC-64 of RDB files, bit by bit.
+fn checksum(text: &str) -> u64 {
+    let shift = |crc: u64, _| (crc >> 1) ^ ((crc & 1) * 0x95ac_9329_ac4b_c9b5);
+    text.bytes().fold(0, |crc, byte| (0..8).fold(crc ^ u64::from(byte), shift))
+}
+
+/// A replication id as in a group or a cluster.
+fn id(digit: &str) -> String {
+    digit.repeat(40)
+}
+
+fn id_after_promotions(digit: &str, promotions: u32) -> String {
+    format!("{}5c0a11d{promotions:06x}0", digit.repeat(26))
+}
+
+async fn last_restored_write(machine: &Machine) -> u32 {
+    machine.remove("r");
+    machine.restore("r", None).await.unwrap();
+    *load(machine, "r").last().unwrap()
+}
+
+#[test]
+fn a_dead_primary_stays_behind_its_successor_through_rewrites_and_retention() {
+    on_machine(async |machine| {
+        let old = Server::start(&machine, "old");
+        let successor = Server::start(&machine, "successor");
+        old.write(&id("a"), 9_000);
+        successor.write(&id("a"), 100);
+        successor.cron().await;
+        for offset in 101..104 {
+            successor.forget_log();
+            successor.write(&id("b"), offset);
+            assert_eq!(successor.cron().await, None);
+            for _ in 0..2 {
+                assert_eq!(old.cron().await, Some(Reason::ReplacedHistory));
+            }
+            assert_eq!(last_restored_write(&machine).await, offset);
+        }
+    });
+}
+
+#[test]
+fn promotions_order_histories_that_have_no_id_in_common() {
+    on_machine(async |machine| {
+        let restarted = Server::start(&machine, "restarted");
+        let successor = Server::start(&machine, "successor");
+        restarted.write(&id_after_promotions("a", 0), 9_000);
+        successor.write(&id_after_promotions("b", 1), 101);
+        assert_eq!(restarted.cron().await, None);
+        assert_eq!(successor.cron().await, None);
+        assert_eq!(restarted.cron().await, Some(Reason::ReplacedHistory));
+
+        // The operator decides that the promotion was a mistake.
+        restarted.back_up(true).await;
+        assert_eq!(restarted.cron().await, None);
+        assert_eq!(successor.cron().await, Some(Reason::EarlierTimeline));
+        assert_eq!(last_restored_write(&machine).await, 9_000);
+    });
+}
+
+#[test]
+fn both_backups_stay_until_their_order_is_known() {
+    on_machine(async |machine| {
+        let dead = Server::start(&machine, "dead");
+        let running = Server::start(&machine, "running");
+        dead.write(&id("a"), 9_000);
+        dead.cron().await;
+        for offset in 101..104 {
+            running.write(&id("b"), offset);
+            assert_eq!(running.cron().await, None);
+        }
+        let reasons = machine.list().await.into_iter().map(|listed| listed.passed_over.map(|it| it.reason));
+        assert_eq!(Vec::from_iter(reasons), [Some(Reason::UnknownOrder), None]);
+        assert_eq!(dead.cron().await, Some(Reason::UnknownOrder));
+        assert_eq!(last_restored_write(&machine).await, 103);
+        assert_eq!(machine.restore("other", None).await.unwrap().alternatives.len(), 1);
+
+        dead.write(&id("b"), 103);
+        dead.cron().await;
+        assert_eq!(machine.list().await.len(), 1);
+    });
+}
+
+#[test]
+fn a_primary_leads_again_when_a_promoted_replica_has_returned_to_it() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        let replica = Server::start(&machine, "replica");
+        let first = id_after_promotions("a", 0);
+        replica.write(&first, 100);
+        replica.write(&id_after_promotions("b", 1), 101);
+        replica.cron().await;
+        // The replica always lags, so its own backups never lead.
+        for offset in [200, 300, 400] {
+            primary.write(&first, offset);
+            primary.cron().await;
+            replica.write(&first, offset - 1);
+            replica.cron().await;
+        }
+        assert_eq!(last_restored_write(&machine).await, 400);
+    });
+}
+
+#[test]
+fn a_server_whose_machine_changes_its_name_leaves_no_backups_behind() {
+    on_machine(async |machine| {
+        let mut log = Log::begin(&machine);
+        let repository = machine.repository(machine.target());
+        for container in ["one", "two", "three"] {
+            log.write(1);
+            let source = Source { server: container.to_owned(), ..machine.source() };
+            let made = back_up(&repository, &source, &machine.pace()).await.unwrap();
+            remove_old(&repository, Keep::Count(1), &made).await.unwrap();
+        }
+        assert_eq!(machine.list().await.len(), 1);
+    });
+}
+
+#[test]
+fn the_timeline_of_a_rehearsal_is_abandoned_for_good() {
+    on_machine(async |machine| {
+        let real = Server { machine: &machine, name: "data" };
+        let rehearsal = Server { machine: &machine, name: "rehearsal" };
+        let mut log = Log::begin(&machine);
+        log.keeps = false;
+        real.back_up(false).await;
+        machine.restore("rehearsal", None).await.unwrap();
+        machine.append("rehearsal/log/a.1.incr", format!("{}#TS:1005\r\n", command("77")).as_bytes());
+        rehearsal.back_up(false).await;
+        for _ in 0..5 {
+            log.write(1);
+            machine.wait(1);
+        }
+        assert!(real.back_up(false).await.behind.is_some());
+        log.rewrite();
+        assert_eq!(real.back_up(true).await.behind, None);
+        machine.restore("r", Some(1_001)).await.unwrap();
+        assert_eq!(load(&machine, "r"), [0, 1]);
+
+        assert_eq!(real.cron().await, None);
+        assert_eq!(rehearsal.cron().await, Some(Reason::EarlierTimeline));
+        assert_eq!(last_restored_write(&machine).await, 4);
+    });
+}
