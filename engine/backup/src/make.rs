@@ -126,7 +126,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let (layout, shards) = source.open_shards(repository.host).await?;
         let branch = Branch::read(disk, source).await?;
         let origin = Origin::of(disk, source, &shards).await;
-        let newest = self.catalog.newest().map(|(_, summary)| &summary.origin);
+        let newest = self.origin_to_continue(&origin);
         let is_other_dataset = origin.replaces(newest, repository.name(), source.is_new_dataset)?;
 
         let mut backup = Backup::new(shards[0].opened_at, origin, repository.key.is_some());
@@ -164,6 +164,16 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             made.supersedes = extends_previous.then_some(previous_name);
         }
         Ok(Some(made))
+    }
+
+    /// The origin of the newest backup, or that of another server with the same dataset if `own` continues it. The members of
+    /// a group wrote their first bases under ids of their own, and a restored group has only that of one member.
+    fn origin_to_continue(&self, own: &Origin) -> Option<&Origin> {
+        let (_, newest) = self.catalog.newest()?;
+        let id = newest.origin.dataset_ids.first();
+        let origins = self.catalog.summaries().map(|(_, summary)| &summary.origin);
+        let mut alike = origins.filter(|it| it.dataset_ids.first() == id && it.shard == newest.origin.shard);
+        Some(alike.find(|it| !own.differs_from(it)).unwrap_or(&newest.origin))
     }
 
     /// `--new-timeline`: a timeline that continues the backup's own one, and comes after all others.
