@@ -107,9 +107,9 @@ pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
-pub use replication::ReplicationStatus;
 #[doc(hidden)]
 pub use replication::decisions_file;
+pub use replication::{ReplicationStatus, promotions_of};
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
 pub use squall_commands::rounds::{Borrower, Loan, Repayment};
