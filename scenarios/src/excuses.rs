@@ -29,6 +29,7 @@ pub enum Excuse {
     UnevenData,
     StandbyConsumer,
     RottenStore,
+    ArchivedObject,
     UnconfirmedBackup,
     OvertakenBackup,
 }
@@ -84,6 +85,9 @@ impl Excuse {
             ),
             Excuse::RottenStore => {
                 ("rotten-store", "restores that were refused as damaged after an object had rotted")
+            }
+            Excuse::ArchivedObject => {
+                ("archived-object", "backups that can be restored only after objects are retrieved")
             }
             Excuse::UnconfirmedBackup => {
                 ("unconfirmed-backup", "damaged backups that had never reported success")

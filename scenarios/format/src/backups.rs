@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use squall_sim::Span;
+use squall_sim::{Size, Span};
 
 /// A job and its time.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
@@ -64,6 +64,17 @@ pub enum BackupJob {
         /// Its first request of this kind takes two seconds to arrive.
         stalls_at: Option<StoreRequest>,
     },
+    /// `--list-backups`.
+    List,
+    /// `--prune-backups`.
+    Prune {
+        /// `--keep`, as for `back-up`.
+        keep: String,
+        /// Its first request of this kind takes two seconds to arrive.
+        stalls_at: Option<StoreRequest>,
+    },
+    /// `--restore` of the newest state, into a directory that no node uses.
+    Rehearse,
     /// Each request to the store takes up to this time.
     SlowStore {
         /// The longest time.
@@ -79,6 +90,42 @@ pub enum BackupJob {
         /// How long the fault lasts.
         #[serde(rename = "for")]
         lasting: Span,
+    },
+    /// The pieces are listed page by page, as those of a large dataset are.
+    SlowListings {
+        /// The time of a whole listing.
+        latency: Span,
+        /// How long the fault lasts.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// The store refuses to replace or remove objects.
+    WriteOnceStore {
+        /// How long the fault lasts.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// The store serves reads, but answers writes and removals with 503. The jobs repeat those each second.
+    ReadOnlyStore {
+        /// How long the fault lasts.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// The store gets a quota. Removing objects makes room.
+    FullStore {
+        /// The space that is free at first. Default: none.
+        room: Option<Size>,
+        /// How long the fault lasts.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// A rule of the bucket archives the pieces that it has now. They stay listed, but cannot be read.
+    Archive {
+        /// Smaller pieces are not archived.
+        min_size: Option<Size>,
+        /// The index of the oldest backup is archived too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        oldest_index: bool,
     },
     /// A piece or an index in the store is changed or cut short, or a piece is lost.
     Rot,
@@ -116,6 +163,14 @@ impl BackupJob {
             BackupJob::Verify { .. }
             | BackupJob::SlowStore { .. }
             | BackupJob::FailingStore { .. }
+            | BackupJob::List
+            | BackupJob::Prune { .. }
+            | BackupJob::Rehearse
+            | BackupJob::SlowListings { .. }
+            | BackupJob::WriteOnceStore { .. }
+            | BackupJob::ReadOnlyStore { .. }
+            | BackupJob::FullStore { .. }
+            | BackupJob::Archive { .. }
             | BackupJob::Rot
             | BackupJob::ForeignObjects => None,
         }
@@ -127,6 +182,7 @@ impl BackupJob {
             BackupJob::BackUp { keep, .. }
             | BackupJob::Follow { keep, .. }
             | BackupJob::BackUpCluster { keep, .. } => keep.as_deref(),
+            BackupJob::Prune { keep, .. } => Some(keep),
             _ => None,
         }
     }

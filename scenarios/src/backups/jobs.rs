@@ -1,14 +1,14 @@
 //! Runs the entries of `[[backup]]`, and keeps a journal of what they report.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
 use squall_backup::cluster::back_up_cluster;
 use squall_backup::{
-    BackupError, FollowEvent, Keep, Made, Pace, RestorePoint, RestoreRequest, Source, back_up, follow,
-    remove_old, restore, verify,
+    BackupError, FollowEvent, Keep, Made, Pace, Removed, RestorePoint, RestoreRequest, Source, back_up,
+    follow, list, remove_old, restore, verify,
 };
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, Host};
@@ -25,6 +25,8 @@ use super::store::{FrozenStore, StoreClient};
 const RESTART_DELAY: Nanos = Nanos::from_secs(1);
 /// BACKUP SEAL follows BACKUP START after this time.
 const COMMAND_BACKUP_TIME: Nanos = Nanos::from_millis(500);
+/// A continuous backup probes one piece in each round, and the small datasets of a run have fewer pieces than this.
+const ROUNDS_TO_NOTICE_ARCHIVE: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Journal {
@@ -34,8 +36,12 @@ pub(super) struct Journal {
     pub(super) restores: Vec<CompletedRestore>,
     /// The files of each BACKUP that was sealed.
     pub(super) sealed: Vec<(Moment, Files)>,
-    /// What verifications have called damaged, and whether anything had rotted by then.
-    pub(super) damage_reports: Vec<(String, BackupError, bool)>,
+    /// The files of each restore that no node has started with.
+    pub(super) rehearsals: Vec<Files>,
+    /// What lists and verifications have called damaged, and the store at their end.
+    pub(super) damage_reports: Vec<(String, BackupError, FrozenStore)>,
+    /// The jobs that have failed or waited without a cause.
+    pub(super) violations: Vec<String>,
     /// The nodes whose continuous backups have reported that they are caught up, and when.
     pub(super) caught_up: Vec<(String, Mono)>,
 }
@@ -55,6 +61,9 @@ pub(super) struct Success {
     pub(super) made: Made,
     pub(super) moment: Moment,
     pub(super) is_continuous: bool,
+    pub(super) is_of_dead_server: bool,
+    /// The backup must need no object that was archived before this time.
+    pub(super) knows_archive_of: Mono,
     /// The store when it did so.
     pub(super) store: FrozenStore,
 }
@@ -85,7 +94,7 @@ impl Backups {
             },
             BackupJob::BackUpCluster { node, delay, .. } => {
                 let delay = delay.map_or(Nanos::ZERO, |delay| delay.0);
-                drop(self.back_up_cluster(host, node, keep, delay).await);
+                drop(self.back_up_cluster(host, node, keep, delay, false).await);
             }
             BackupJob::BackupCommand { node } => drop(self.seal_backup(host, node).await),
             BackupJob::Restore { node, back, rots } => {
@@ -96,6 +105,22 @@ impl Backups {
                 self.world.set_disk_fault(self.machine, DiskFault::default());
             }
             BackupJob::Verify { stalls_at } => self.verify(host, *stalls_at).await,
+            BackupJob::List => self.list(host).await,
+            BackupJob::Prune { stalls_at, .. } => {
+                self.prune(host, keep.expect("this job always has one"), *stalls_at).await
+            }
+            BackupJob::Rehearse => self.rehearse(host, &format!("rehearsal-{number}")).await,
+            BackupJob::SlowListings { latency, lasting } => {
+                self.store.slow_down_listings(latency.0, lasting.0)
+            }
+            BackupJob::WriteOnceStore { lasting } => self.store.lock_objects(lasting.0),
+            BackupJob::ReadOnlyStore { lasting } => self.store.refuse_writes(lasting.0),
+            BackupJob::FullStore { room, lasting } => {
+                self.store.limit_room(room.map_or(0, |room| room.0), lasting.0)
+            }
+            BackupJob::Archive { min_size, oldest_index } => {
+                self.store.archive(min_size.map_or(0, |size| size.0), *oldest_index)
+            }
             BackupJob::SlowStore { latency, lasting } => self.store.slow_down(latency.0, lasting.0),
             BackupJob::FailingStore { share, lasting } => self.store.fail(*share, lasting.0),
             BackupJob::Rot => self.store.rot(),
@@ -131,11 +156,11 @@ impl Backups {
         let began = self.world.now();
         let source = Source { is_new_dataset, ..self.source_of(node) };
         let made = back_up(&repository, &source, &Pace::new(&host, None, &|_| ())).await;
-        let made = made.inspect_err(|error| self.say(format_args!("of {node} fails: {error}")))?;
-        self.note_success(&made, Some(node), began, false);
+        let made = made.inspect_err(|error| self.note_failure(client, node, error))?;
+        self.note_success(&made, Some(node), began, None);
         if let Some(keep) = keep {
             let removed = remove_old(&repository, keep, &made).await;
-            self.note_retention(removed.map(|removed| removed.backups));
+            self.note_retention(client, removed);
         }
         Ok(made)
     }
@@ -143,10 +168,14 @@ impl Backups {
     async fn follow(&self, node: &str, client: &StoreClient, keep: Option<Keep>) {
         let host = self.host_of(node);
         let is_failing = Cell::new(false);
+        let rounds = RefCell::new(Vec::new());
         let report = |event: FollowEvent<'_>| match event {
             FollowEvent::Shipped { made, began, .. } => {
                 is_failing.set(false);
-                self.note_success(made, Some(node), began, true);
+                let mut rounds = rounds.borrow_mut();
+                rounds.push(began);
+                let probed_since = rounds[rounds.len().saturating_sub(ROUNDS_TO_NOTICE_ARCHIVE)];
+                self.note_success(made, Some(node), began, Some(probed_since));
             }
             FollowEvent::CaughtUp(_) => {
                 self.journal.borrow_mut().caught_up.push((node.to_owned(), self.world.now()))
@@ -154,7 +183,7 @@ impl Backups {
             FollowEvent::Failed(error) if !is_failing.replace(true) => {
                 self.say(format_args!("of {node} fails: {error}"))
             }
-            FollowEvent::Removed(removed) => self.note_retention(Ok(removed.backups)),
+            FollowEvent::Removed(removed) => self.note_retention(client, Ok(removed)),
             _ => {}
         };
         let pace = Pace::new(&host, None, &|_| ());
@@ -169,17 +198,19 @@ impl Backups {
         node: &str,
         keep: Option<Keep>,
         delay: Nanos,
+        is_new_dataset: bool,
     ) -> Result<Made, BackupError> {
         let client = self.store.client(None, None);
         let repository = self.repository(host, &client);
         let dialer = SimDialer { host: host.clone(), named: self.world.address_of(node), delay };
         let began = self.world.now();
-        let made = back_up_cluster(&repository, &dialer, false, &Pace::new(host, None, &|_| ())).await;
-        let made = made.inspect_err(|error| self.say(format_args!("of the cluster fails: {error}")))?;
-        self.note_success(&made, None, began, false);
+        let made =
+            back_up_cluster(&repository, &dialer, is_new_dataset, &Pace::new(host, None, &|_| ())).await;
+        let made = made.inspect_err(|error| self.note_failure(&client, "the cluster", error))?;
+        self.note_success(&made, None, began, None);
         if let Some(keep) = keep {
             let removed = remove_old(&repository, keep, &made).await;
-            self.note_retention(removed.map(|removed| removed.backups));
+            self.note_retention(&client, removed);
         }
         Ok(made)
     }
@@ -213,6 +244,7 @@ impl Backups {
         if matches!(restored, Err(BackupError::NotThere(_))) {
             restored = restore(&repository, folder, &RestoreRequest::default(), &pace).await;
         }
+        self.judge_restore(&client, restored.as_ref().err());
         let restored = match restored {
             Ok(restored) => restored,
             Err(error) => return self.say(format_args!("cannot be restored: {error}")),
@@ -236,18 +268,52 @@ impl Backups {
         own.disk().sync_dir(".").await.expect("a new disk has no faults");
     }
 
-    async fn verify(&self, host: &SimHost, stalls_at: Option<StoreRequest>) {
-        let client = self.store.client(None, stalls_at);
-        let Ok(verified) = verify(&self.repository(host, &client), &Pace::new(host, None, &|_| ())).await
-        else {
-            return;
-        };
-        let has_rotted = self.store.freeze().has_rotted;
-        let damaged = verified.into_iter().filter_map(|it| Some((it.name, it.result.err()?, has_rotted)));
-        self.journal.borrow_mut().damage_reports.extend(damaged);
+    async fn rehearse(&self, host: &SimHost, folder: &str) {
+        let client = self.store.client(None, None);
+        let pace = Pace::new(host, None, &|_| ());
+        let restored =
+            restore(&self.repository(host, &client), folder, &RestoreRequest::default(), &pace).await;
+        self.judge_restore(&client, restored.as_ref().err());
+        match restored {
+            Ok(_) => {
+                self.journal.borrow_mut().rehearsals.push(Files::read(&self.world, self.machine, folder))
+            }
+            Err(error) => self.say(format_args!("cannot be restored: {error}")),
+        }
     }
 
-    fn note_success(&self, made: &Made, node: Option<&str>, began: Mono, is_continuous: bool) {
+    async fn verify(&self, host: &SimHost, stalls_at: Option<StoreRequest>) {
+        let client = self.store.client(None, stalls_at);
+        let survey = async {
+            let verified = verify(&self.repository(host, &client), &Pace::new(host, None, &|_| ())).await?;
+            Ok(verified.into_iter().map(|backup| (backup.name, backup.result.err())).collect())
+        };
+        self.judge_survey(&client, survey).await;
+    }
+
+    async fn list(&self, host: &SimHost) {
+        let client = self.store.client(None, None);
+        let survey = async {
+            let listed = list(&self.repository(host, &client)).await?;
+            Ok(listed.into_iter().map(|backup| (backup.name, backup.content.err())).collect())
+        };
+        self.judge_survey(&client, survey).await;
+    }
+
+    async fn prune(&self, host: &SimHost, keep: Keep, stalls_at: Option<StoreRequest>) {
+        let client = self.store.client(None, stalls_at);
+        let Some(last) = self.journal.borrow().successes.last().cloned() else { return };
+        let removed = remove_old(&self.repository(host, &client), keep, &last.made).await;
+        self.note_retention(&client, removed);
+    }
+
+    fn note_failure(&self, client: &StoreClient, source: &str, error: &BackupError) {
+        self.say(format_args!("of {source} fails: {error}"));
+        self.judge_failed_backup(client, error);
+    }
+
+    /// Only a continuous backup has `probed_since`: the time since which it has had enough rounds to probe all its pieces.
+    fn note_success(&self, made: &Made, node: Option<&str>, began: Mono, probed_since: Option<Mono>) {
         let standing = &made.summary.standing;
         self.say(format_args!(
             "{} of {} is made: timeline {}, position {:?}, seconds {:?}, behind {:?}",
@@ -259,17 +325,37 @@ impl Backups {
             made.behind
         ));
         let moment = Moment { node: node.map(str::to_owned), began, ended: self.world.now() };
-        let success = Success { made: made.clone(), moment, is_continuous, store: self.store.freeze() };
+        let success = Success {
+            made: made.clone(),
+            moment,
+            is_continuous: probed_since.is_some(),
+            is_of_dead_server: node.is_some_and(|node| self.is_dead(node)),
+            knows_archive_of: probed_since.unwrap_or(began),
+            store: self.store.freeze(),
+        };
         self.journal.borrow_mut().successes.push(success);
     }
 
-    fn note_retention(&self, removed: Result<usize, BackupError>) {
-        self.say(format_args!("retention has removed {removed:?}"));
+    fn note_retention(&self, client: &StoreClient, removed: Result<Removed, BackupError>) {
+        match removed {
+            Ok(removed) => self.say(format_args!(
+                "retention has removed {} backups and {} pieces",
+                removed.backups, removed.pieces
+            )),
+            Err(error) => {
+                self.say(format_args!("retention fails: {error}"));
+                self.judge_failed_retention(client, &error);
+            }
+        }
         self.journal.borrow_mut().after_retention.push(self.store.freeze());
     }
 
     fn say(&self, what: std::fmt::Arguments<'_>) {
         self.world.annotate("backup-jobs", format_args!("backup {what}"));
+    }
+
+    fn is_dead(&self, node: &str) -> bool {
+        !matches!(self.world.status(self.machine_of(node)), MachineStatus::Running | MachineStatus::Paused)
     }
 
     fn machine_of(&self, node: &str) -> MachineId {

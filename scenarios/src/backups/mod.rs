@@ -1,12 +1,15 @@
 //! Runs the production code of backups in a simulated world, and checks what it has promised.
 //!
-//! - `jobs`: the entries of `[[backup]]`, and a journal of what they report; `store`: their object store;
+//! - `jobs`: the entries of `[[backup]]`, and a journal of what they report; `liveness`: when they may fail;
+//! - `store`: their object store; `bucket`: its objects and rules;
 //! - `network`: how a backup of a cluster reaches its nodes;
 //! - `check`: after the run, restores all that was reported or is listed; `truth`: what the restored data has to be;
 //!   `spare_server`: loads it.
 
+mod bucket;
 mod check;
 mod jobs;
+mod liveness;
 mod network;
 mod spare_server;
 mod store;

@@ -1,9 +1,10 @@
 //! A simulated object store. A request takes effect at some time between its sending and its answer, also if its sender is
-//! dead by then. The store can be slow, fail requests, and damage what it holds.
+//! dead by then. The store can be slow, fail requests, and damage what it holds. `bucket` has the rules by which it
+//! refuses requests.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -14,10 +15,16 @@ use squall_scenario_format::backups::StoreRequest;
 use squall_sim::World;
 use squall_sim::random::{below, chance, seeded_rng};
 
+use super::bucket::Bucket;
+
 /// The longest way of a request, or of its answer, to a healthy store.
 const HEALTHY_LATENCY: Nanos = Nanos::from_millis(4);
 /// A request that `stalls_at` names is so late. So, at most, is one that takes effect after its sender has given up.
 const STALL: Nanos = Nanos::from_secs(2);
+/// The library of a real store repeats a write that was answered with 503 after this time, for minutes.
+const RETRY_PAUSE: Nanos = Nanos::from_secs(1);
+/// A slow listing has a page for each of these ranges of names. Each page shows the store at another time.
+const PAGES: [Range<&str>; 4] = ["".."4", "4".."8", "8".."c", "c".."~"];
 const FOREIGN_NAMES: [&str; 9] = [
     "backups/",
     "backups/2025-11-30-redis.rdb",
@@ -30,8 +37,6 @@ const FOREIGN_NAMES: [&str; 9] = [
     "removals/plan",
 ];
 
-pub(super) type Objects = BTreeMap<String, Bytes>;
-
 #[derive(Clone)]
 pub(super) struct ObjectStore {
     world: World,
@@ -39,11 +44,14 @@ pub(super) struct ObjectStore {
 }
 
 struct State {
-    objects: Objects,
+    bucket: Bucket,
     random: ChaCha8Rng,
     /// Each fault holds until its time.
     slow: (Mono, Nanos),
     failing: (Mono, f64),
+    slow_listings: (Mono, Nanos),
+    read_only_until: Mono,
+    has_archived: bool,
     has_rotted: bool,
     has_foreign_objects: bool,
 }
@@ -54,12 +62,39 @@ pub(super) struct StoreClient {
     killed_at: Option<StoreRequest>,
     stalls_at: Cell<Option<StoreRequest>>,
     pub(super) is_killed: Cell<bool>,
+    pub(super) trouble: Rc<Cell<Trouble>>,
+    /// When the last request is answered that is not about a lease.
+    busy_until: Cell<Mono>,
 }
 
-/// The objects of one moment. It answers at once, and forgets what is written to it.
+/// What the store has done to one process. A failure to write or remove a lease is not recorded, as it excuses nothing.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Trouble {
+    pub(super) has_failed_read: bool,
+    pub(super) has_failed_write: bool,
+    /// The bytes that were free when the quota last refused a write.
+    pub(super) room_at_refusal: Option<u64>,
+    /// The longest time in which the process has done nothing but repeat a request about its lease.
+    pub(super) lease_wait: Nanos,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Read,
+    Write,
+    /// Writes or removes a lease.
+    Lease,
+}
+
+/// The objects of one moment. It answers at once, and forgets what is written to it. Archived objects can be read,
+/// except in the copy that `with_archive_of` makes.
 #[derive(Clone)]
 pub(super) struct FrozenStore {
-    pub(super) objects: Rc<Objects>,
+    pub(super) at: Mono,
+    pub(super) bucket: Rc<Bucket>,
+    /// The objects that were archived before this time cannot be read.
+    pub(super) archived_before: Mono,
+    pub(super) has_archived: bool,
     pub(super) has_rotted: bool,
 }
 
@@ -73,10 +108,13 @@ struct Fate {
 impl ObjectStore {
     pub(super) fn new(world: &World) -> ObjectStore {
         let state = State {
-            objects: Objects::new(),
+            bucket: Bucket::default(),
             random: seeded_rng(world.seed(), "object store", 0),
             slow: (Mono(0), Nanos::ZERO),
             failing: (Mono(0), 0.0),
+            slow_listings: (Mono(0), Nanos::ZERO),
+            read_only_until: Mono(0),
+            has_archived: false,
             has_rotted: false,
             has_foreign_objects: false,
         };
@@ -93,12 +131,20 @@ impl ObjectStore {
             killed_at,
             stalls_at: Cell::new(stalls_at),
             is_killed: Cell::new(false),
+            trouble: Rc::default(),
+            busy_until: Cell::new(Mono(0)),
         }
     }
 
     pub(super) fn freeze(&self) -> FrozenStore {
         let state = self.state.borrow();
-        FrozenStore { objects: Rc::new(state.objects.clone()), has_rotted: state.has_rotted }
+        FrozenStore {
+            at: self.world.now(),
+            bucket: Rc::new(state.bucket.clone()),
+            archived_before: Mono(0),
+            has_archived: state.has_archived,
+            has_rotted: state.has_rotted,
+        }
     }
 
     pub(super) fn slow_down(&self, latency: Nanos, lasting: Nanos) {
@@ -109,13 +155,50 @@ impl ObjectStore {
         self.state.borrow_mut().failing = (self.world.now() + lasting, share);
     }
 
+    pub(super) fn slow_down_listings(&self, latency: Nanos, lasting: Nanos) {
+        self.state.borrow_mut().slow_listings = (self.world.now() + lasting, latency);
+    }
+
+    pub(super) fn lock_objects(&self, lasting: Nanos) {
+        self.state.borrow_mut().bucket.write_once_until = self.world.now() + lasting;
+    }
+
+    pub(super) fn refuse_writes(&self, lasting: Nanos) {
+        self.state.borrow_mut().read_only_until = self.world.now() + lasting;
+    }
+
+    pub(super) fn limit_room(&self, room_bytes: u64, lasting: Nanos) {
+        let bucket = &mut self.state.borrow_mut().bucket;
+        bucket.quota_bytes = bucket.used_bytes().saturating_add(room_bytes);
+        bucket.quota_until = self.world.now() + lasting;
+    }
+
+    /// Archives the pieces that have at least `min_bytes`.
+    pub(super) fn archive(&self, min_bytes: u64, with_oldest_index: bool) {
+        let frozen = self.freeze();
+        let large = frozen.bucket.objects.iter().filter(|(_, content)| content.len() as u64 >= min_bytes);
+        let pieces = large.map(|(name, _)| name.clone()).filter(|name| name.starts_with("pieces/"));
+        let oldest = frozen.indexes().min_by_key(|name| sequence_of(name)).filter(|_| with_oldest_index);
+        let mut state = self.state.borrow_mut();
+        for name in pieces.chain(oldest.map(|name| format!("backups/{name}"))) {
+            self.world.annotate("store", format_args!("{name} is archived"));
+            state.bucket.archived.entry(name).or_insert(frozen.at);
+            state.has_archived = true;
+        }
+    }
+
+    /// Ends the faults that last for a time. What has rotted or was archived stays so.
     pub(super) fn heal(&self) {
+        self.slow_down_listings(Nanos::ZERO, Nanos::ZERO);
+        self.lock_objects(Nanos::ZERO);
+        self.refuse_writes(Nanos::ZERO);
+        self.limit_room(0, Nanos::ZERO);
         self.slow_down(Nanos::ZERO, Nanos::ZERO);
         self.fail(0.0, Nanos::ZERO);
     }
 
     pub(super) fn rot(&self) {
-        let State { objects, random, has_rotted, .. } = &mut *self.state.borrow_mut();
+        let State { bucket: Bucket { objects, .. }, random, has_rotted, .. } = &mut *self.state.borrow_mut();
         let is_data = |name: &&String| name.starts_with("pieces/") || name.starts_with("backups/");
         let names: Vec<&String> = objects.keys().filter(is_data).filter(|name| !is_foreign(name)).collect();
         if names.is_empty() {
@@ -141,13 +224,13 @@ impl ObjectStore {
     pub(super) fn add_foreign_objects(&self) {
         let mut state = self.state.borrow_mut();
         state.has_foreign_objects = true;
-        state.objects.extend(FOREIGN_NAMES.map(|name| (name.to_owned(), Bytes::from(name))));
+        state.bucket.objects.extend(FOREIGN_NAMES.map(|name| (name.to_owned(), Bytes::from(name))));
     }
 
     /// The first foreign object that was changed or removed.
     pub(super) fn harmed_foreign_object(&self) -> Option<&'static str> {
         let state = self.state.borrow();
-        let is_harmed = |name: &&str| state.objects.get(*name).is_none_or(|content| content != name);
+        let is_harmed = |name: &&str| state.bucket.objects.get(*name).is_none_or(|content| content != name);
         FOREIGN_NAMES.into_iter().filter(|_| state.has_foreign_objects).find(is_harmed)
     }
 
@@ -172,24 +255,49 @@ pub(super) fn is_foreign(name: &str) -> bool {
     FOREIGN_NAMES.contains(&name)
 }
 
+/// The sequence number in the name of a backup.
+pub(super) fn sequence_of(backup: &str) -> Option<u64> {
+    backup.split('-').nth(1)?.parse().ok()
+}
+
+impl Access {
+    fn to_change(name: &str) -> Access {
+        if name.starts_with("leases/") { Access::Lease } else { Access::Write }
+    }
+}
+
 impl StoreClient {
     async fn request<R: 'static>(
         &self,
+        access: Access,
         kind: Option<StoreRequest>,
-        apply: impl FnOnce(&mut Objects) -> io::Result<R> + 'static,
+        apply: impl FnOnce(&mut Bucket, Mono) -> io::Result<R> + 'static,
     ) -> io::Result<R> {
         let world = &self.store.world;
+        if access != Access::Read {
+            self.repeat_while_read_only(access).await;
+        }
         let Fate { effect, answer, fails } = self.store.draw_fate();
         let mut sent = world.now();
         if kind.is_some() && kind == self.stalls_at.get() {
             self.stalls_at.set(None);
             sent = sent + STALL;
         }
+        if access != Access::Lease {
+            self.busy_until.update(|until| until.max(sent + answer));
+        }
+        self.trouble.update(|trouble| Trouble {
+            has_failed_read: trouble.has_failed_read || fails && access == Access::Read,
+            has_failed_write: trouble.has_failed_write || fails && access == Access::Write,
+            ..trouble
+        });
         let outcome = Rc::new(Cell::new(None));
         if let Some(effect) = effect {
             let state = Rc::clone(&self.store.state);
             let outcome = Rc::clone(&outcome);
-            world.schedule(sent + effect, move |_| outcome.set(Some(apply(&mut state.borrow_mut().objects))));
+            world.schedule(sent + effect, move |world| {
+                outcome.set(Some(apply(&mut state.borrow_mut().bucket, world.now())))
+            });
         }
         if kind.is_some() && kind == self.killed_at {
             self.is_killed.set(true);
@@ -197,6 +305,25 @@ impl StoreClient {
         }
         world.sleep_until(sent + answer).await;
         outcome.take().filter(|_| !fails).unwrap_or_else(|| Err(io::Error::other("503 Service Unavailable")))
+    }
+
+    async fn repeat_while_read_only(&self, access: Access) {
+        let world = &self.store.world;
+        let began = world.now();
+        while world.now() < self.store.state.borrow().read_only_until {
+            world.sleep(RETRY_PAUSE).await;
+            if access == Access::Lease {
+                let idle = world.now().since(self.busy_until.get().clamp(began, world.now()));
+                self.trouble
+                    .update(|trouble| Trouble { lease_wait: trouble.lease_wait.max(idle), ..trouble });
+            }
+        }
+    }
+
+    /// The time that a page of a listing of pieces takes. None while listings are not slow.
+    fn page_latency(&self) -> Option<Nanos> {
+        let (until, latency) = self.store.state.borrow().slow_listings;
+        (self.store.world.now() < until).then_some(Nanos(latency.0 / PAGES.len() as u64))
     }
 
     fn trace(&self, verb: &str, name: &str) {
@@ -218,9 +345,14 @@ impl Target for StoreClient {
             _ => None,
         };
         let name = name.to_owned();
-        self.request(kind, move |objects| {
-            objects.insert(name, data);
-            Ok(())
+        let access = Access::to_change(&name);
+        let trouble = Rc::clone(&self.trouble);
+        self.request(access, kind, move |bucket, now| {
+            let room_at_refusal = bucket.free_bytes(now).filter(|free| *free < data.len() as u64);
+            if room_at_refusal.is_some() && access == Access::Write {
+                trouble.update(|trouble| Trouble { room_at_refusal, ..trouble });
+            }
+            bucket.put(name, data, now)
         })
         .await
     }
@@ -228,12 +360,28 @@ impl Target for StoreClient {
     async fn get(&self, name: &str, bytes_max: u64) -> io::Result<Bytes> {
         let kind = name.starts_with("pieces/").then_some(StoreRequest::PieceRead);
         let name = name.to_owned();
-        self.request(kind, move |objects| get(objects, &name, bytes_max)).await
+        self.request(Access::Read, kind, move |bucket, now| bucket.get(&name, bytes_max, now)).await
+    }
+
+    async fn probe(&self, name: &str) -> io::Result<()> {
+        self.get(name, u64::MAX).await.map(drop)
     }
 
     async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
-        let folder = folder.to_owned();
-        self.request(None, move |objects| Ok(list(objects, &folder, is_wanted))).await
+        let list_all = || {
+            let folder = folder.to_owned();
+            self.request(Access::Read, None, move |bucket, _| Ok(bucket.list(&folder, is_wanted)))
+        };
+        // Only the pieces are so many that their listing has several pages.
+        if folder != "pieces" || self.page_latency().is_none() {
+            return list_all().await;
+        }
+        let mut listing = Listing::new();
+        for page in PAGES {
+            self.store.world.sleep(self.page_latency().unwrap_or(Nanos::ZERO)).await;
+            listing.extend(list_all().await?.into_iter().filter(|(name, _)| page.contains(&name.as_str())));
+        }
+        Ok(listing)
     }
 
     async fn remove(&self, name: &str) -> io::Result<()> {
@@ -244,18 +392,23 @@ impl Target for StoreClient {
             _ => None,
         };
         let name = name.to_owned();
-        self.request(kind, move |objects| {
-            objects.remove(&name);
-            Ok(())
-        })
-        .await
+        self.request(Access::to_change(&name), kind, move |bucket, now| bucket.remove(&name, now)).await
     }
 }
 
 impl FrozenStore {
+    /// The same store, in which the objects that were archived before this time cannot be read.
+    pub(super) fn with_archive_of(&self, time: Mono) -> FrozenStore {
+        FrozenStore { archived_before: time, ..self.clone() }
+    }
+
     /// The names of the backups.
     pub(super) fn indexes(&self) -> impl Iterator<Item = &str> {
-        self.objects.keys().filter(|name| !is_foreign(name)).filter_map(|name| name.strip_prefix("backups/"))
+        self.bucket
+            .objects
+            .keys()
+            .filter(|name| !is_foreign(name))
+            .filter_map(|name| name.strip_prefix("backups/"))
     }
 
     pub(super) fn has(&self, backup: &str) -> bool {
@@ -273,32 +426,18 @@ impl Target for FrozenStore {
     }
 
     async fn get(&self, name: &str, bytes_max: u64) -> io::Result<Bytes> {
-        get(&self.objects, name, bytes_max)
+        self.bucket.get(name, bytes_max, self.archived_before)
+    }
+
+    async fn probe(&self, name: &str) -> io::Result<()> {
+        self.get(name, u64::MAX).await.map(drop)
     }
 
     async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
-        Ok(list(&self.objects, folder, is_wanted))
+        Ok(self.bucket.list(folder, is_wanted))
     }
 
     async fn remove(&self, _: &str) -> io::Result<()> {
         Ok(())
     }
-}
-
-fn get(objects: &Objects, name: &str, bytes_max: u64) -> io::Result<Bytes> {
-    let content = objects.get(name).ok_or(io::ErrorKind::NotFound)?;
-    if content.len() as u64 > bytes_max {
-        Err(io::ErrorKind::InvalidData.into())
-    } else {
-        Ok(content.clone())
-    }
-}
-
-fn list(objects: &Objects, folder: &str, is_wanted: fn(&str) -> bool) -> Listing {
-    let prefix = format!("{folder}/");
-    let inside = objects.iter().filter_map(|(name, content)| Some((name.strip_prefix(&prefix)?, content)));
-    inside
-        .filter(|(name, _)| is_wanted(name))
-        .map(|(name, content)| (name.to_owned(), content.len() as u64))
-        .collect()
 }

@@ -66,10 +66,7 @@ impl Recorded {
         let mut succeeded_at = None;
         let mut last_held = Mono(0);
         for node in self.nodes.values() {
-            for run in node
-                .states
-                .chunk_by(|one, other| one.start == other.start && one.is_primary == other.is_primary)
-            {
+            for run in terms(node) {
                 let Some(place) = run.iter().rposition(|state| state.is_primary && state.digest == older)
                 else {
                     continue;
@@ -81,6 +78,27 @@ impl Recorded {
         }
         older != newer && succeeded_at.is_some_and(|at| last_held <= at)
     }
+
+    /// Whether the last primary that held `older` by the time `held_by` had a replica that was promoted, and then wrote
+    /// `newer`. A former primary that starts again as a primary begins another term, which that promotion has not ended.
+    pub(super) fn was_replaced(&self, older: Digest, held_by: Mono, newer: Digest) -> bool {
+        let holds = |term: &[HeldState], digest| term.iter().any(|state| state.digest == digest);
+        let terms_as_primary = self.nodes.values().flat_map(terms).filter(|term| term[0].is_primary);
+        let with_older = terms_as_primary.filter(|term| term[0].at <= held_by && holds(term, older));
+        let Some(former) = with_older.max_by_key(|term| term[0].at) else { return false };
+        let mut changes = self.nodes.values().flat_map(|node| terms(node).zip(terms(node).skip(1)));
+        changes.any(|(before, after)| {
+            let is_promotion = before[0].start == after[0].start && after[0].is_primary;
+            // Only data that the former primary has written itself proves that the replica has followed it.
+            let has_followed = holds(&former[1..], after[0].digest);
+            is_promotion && has_followed && holds(after, newer) && !holds(former, newer)
+        })
+    }
+}
+
+/// Splits the states of a node into terms, in each of which one process has one role.
+fn terms(node: &NodeHistory) -> impl Iterator<Item = &[HeldState]> {
+    node.states.chunk_by(|one, other| one.start == other.start && one.is_primary == other.is_primary)
 }
 
 /// The place of the oldest state with which the node's log may end at the beginning of `moment`.

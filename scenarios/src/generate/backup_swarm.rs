@@ -174,7 +174,7 @@ impl Course {
         }
         let is_replicated = self.setup == Setup::Replicas;
         let is_cluster = self.setup == Setup::Cluster;
-        let parts: [(f64, Part); 16] = [
+        let parts: [(f64, Part); 23] = [
             (if is_cluster || !self.has_log { 0.0 } else { 0.35 }, Course::followers),
             (if is_cluster { 0.0 } else { 0.25 }, Course::race_with_retention),
             (if is_replicated { 0.35 } else { 0.0 }, Course::stale_replica),
@@ -194,6 +194,13 @@ impl Course {
             (0.3, |course| course.job_sometime(BackupJob::Verify { stalls_at: None })),
             (if is_cluster || !self.has_log { 0.0 } else { 0.15 }, Course::log_is_cut_after_a_backup),
             (if is_cluster { 0.0 } else { 0.1 }, Course::retention_during_a_verification),
+            (if is_replicated { 0.4 } else { 0.0 }, Course::cron_beside_a_dead_primary),
+            (0.2, Course::maintenance),
+            (0.15, Course::archive),
+            (0.15, Course::slow_listings),
+            (0.1, Course::write_once_store),
+            (0.1, Course::read_only_store),
+            (0.12, Course::full_store),
         ];
         for (probability, part) in parts {
             if chance(&mut self.rng, probability) {
@@ -392,12 +399,124 @@ impl Course {
         }
     }
 
+    /// A primary is replaced, takes a write that no replica gets, and dies. The cron job on its machine goes on.
+    fn cron_beside_a_dead_primary(&mut self) {
+        if self.has_promotion() {
+            return;
+        }
+        let promoted_at = 1_000 + self.time() / 3;
+        let replicas = self.names.iter().skip(1).collect();
+        promote_and_repoint(&mut self.orders, Span::from_millis(promoted_at), "b", replicas);
+        // After the larger write, the offset of the dead primary stays ahead of its successor's.
+        let bytes = *pick(&mut self.rng, &["1", "6000", "6000"]);
+        let script = "return redis.call('SET', 'unreplicated', string.rep('x', ARGV[1]))";
+        self.order(promoted_at + 100, "a", &["EVAL", script, "0", bytes]);
+        self.order(promoted_at + 200, "b", &["SET", "successor", "b"]);
+        // A server without a log saves each second, so both writes are on the disks by then.
+        let dies_at = promoted_at + 1_500;
+        self.fault(dies_at, self.lasting_ms + 3_000 - dies_at, Fault::Crash { node: "a".to_owned() });
+        // The last two runs have no backup of the successor between them, so they would use up `--keep 2`.
+        let keep = self.keep();
+        let first = self.node();
+        for (run, node) in (1..).zip([first.as_str(), "b", "a", "a"]) {
+            self.job(dies_at + run * 500, plain_backup(node, keep.clone()));
+        }
+    }
+
+    /// The operator verifies the backups, prunes them, and makes sure that a restore still works.
+    fn maintenance(&mut self) {
+        let at = self.late_time();
+        self.job(at, BackupJob::Verify { stalls_at: None });
+        let stalls_at = chance(&mut self.rng, 0.4).then(|| *pick(&mut self.rng, &REQUESTS[2..]));
+        if let Some(keep) = self.keep() {
+            self.job(at + 100, BackupJob::Prune { keep, stalls_at });
+        }
+        // An early rehearsal overlaps the pruning.
+        let rehearsal_at = at + 100 + below(&mut self.rng, 200);
+        self.rehearse(rehearsal_at);
+        self.job(at + 400, BackupJob::List);
+    }
+
+    /// The pieces of one backup are archived before the next backup of the same server, which would reuse them.
+    fn archive(&mut self) {
+        let at = self.time();
+        let node = self.node();
+        let min_size = *pick(&mut self.rng, &[None, None, Some(Size(200))]);
+        let oldest_index = chance(&mut self.rng, 0.4);
+        self.back_up(at, &node);
+        self.job(at + 300, BackupJob::Archive { min_size, oldest_index });
+        self.back_up(at + 600, &node);
+    }
+
+    /// A listing takes longer than a continuous backup keeps an index.
+    fn slow_listings(&mut self) {
+        let at = self.late_time() - 2_000;
+        let lasting = self.until_end(at);
+        self.job(at, BackupJob::SlowListings { latency: Span::from_millis(1_400), lasting });
+        self.job(at + 100, BackupJob::List);
+        self.job(at + 200, BackupJob::Verify { stalls_at: None });
+        self.rehearse(at + 300);
+    }
+
+    fn write_once_store(&mut self) {
+        let at = self.time();
+        let lasting = self.until_end(at);
+        self.job(at, BackupJob::WriteOnceStore { lasting });
+    }
+
+    /// The store takes no writes for longer than a restore may wait for its lease.
+    fn read_only_store(&mut self) {
+        let at = self.late_time() - 2_500;
+        self.job(at, BackupJob::ReadOnlyStore { lasting: Span::from_millis(2_500) });
+        self.rehearse(at + 100);
+    }
+
+    /// A backup finds the store full. The operator prunes it, and tries again.
+    fn full_store(&mut self) {
+        let at = self.late_time();
+        let node = self.node();
+        let room = *pick(&mut self.rng, &[None, Some(Size(150)), Some(Size(600))]);
+        self.job(at, BackupJob::FullStore { room, lasting: Span::from_secs(2) });
+        self.back_up(at + 100, &node);
+        self.job(at + 500, BackupJob::Prune { keep: "1".to_owned(), stalls_at: None });
+        self.back_up(at + 1_000, &node);
+    }
+
     /// A restarted process takes the role of its configuration, so the operator sets all roles again in the end.
     fn settle_roles(&mut self) {
         let at = Span::from_millis(self.lasting_ms + 3_400);
-        let is_promotion = |step: &OperatorStep| matches!(step.order, Order::Promote { .. });
-        let primary = if self.orders.iter().any(is_promotion) { "b" } else { "a" };
+        let primary = if self.has_promotion() { "b" } else { "a" };
         promote_and_repoint(&mut self.orders, at, primary, self.names.iter().collect());
+    }
+
+    fn has_promotion(&self) -> bool {
+        self.orders.iter().any(|step| matches!(step.order, Order::Promote { .. }))
+    }
+
+    /// Adds a backup without retention, of the kind that suits the set-up.
+    fn back_up(&mut self, at_ms: u64, node: &str) {
+        let job = match self.setup {
+            Setup::Cluster => BackupJob::BackUpCluster { node: node.to_owned(), keep: None, delay: None },
+            _ => plain_backup(node, None),
+        };
+        self.job(at_ms, job);
+    }
+
+    /// The backup of a cluster cannot be restored into a directory.
+    fn rehearse(&mut self, at_ms: u64) {
+        if self.setup != Setup::Cluster {
+            self.job(at_ms, BackupJob::Rehearse);
+        }
+    }
+
+    /// A fault of the store that lasts so long lets all restores end before the operator settles the roles.
+    fn until_end(&self, at_ms: u64) -> Span {
+        Span::from_millis(self.lasting_ms - at_ms)
+    }
+
+    /// A time in the second half of the run, when the store probably has backups. It is at least three seconds.
+    fn late_time(&mut self) -> u64 {
+        self.lasting_ms / 2 + self.time() / 2
     }
 
     fn time(&mut self) -> u64 {

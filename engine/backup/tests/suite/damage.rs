@@ -1,6 +1,6 @@
 //! Whatever is altered, cut off or missing in a target is found out, and never restored.
 
-use squall_backup::{BackupError, Key};
+use squall_backup::{BackupError, Key, RestorePoint, RestoreRequest};
 
 use crate::log::{Log, command, load};
 use crate::machine::{Machine, on_machine};
@@ -233,6 +233,7 @@ fn an_encrypted_backup_shows_nothing_and_needs_its_key() {
         machine.key = Key::parse(KEY);
         let refusal = machine.restore("r", None).await.unwrap_err().to_string();
         assert!(refusal.contains(&plain.name) && refusal.contains("is not encrypted"), "{refusal}");
+        assert!(machine.verify().await[0].result.is_err(), "a verification judges as the restore does");
 
         machine.back_up().await.unwrap();
         let is_encrypted = |path: &String| !plain_objects.contains(path);
@@ -258,5 +259,33 @@ fn an_encrypted_backup_shows_nothing_and_needs_its_key() {
                 );
             }
         }
+    });
+}
+
+#[test]
+fn an_old_index_under_a_later_name_is_not_restored() {
+    for (part, later) in [("19700101T", "19700102T"), ("Z-1-", "Z-3-")] {
+        on_machine(async |mut machine| {
+            machine.key = Key::parse(KEY);
+            two_backups(&machine).await;
+            let old = machine.files("target/backups").remove(0);
+            machine.write(&old.replace(part, later), &machine.read(&old).unwrap());
+            let verified = machine.verify().await;
+            let damaged: Vec<_> = verified.iter().filter(|backup| backup.result.is_err()).collect();
+            assert!(damaged.len() == 1 && damaged[0].name.contains(later), "{verified:?}");
+            let request = RestoreRequest::to(RestorePoint::Backup(damaged[0].name.clone()));
+            let refusal = machine.restore_as("r", &request).await.unwrap_err().to_string();
+            assert!(refusal.contains("another name"), "{refusal}");
+        });
+    }
+}
+
+#[test]
+fn a_key_file_may_begin_with_a_byte_order_mark() {
+    on_machine(async |mut machine| {
+        machine.key = Key::parse(KEY);
+        two_backups(&machine).await;
+        machine.key = Key::parse(&format!("\u{feff}{KEY}\r\n"));
+        assert!(all_are_whole(&machine).await);
     });
 }

@@ -1,7 +1,9 @@
 //! Backups of files that the tests write themselves, on a machine in memory. `scenarios` has the tests with a server.
 
+mod buckets;
 mod command;
 mod damage;
+mod folders;
 mod following;
 mod log;
 mod machine;

@@ -6,13 +6,13 @@ use std::net::TcpListener;
 
 use squall_backup::object_store::memory::InMemory;
 use squall_backup::{
-    BackupError, Keep, Objects, Patience, RestoreRequest, Settings, Target, back_up, list, remove_old,
-    restore, verify,
+    BackupError, Keep, Objects, Patience, RestoreRequest, Settings, StorageFault, Target, back_up, list,
+    remove_old, restore, verify,
 };
 use squall_net::real::RealHost;
 
 use crate::log::{Log, load};
-use crate::machine::on_machine;
+use crate::machine::{Machine, on_machine};
 
 #[test]
 fn an_object_store_is_a_target_like_a_folder() {
@@ -47,7 +47,8 @@ fn an_object_store_is_a_target_like_a_folder() {
     });
 }
 
-/// Answers each request with the next status, and returns what it was sent.
+/// Answers each request with the next status, and returns what it was sent. A body may follow the status after a
+/// line break.
 fn serve(listener: &TcpListener, statuses: &[&str]) -> Vec<String> {
     let mut requests = Vec::new();
     for status in statuses {
@@ -61,8 +62,11 @@ fn serve(listener: &TcpListener, statuses: &[&str]) -> Vec<String> {
         }
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0");
         reader.read_exact(&mut vec![0; length.parse().expect("a number")]).expect("a body");
-        let answer =
-            format!("HTTP/1.1 {status}\r\nETag: \"1\"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+        let (status, body) = status.split_once('\n').unwrap_or((status, ""));
+        let length = body.len();
+        let answer = format!(
+            "HTTP/1.1 {status}\r\nETag: \"1\"\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+        );
         (&stream).write_all(answer.as_bytes()).expect("answered");
         requests.push(head);
     }
@@ -71,6 +75,67 @@ fn serve(listener: &TcpListener, statuses: &[&str]) -> Vec<String> {
 
 fn settings(settings: &[(&str, &str)]) -> Settings {
     settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+fn access_to(endpoint: &str) -> Settings {
+    settings(&[
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_ENDPOINT", endpoint),
+        ("AWS_ALLOW_HTTP", "true"),
+    ])
+}
+
+/// Runs a test against a server with these answers, and returns the requests.
+fn requests_of(answers: &'static [&str], test: impl AsyncFnOnce(&Machine, &Objects)) -> Vec<String> {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let settings = access_to(&format!("http://{}", listener.local_addr().expect("an address")));
+    let server = std::thread::spawn(move || serve(&listener, answers));
+    on_machine(async |machine| {
+        let target = Objects::with_settings("s3://bucket", &settings).expect("everything is known");
+        test(&machine, &target).await;
+    });
+    server.join().expect("all answers were sent")
+}
+
+#[test]
+fn the_refusals_of_a_store_are_told_apart() {
+    use StorageFault::{Archived, Credentials, Forbidden, Full, Other};
+    let answers = &[
+        "403 Forbidden\n<Code>InvalidObjectState</Code>",
+        "403 Forbidden\n<Code>QuotaExceeded</Code>",
+        "403 Forbidden\n<Code>InvalidAccessKeyId</Code>",
+        "403 Forbidden\n<Code>RetentionPolicyNotMet</Code>",
+        "400 Bad Request",
+        "200 OK\nall of the object",
+    ];
+    let requests = requests_of(answers, async |_, target| {
+        for fault in [Archived, Full, Credentials, Forbidden, Other] {
+            assert_eq!(StorageFault::of(&target.probe("pieces/1").await.unwrap_err()), fault);
+        }
+        target.probe("pieces/1").await.expect("a store may ignore the range");
+    });
+    assert!(requests.iter().all(|request| request.contains("range: bytes=0-0")), "{requests:?}");
+}
+
+#[test]
+fn refused_credentials_are_one_kind_of_error_whatever_the_text() {
+    let answers = &["400 Bad Request\n<Code>ExpiredToken</Code>", "403 Forbidden\n<Code>AccessDenied</Code>"];
+    requests_of(answers, async |machine, target| {
+        let first = list(&machine.repository(target)).await.unwrap_err();
+        let second = list(&machine.repository(target)).await.unwrap_err();
+        assert!(first.is(StorageFault::Credentials) && first.is_same_kind_as(&second), "{first}\n{second}");
+    });
+}
+
+#[test]
+fn a_thousand_objects_are_removed_with_one_request() {
+    let answers = &["200 OK\n<DeleteResult><Deleted><Key>pieces/0</Key></Deleted></DeleteResult>"; 2];
+    let requests = requests_of(answers, async |_, target| {
+        let names: Vec<String> = (0..2_000).map(|number| format!("pieces/{number}")).collect();
+        target.remove_all(&names).await.unwrap();
+    });
+    assert!(requests.iter().all(|request| request.starts_with("post /bucket?delete")), "{requests:?}");
 }
 
 /// Buckets with Object Lock refuse what has no checksum, and a store that is busy needs a moment.
@@ -82,12 +147,7 @@ fn an_object_is_sent_with_its_checksum_and_again_after_a_pause() {
         let began = std::time::Instant::now();
         (serve(&listener, &["503 Slow Down", "200 OK"]), began.elapsed())
     });
-    let settings = settings(&[
-        ("AWS_ACCESS_KEY_ID", "key"),
-        ("AWS_SECRET_ACCESS_KEY", "secret"),
-        ("AWS_ENDPOINT", &endpoint),
-        ("AWS_ALLOW_HTTP", "true"),
-    ]);
+    let settings = access_to(&endpoint);
     RealHost::run(".", async |_| {
         let target = Objects::with_settings("s3://bucket/cache", &settings).expect("everything is known");
         target.put("pieces/1", "content".into()).await.expect("the second try succeeds");
@@ -114,12 +174,7 @@ fn a_request_without_an_answer_is_sent_again() {
         let _ignored = listener.accept().expect("a request");
         serve(&listener, &["200 OK"])
     });
-    let settings = settings(&[
-        ("AWS_ACCESS_KEY_ID", "key"),
-        ("AWS_SECRET_ACCESS_KEY", "secret"),
-        ("AWS_ENDPOINT", &endpoint),
-        ("AWS_ALLOW_HTTP", "true"),
-    ]);
+    let settings = access_to(&endpoint);
     RealHost::run(".", async |_| {
         let patience = Patience { answer: std::time::Duration::from_secs(2), ..Patience::default() };
         let target = Objects::with_settings("s3://bucket", &settings).expect("everything is known");

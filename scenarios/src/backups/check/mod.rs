@@ -1,6 +1,9 @@
 //! The check of a run's backups. Each backup that reported success, and each second that is listed, has to restore exactly
 //! the data of its time. Whatever else is asked for has to be refused.
 
+mod archive;
+mod succession;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_backup::cluster::restore_cluster;
@@ -64,6 +67,7 @@ pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
     let store = backups.store.freeze();
     let listed = checker.list(&store).await;
     let journal = backups.journal.take();
+    checker.verdict.violations.extend_from_slice(&journal.violations);
     checker.check_followers(&journal);
     for success in &journal.successes {
         checker.check_success(success).await;
@@ -71,6 +75,9 @@ pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
     checker.check_kept(&journal, &store, &listed).await;
     checker.check_seconds(&store, &listed).await;
     checker.check_newest(&journal, &store, &listed).await;
+    checker.check_successor_stays_newest(&journal).await;
+    checker.check_successor_is_kept(&journal);
+    checker.check_offers_beside_archive(&store).await;
     checker.check_restores(&journal).await;
     checker.check_retention(&journal, &store).await;
     checker.check_last_backup(&journal).await;
@@ -94,6 +101,7 @@ impl Checker<'_> {
             return;
         };
         self.by_name.insert(made.name.clone(), outcome.digest);
+        self.check_avoids_archive(success).await;
         let history = self.backups.history.0.borrow();
         if !history.was_within(self.backups, moment, outcome.has_log, outcome.digest) {
             let source = moment.node.as_deref().unwrap_or("the cluster");
@@ -116,6 +124,7 @@ impl Checker<'_> {
                 continue;
             }
             let what = format!("backup {}, which is called whole,", backup.name);
+            // A verification has read every byte, so rot is no excuse for this restore.
             let intact = FrozenStore { has_rotted: false, ..store.clone() };
             let Some(outcome) = self.expect(&intact, RestorePoint::Backup(backup.name.clone()), &what).await
             else {
@@ -127,8 +136,12 @@ impl Checker<'_> {
                 self.violation(format!("a kept backup restores other data than it was made of: {what}"));
             }
         }
-        for (name, damage, has_rotted) in &journal.damage_reports {
-            self.judge_damage(journal, name, damage, *has_rotted);
+        for (name, damage, store) in &journal.damage_reports {
+            if store.has_archived && damage.to_string().contains("is archived") {
+                self.verdict.excuses.grant(Excuse::ArchivedObject, 1);
+            } else {
+                self.judge_damage(journal, name, damage, store.has_rotted);
+            }
         }
     }
 
@@ -218,6 +231,13 @@ impl Checker<'_> {
                     "the files of BACKUP hold data that the server did not have at the seal".to_owned(),
                 ),
                 Err(why) => self.violation(format!("BACKUP has sealed a backup, but {why}")),
+            }
+        }
+        for files in &journal.rehearsals {
+            match self.load(files.clone()).await {
+                Ok(digest) if self.backups.history.0.borrow().was_ever_held(digest) => {}
+                Ok(_) => self.violation("a rehearsal has restored data that no node has held".to_owned()),
+                Err(why) => self.violation(format!("a restore has reported success, but {why}")),
             }
         }
         for restore in &journal.restores {
@@ -312,7 +332,7 @@ impl Checker<'_> {
         // Without a log, a server may have restarted empty.
         let may_be_new = !backups.scenario.server.contains_key("appendonly");
         let made = match backups.scenario.cluster {
-            Some(_) => backups.back_up_cluster(self.host, primary, None, Nanos::ZERO).await,
+            Some(_) => backups.back_up_cluster(self.host, primary, None, Nanos::ZERO, may_be_new).await,
             None => backups.back_up(primary, &backups.store.client(None, None), None, may_be_new).await,
         };
         let made = match made {
@@ -335,6 +355,7 @@ impl Checker<'_> {
         {
             self.violation(format!("the backup of an idle primary lacks its recent seconds: {}", made.name));
         }
+        // After a restore, the last primary may rightly be on a timeline that was left.
         if let Some(other) = made.behind.filter(|_| journal.restores.is_empty()) {
             self.violation(format!(
                 "the newest state is that of a stale backup: {other} hides that of the primary"
@@ -364,6 +385,8 @@ impl Checker<'_> {
         is_running && (history.nodes[node].has_log || self.backups.scenario.cluster.is_some())
     }
 
+    /// A backup may be damaged only by the store, or if it has never reported success: a process that loses its pieces to a
+    /// collector may be killed before it has withdrawn its index.
     fn judge_damage(&mut self, journal: &Journal, name: &str, damage: &BackupError, has_rotted: bool) {
         if journal.successes.iter().all(|success| success.made.name != name) {
             self.verdict.excuses.grant(Excuse::UnconfirmedBackup, 1);
