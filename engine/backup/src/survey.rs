@@ -18,7 +18,7 @@ use crate::names::{IndexName, REMOVALS, is_session};
 use crate::pace::Pace;
 use crate::read::{PIECES_AT_A_TIME, check_all_copies};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::target::Target;
+use crate::target::{Listing, Target};
 
 /// A rule of a bucket archives objects by age and size, in which neighbouring pieces of a file are alike. So a few probes
 /// find an archived file, and a list does not cost a request for each piece.
@@ -69,24 +69,46 @@ pub(crate) async fn survey_with<H: Host, T: Target>(
     let mut catalog = Catalog::default();
     let mut needed = NeededPieces::default();
     for _ in 0..LISTINGS_MAX {
-        let removals_before = repository.list(REMOVALS, is_session).await?;
+        let watch = RemovalWatch::begin(repository).await?;
         catalog.refresh_with(repository, |name, backup| needed.add(name, backup)).await?;
         needed.by_backup.retain(|name, _| catalog.entries.contains_key(name));
         needed.examine(repository, &depth).await?;
         let lacking = needed.lacking_backups();
-        // If no collector has been at work, the damage is real, even if its backup has been replaced since. Without this
-        // rule, the survey of a damaged continuous backup would never end.
-        if lacking.is_empty() || repository.list(REMOVALS, is_session).await? == removals_before {
-            return Ok((catalog, lacking));
-        }
-        // Retention removes an index before its pieces. So the damage is also real if the index is still there. Otherwise
-        // the backup was removed on purpose, and its successor has to be examined in its place.
-        let remaining = names_in(repository).await?;
-        if lacking.keys().all(|name| remaining.contains(name)) {
+        // If a backup was removed on purpose, its successor has to be examined in its place.
+        if lacking.is_empty() || watch.is_real_damage(repository, lacking.keys()).await? {
             return Ok((catalog, lacking));
         }
     }
     Err(too_busy(repository))
+}
+
+/// Tells a damaged backup from one that retention has removed since its index was read.
+pub(crate) struct RemovalWatch {
+    /// The listing of `removals`, which changes with each collection.
+    records: Listing,
+}
+
+impl RemovalWatch {
+    /// The caller reads the indexes afterwards.
+    pub async fn begin<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<RemovalWatch> {
+        Ok(RemovalWatch { records: repository.list(REMOVALS, is_session).await? })
+    }
+
+    /// Whether all these backups, each of which lacks a piece, are really damaged.
+    pub async fn is_real_damage<H: Host, T: Target>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        mut lacking: impl Iterator<Item = &IndexName>,
+    ) -> Result<bool> {
+        // If no collector has been at work, the damage is real, even if its backup has been replaced since. Without this
+        // rule, a damaged continuous backup would be examined again and again.
+        if repository.list(REMOVALS, is_session).await? == self.records {
+            return Ok(true);
+        }
+        // Retention removes an index before its pieces, so the damage is also real if the index is still there.
+        let remaining = names_in(repository).await?;
+        Ok(lacking.all(|name| remaining.contains(name)))
+    }
 }
 
 impl NeededPieces {

@@ -8,7 +8,7 @@ use std::task::Poll;
 use squall_backup::cluster::back_up_cluster;
 use squall_backup::{
     BackupError, FollowEvent, Keep, Made, Pace, Removed, RestorePoint, RestoreRequest, Source, back_up,
-    follow, list, remove_old, restore, verify,
+    follow, list, prune, remove_old, restore, verify,
 };
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, Host};
@@ -184,6 +184,7 @@ impl Backups {
                 self.say(format_args!("of {node} fails: {error}"))
             }
             FollowEvent::Removed(removed) => self.note_retention(client, Ok(removed)),
+            FollowEvent::NotRemoved(error) => self.note_retention(client, Err(error.clone())),
             _ => {}
         };
         let pace = Pace::new(&host, None, &|_| ());
@@ -302,8 +303,7 @@ impl Backups {
 
     async fn prune(&self, host: &SimHost, keep: Keep, stalls_at: Option<StoreRequest>) {
         let client = self.store.client(None, stalls_at);
-        let Some(last) = self.journal.borrow().successes.last().cloned() else { return };
-        let removed = remove_old(&self.repository(host, &client), keep, &last.made).await;
+        let removed = prune(&self.repository(host, &client), keep).await;
         self.note_retention(&client, removed);
     }
 

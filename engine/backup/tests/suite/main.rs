@@ -3,11 +3,13 @@
 mod buckets;
 mod command;
 mod damage;
+mod flushes;
 mod folders;
 mod following;
 mod log;
 mod machine;
 #[cfg(feature = "object-store")]
 mod objects;
+mod order;
 mod retention;
 mod seconds;
