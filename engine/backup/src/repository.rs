@@ -86,7 +86,15 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
     }
 
     pub(crate) async fn put(&self, path: &str, data: Bytes) -> Result<()> {
-        self.target.put(path, data).await.map_err(|error| self.failure(&error))
+        let Err(error) = self.target.put(path, data.clone()).await else { return Ok(()) };
+        // A write-once bucket refuses an object that it has already. That happens when a request is repeated because its
+        // answer was lost, and when two processes make the same backup.
+        if StorageFault::of(&error) == StorageFault::Forbidden
+            && self.get(path).await.is_ok_and(|stored| stored == Some(data))
+        {
+            return Ok(());
+        }
+        Err(self.failure(&error))
     }
 
     pub(crate) async fn finish(&self) -> Result<()> {

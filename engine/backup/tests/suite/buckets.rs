@@ -28,6 +28,7 @@ enum Rule {
     None,
     /// All objects together have at most so many bytes.
     Quota(usize),
+    /// No object can be replaced, and each request to write one arrives twice.
     NoReplacing,
     NoLeases,
     WritesNeverEnd,
@@ -101,7 +102,12 @@ impl Target for Bucket<'_> {
             Rule::Quota(bytes) if self.used_bytes() + data.len() > bytes => {
                 Err(io::ErrorKind::StorageFull.into())
             }
-            Rule::NoReplacing if exists => Err(StorageFault::Forbidden.error("locked")),
+            Rule::NoReplacing => {
+                if !exists {
+                    self.machine.target().put(name, data).await?;
+                }
+                Err(StorageFault::Forbidden.error("locked"))
+            }
             Rule::NoLeases if name.starts_with("leases/") => Err(io::Error::other("refused")),
             Rule::WritesNeverEnd => std::future::pending().await,
             _ => self.machine.target().put(name, data).await,
@@ -243,10 +249,11 @@ fn neither_a_backup_nor_a_restore_needs_its_lease() {
 }
 
 #[test]
-fn retention_need_not_replace_an_object() {
+fn neither_a_backup_nor_retention_has_to_replace_an_object() {
     on_machine(async |machine| {
-        let last = backup_and_garbage(&machine).await;
+        backup_and_garbage(&machine).await;
         let bucket = Bucket::on(&machine, Rule::NoReplacing);
+        let last = bucket.back_up().await.unwrap();
         assert_eq!(remove_old(&bucket.repository(), Keep::Count(1), &last).await.unwrap().pieces, 8);
     });
 }
