@@ -31,6 +31,7 @@ pub enum Excuse {
     StalledHandover,
     StandbyConsumer,
     RottenStore,
+    ArchivedObject,
     UnconfirmedBackup,
     OvertakenBackup,
 }
@@ -92,6 +93,9 @@ impl Excuse {
             ),
             Excuse::RottenStore => {
                 ("rotten-store", "restores that were refused as damaged after an object had rotted")
+            }
+            Excuse::ArchivedObject => {
+                ("archived-object", "backups that can be restored only after objects are retrieved")
             }
             Excuse::UnconfirmedBackup => {
                 ("unconfirmed-backup", "damaged backups that had never reported success")

@@ -14,6 +14,7 @@ use crate::names::IndexName;
 use crate::order::{Order, PassedOver, Reason};
 use crate::repository::Repository;
 use crate::summary::Summary;
+use crate::survey::RemovalWatch;
 use crate::target::Target;
 
 /// What is to be restored.
@@ -79,6 +80,7 @@ pub(crate) async fn choose<H: Host, T: Target>(
 ) -> Result<Chosen> {
     let mut catalog = Catalog::default();
     'listing: for _ in 0..LISTINGS_MAX {
+        let watch = RemovalWatch::begin(repository).await?;
         catalog.refresh(repository).await?;
         let mut damage = None;
         for Candidate { name, second } in candidates(&catalog, request, is_for_cluster)? {
@@ -91,7 +93,7 @@ pub(crate) async fn choose<H: Host, T: Target>(
                     return Ok(Chosen { name: name.clone(), backup, inventory, second, alternatives });
                 }
                 // It is no damage if `--keep` is removing the backup.
-                Err(_) if repository.get(&name.path()).await?.is_none() => continue 'listing,
+                Err(_) if !watch.is_real_damage(repository, [name].into_iter()).await? => continue 'listing,
                 Err(lack) => damage = damage.or(Some(lack)),
             }
         }
