@@ -146,12 +146,18 @@ impl<'a> Author<'a> {
 
     /// Writes that the key begins a new generation. Before the third protocol not every site could read that
     /// effect, so this writes nothing and returns false.
-    pub fn begin(&mut self, key: Key<'_>) -> bool {
+    pub fn begin(&mut self, key: Key<'_>, is_birth: bool) -> bool {
         let is_read = self.shared.state.ledger.protocol >= Protocol::Third;
         if is_read {
-            self.note(key, Change::Begin);
+            self.note(key, Change::Begin { is_birth: is_birth && self.binds_times() });
         }
         is_read
+    }
+
+    /// Writes that the key is this string now.
+    #[inline]
+    pub fn set(&mut self, key: Key<'_>, bytes: &[u8], expires: Option<u64>, is_birth: bool) {
+        self.note(key, Change::Set { bytes, expires, is_birth: is_birth && self.binds_times() });
     }
 
     /// Writes the new content of one element. A score of minus zero is sent as zero.
@@ -176,7 +182,7 @@ impl<'a> Author<'a> {
         let bytes = string.as_bytes(digits);
         let Shared { state, beside, .. } = &mut *self.shared;
         // The effect does not pass through `note`, but a cache still has to learn that the key is complete.
-        beside.evictions.note(&Effect { key, change: Change::Set { bytes, expires: None } });
+        beside.evictions.note(&Effect { key, change: Change::Set { bytes, expires: None, is_birth: false } });
         state.open(self.writer, &self.config.site_id, self.now_ms);
         let saved = state.note_sketch(key, bytes, hyperloglog::empty);
         *self.whole_bytes = (*self.whole_bytes + bytes.len() as u64).saturating_sub(saved as u64);
@@ -221,20 +227,21 @@ impl<'a> Author<'a> {
 
     /// Sends a key whole: deletes what this site has seen of it, and puts what it holds now.
     pub fn replace(&mut self, key: Key<'_>) {
-        self.replace_as(key, Merging::Newest);
+        self.replace_as(key, Merging::Newest, false);
     }
 
-    /// Sends a key whole, and says how its values merge with concurrent ones.
-    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging) {
+    /// Sends a key whole, and says how its values merge with concurrent ones. With `is_birth` it is a new
+    /// key, for which concurrent prolongations of the old one do not count.
+    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging, is_birth: bool) {
         let entry = self.entry(key);
         let expires = entry.and_then(expiry_of);
         // For a string, one effect stands for the delete, the value and the time.
         if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
-            return self.note(key, Change::Set { bytes: string.as_bytes(&mut itoa::Buffer::new()), expires });
+            return self.set(key, string.as_bytes(&mut itoa::Buffer::new()), expires, is_birth);
         }
         self.note(key, Change::DELETE);
         let Some(entry) = entry else { return };
-        self.begin(key);
+        self.begin(key, is_birth);
         if let Some(list) = entry.collection::<List>() {
             self.pushed(key, &list, End::Tail, list.len());
         } else if let Some(stream) = entry.collection::<Stream>() {

@@ -31,6 +31,7 @@ const BATCH_BYTES: usize = 64 << 10;
 /// A command that changes a part of its keys.
 #[derive(Clone, Copy)]
 struct Call<'a> {
+    name: &'a str,
     args: Args<'a>,
     part: Part,
 }
@@ -83,6 +84,12 @@ pub struct Capture<'a> {
 /// What has been remembered before a write, depending on its footprint.
 enum Known<'a> {
     Nothing,
+    /// Whether the key of a SET was missing.
+    Set {
+        is_birth: bool,
+    },
+    /// The sorted names of the keys to which a command that writes whole keys does not give birth.
+    Continued(Vec<&'a [u8]>),
     /// The keys of a command that changes a part of them.
     Keys(Part, Vec<Before<'a>>),
     /// The elements of the small collections that DEL or UNLINK is about to delete.
@@ -179,7 +186,7 @@ impl SiteData<'_> {
         }
         let known = match footprint {
             Footprint::Within(part) => {
-                let befores = self.look_before(command, db, Call { args, part });
+                let befores = self.look_before(command, db, Call { name: request.full_name, args, part });
                 let befores = befores.inspect_err(|_| self.data.propagation.leave_to_batch())?;
                 match part {
                     // With an encoder, handlers report their edits. A site with the first protocol could not
@@ -197,6 +204,8 @@ impl SiteData<'_> {
                 self.delete_expired_among(db, args.iter().skip(1));
                 Known::Elements(self.name_elements(args.iter().skip(1).map(|name| Key { db, name })))
             }
+            Footprint::Set => Known::Set { is_birth: !self.is_alive(Key { db, name: args.at(1) }) },
+            Footprint::WholeKeys => Known::Continued(self.continued_keys(request)),
             Footprint::Definitions => Known::Definitions(in_force(self.data)),
             Footprint::StreamClients => Known::Propagated(self.data.propagation.mark()),
             _ => Known::Nothing,
@@ -228,27 +237,34 @@ impl SiteData<'_> {
         self.site.selected = capture.selected;
         self.data.propagation.resume_recording(capture.was_muted);
         match capture.known {
-            Known::Keys(part, befores) => self.send_parts(db, Call { args, part }, &befores),
+            Known::Keys(part, befores) => {
+                let call = Call { name: request.full_name, args, part };
+                self.send_parts(db, call, &befores);
+                for field in call.deleted_fields().filter(|_| is_ok) {
+                    self.delete_expired_field(Key { db, name: args.at(1) }, field);
+                }
+            }
             Known::Elements(named) => self.send_named_deletes(named),
             Known::Definitions(before) => self.send_definitions(&before),
             Known::Propagated(mark) => self.send_within_site(db, mark, has_changed.then_some(args)),
-            Known::Nothing => match footprint {
-                Footprint::Set => {
-                    self.data.observer.keeps_changes = true;
-                    let key = Key { db, name: args.at(1) };
-                    match self.author().filter(|_| has_changed) {
-                        // Without options the arguments are the whole result, which saves a lookup.
-                        Some(mut author) if args.len() == 3 => {
-                            author.note(key, Change::Set { bytes: args.at(2), expires: None })
-                        }
-                        Some(mut author) => author.replace(key),
-                        None => {}
-                    }
-                    return self.data.propagation.leave_to_batch();
+            Known::Set { is_birth } => {
+                self.data.observer.keeps_changes = true;
+                let key = Key { db, name: args.at(1) };
+                match self.author().filter(|_| has_changed) {
+                    // Without options the arguments are the whole result, which saves a lookup.
+                    Some(mut author) if args.len() == 3 => author.set(key, args.at(2), None, is_birth),
+                    Some(mut author) => author.replace_as(key, Merging::Newest, is_birth),
+                    None => {}
                 }
+                return self.data.propagation.leave_to_batch();
+            }
+            Known::Continued(names) => {
+                self.send_taken_elements();
+                self.send_whole_keys(|name| names.binary_search(&name).is_err());
+            }
+            Known::Nothing => match footprint {
                 Footprint::Flush if is_ok => self.send_flush(db..db + 1),
                 Footprint::FlushAll if is_ok => self.send_flush(0..self.data.keyspace.databases()),
-                Footprint::WholeKeys => self.send_taken_elements(),
                 _ => {}
             },
         }
@@ -291,6 +307,21 @@ impl<'a> Call<'a> {
         names
     }
 
+    /// Whether a command that names fields writes their values, even if these stay the same.
+    fn writes_values(self) -> bool {
+        self.name == "hsetex"
+    }
+
+    /// The fields that the command deletes.
+    fn deleted_fields(self) -> impl Iterator<Item = &'a [u8]> {
+        let first = match self.name {
+            "hdel" => 2,
+            "hgetdel" => 4,
+            _ => self.args.len(),
+        };
+        self.args.iter().skip(first)
+    }
+
     /// The patch that APPEND, SETRANGE or SETBIT makes. `None` for other commands, and for an offset out of
     /// range.
     fn patch(self) -> Option<Patch<'a>> {
@@ -327,11 +358,16 @@ impl<'a> Call<'a> {
 impl SiteData<'_> {
     /// Sends each key whole that the observer has noted as changed.
     pub(crate) fn send_changes(&mut self) {
+        self.send_whole_keys(|_| false);
+    }
+
+    /// Does what [`SiteData::send_changes`] does. `is_birth` tells by its name whether a key is a new one.
+    fn send_whole_keys(&mut self, is_birth: impl Fn(&[u8]) -> bool) {
         let selected = self.site.selected;
         for KeyChange { db, key: name, .. } in self.data.observer.take_changes() {
             self.select_range(site_slot(self.data, db, &name));
             if let Some(mut author) = self.author() {
-                author.replace(Key { db, name: &name });
+                author.replace_as(Key { db, name: &name }, Merging::Newest, is_birth(&name));
             }
         }
         self.site.selected = selected;
@@ -448,13 +484,13 @@ impl SiteData<'_> {
                 // `ts-compaction-policy` creates the targets of its rules together with a series. Like the
                 // series, they have to be united with those that another site creates concurrently.
                 (None, _) if author.is_upgraded() && author.entry(key).is_some_and(edits::has_edits) => {
-                    author.replace_as(key, Merging::First);
+                    author.replace_as(key, Merging::First, true);
                     true
                 }
                 (None, _) => false,
             };
             if !is_sent && (call.part == Part::Expiry || !author.remove_taken_elements(key)) {
-                author.replace(key);
+                author.replace_as(key, Merging::Newest, before.is_some_and(|before| before.kind.is_none()));
             }
             // Effects do not tell this site's replicas which entry a producer's message has become, and they
             // need that to recognise the message if it is sent again.
@@ -491,7 +527,7 @@ impl Author<'_> {
         // An expiry time outlasts its key in the versions, and the new key must not inherit it. `begin` sees
         // to that from the third protocol on. Before, the time is dropped explicitly, unless the expiry above
         // has taken it.
-        if before.kind.is_none() && !self.begin(key) && before.expired.is_none() {
+        if before.kind.is_none() && !self.begin(key, true) && before.expired.is_none() {
             self.note(key, Change::DropExpiry);
         }
         self.has_put = false;
@@ -527,7 +563,13 @@ impl Author<'_> {
                 for (element, old) in &before.named {
                     match entry.and_then(|entry| content_of(entry, element)) {
                         same if same == *old => {}
-                        Some(content) if self.time_changed(key, element, (old.as_ref(), &content)) => {}
+                        Some(content)
+                            if self.time_changed(
+                                key,
+                                element,
+                                (old.as_ref(), &content),
+                                call.writes_values(),
+                            ) => {}
                         Some(content) => self.put(key, kind, element, &content, Merging::Newest),
                         None => self.note(key, Change::Remove { kind, element }),
                     }

@@ -34,7 +34,8 @@ pub(crate) fn library_name(name: &[u8]) -> Option<&[u8]> {
 impl Author<'_> {
     /// Writes the new value of a definition, or with `None` deletes it.
     fn define(&mut self, name: &[u8], value: Option<&[u8]>) {
-        let change = value.map_or(Change::DELETE, |bytes| Change::Set { bytes, expires: None });
+        let change =
+            value.map_or(Change::DELETE, |bytes| Change::Set { bytes, expires: None, is_birth: false });
         self.note(Key { db: DEFINITIONS_DB, name }, change);
         let definitions = &mut self.shared.beside.definitions;
         match value {

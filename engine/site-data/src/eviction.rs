@@ -99,7 +99,11 @@ pub(crate) fn id(key: Key<'_>) -> u64 {
 pub(crate) fn begins_anew(change: Change<'_>) -> bool {
     matches!(
         change,
-        Change::Set { .. } | Change::Delete { .. } | Change::Expired(_) | Change::DropExpiry | Change::Begin
+        Change::Set { .. }
+            | Change::Delete { .. }
+            | Change::Expired(_)
+            | Change::DropExpiry
+            | Change::Begin { .. }
     )
 }
 

@@ -152,10 +152,11 @@ impl SiteData<'_> {
             if self.has_expired(Key { db, name }) {
                 self.delete_expired_now(Key { db, name }, true);
             } else if let Some(mut author) = self.author()
-                && author.shared.state.versions.hides_a_value(Key { db, name })
+                && let versions = &author.shared.state.versions
+                && (versions.hides_a_value(Key { db, name }) || versions.has_expired_fields(Key { db, name }))
                 && author.entry(Key { db, name }).is_none()
             {
-                // The key is gone already, but only by a tentative expiry.
+                // The key is gone already, but only by a tentative expiry of itself or of its last field.
                 author.note(Key { db, name }, Change::DELETE);
             }
         }

@@ -25,8 +25,6 @@ use crate::site::{SiteData, SiteRange};
 const EVICTION_SWEEP_ENTRIES: usize = 64;
 /// The number of expired fields that such a site removes at a time.
 const EVICTED_FIELDS_MAX: usize = 16;
-/// The approximate memory that the tentative expiry of a field takes.
-const FIELD_HISTORY_BYTES: usize = 1_200;
 
 /// What a slice of the deletion of expired keys has done.
 #[derive(Clone, Copy, Default, Debug)]
@@ -140,7 +138,7 @@ impl SiteData<'_> {
         room: &mut Amount,
         slice: &mut ExpirySlice,
     ) {
-        // A field with a number gets a whole history, which takes as long as several keys.
+        // A field gets a whole history, which takes as long as several keys.
         let mut left = budget.div_ceil(4);
         while let Some(name) = self.key_with_expired_fields(db, horizon) {
             if left == 0 || room.is_empty() {
@@ -151,7 +149,7 @@ impl SiteData<'_> {
             if !self.select_range_to_expire(key) {
                 return;
             }
-            let count_max = left.min(room.keys).min(room.bytes.div_ceil(FIELD_HISTORY_BYTES));
+            let count_max = self.fields_that_fit(key, horizon, left.min(room.keys), room.bytes);
             let count = self.within_window(room, |data| data.remove_expired_fields(key, horizon, count_max));
             self.data.stats.expired_fields_active += count as u64;
             slice.deleted += count;
@@ -251,6 +249,11 @@ impl Author<'_> {
         self.shared.state.ledger.protocol >= Protocol::Sixth
     }
 
+    /// Whether every site knows births, and the prolongations that are bound to them.
+    pub fn binds_times(&self) -> bool {
+        self.shared.state.ledger.protocol >= Protocol::Seventh
+    }
+
     /// Writes the expiry of a key, with `value` as the checkpoint that a cancellation restores. Before the
     /// fifth protocol the expiry is a final delete.
     pub fn expire(&mut self, key: Key<'_>, value: Saved) {
@@ -274,7 +277,7 @@ impl Author<'_> {
         self.confirm_cancellations(key, None);
         let state = &self.shared.state;
         let origins = state.versions.origins(key, self.now_ms, &state.ledger.stable).to_bytes();
-        self.note(key, Change::Prolong { expires, origins: &origins });
+        self.note(key, Change::Prolong { expires, origins: &origins, is_bound: self.binds_times() });
     }
 
     /// Makes the cancelled expiries of a key or a field permanent, before this site prolongs it:

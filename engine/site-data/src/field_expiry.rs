@@ -2,11 +2,7 @@
 //!
 //! The scheduler removes expired fields once the horizon has passed them. A write of a hash does so earlier
 //! for the fields that it could meet. If another site has prolonged such a field meanwhile, the field comes
-//! back:
-//!
-//! - Prolonging a text puts it anew, and that put outlasts the concurrent removal.
-//! - Prolonging a number sends only its time, so that concurrent increments count. Its expiry is therefore
-//!   tentative, and that time cancels it.
+//! back: its expiry is tentative, and the longer time cancels it.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +17,8 @@ use crate::site::SiteData;
 
 /// The most expired fields that a write removes without naming them.
 const UNNAMED_FIELDS_MAX: usize = 32;
+/// The approximate memory that the tentative expiry of a field takes, besides its value.
+const FIELD_HISTORY_BYTES: usize = 1_200;
 
 impl SiteData<'_> {
     /// The name of any key of the database that has fields which had expired at `time`.
@@ -28,10 +26,46 @@ impl SiteData<'_> {
         self.data.keyspace.db(db).keys_with_expired_fields(time).next().map(<[u8]>::to_vec)
     }
 
+    /// How many of the fields that had expired at `time` may go, so that their tentative expiries exceed `bytes`
+    /// by less than one field. The result is at most `count_max`.
+    pub(crate) fn fields_that_fit(
+        &self,
+        key: Key<'_>,
+        time: UnixMs,
+        count_max: usize,
+        bytes: usize,
+    ) -> usize {
+        let Some(entry) = self.data.keyspace.db(key.db).lookup(key.name) else { return count_max };
+        let mut used = 0;
+        for (count, name) in expired_names(entry, time, count_max).unwrap_or_default().iter().enumerate() {
+            if used >= bytes {
+                return count;
+            }
+            used += FIELD_HISTORY_BYTES + content_of(entry, name).map_or(0, |content| content.bytes.len());
+        }
+        count_max
+    }
+
+    /// Writes a final removal for a field of HDEL or HGETDEL that may only seem to be missing:
+    ///
+    /// 1. fra prolongs a session in a field, which meanwhile expires at nyc.
+    /// 2. The user logs out at nyc. HDEL finds no field, and so changes nothing.
+    /// 3. Without an effect, the session would come back with fra's time.
+    pub(crate) fn delete_expired_field(&mut self, key: Key<'_>, element: &[u8]) {
+        // A key that has expired as a whole is still stored here, and the effect must take nothing from it.
+        let is_stored = |entry: &Entry| kind_of(entry) != Kind::Hash || content_of(entry, element).is_some();
+        if let Some(mut author) = self.author()
+            && author.shared.state.versions.hides_field(key, element)
+            && !author.entry(key).is_some_and(is_stored)
+        {
+            author.note(key, Change::Remove { kind: Kind::Hash, element });
+        }
+    }
+
     /// Removes the expired elements of a hash or a set before a command writes it. `names` has all that the
     /// command names. It is `None` for a command of sets, which must not find a hash whose fields have all expired.
     ///
-    /// Each expired number needs a history until the other sites have confirmed its expiry. So when many
+    /// Each expired field needs a history until the other sites have confirmed its expiry. So when many
     /// fields have expired, the write removes only those that it names, and leaves the others to the
     /// scheduler:
     ///
@@ -102,10 +136,11 @@ impl SiteData<'_> {
         self.data.observer.changes.clear();
         let Some(mut author) = self.author().filter(|_| !fields.is_empty()) else { return };
         for element in fields {
-            match contents.remove(element).filter(|it| it.decimal().is_some() && author.expires_tentatively())
-            {
-                Some(number) => {
-                    author.shared.state.versions.begin_field_history(key, element, number);
+            // A text does not wait for the seventh protocol here. Another site may begin to use that before this one
+            // does, and then prolongs a text without putting it.
+            match contents.remove(element).filter(|_| author.expires_tentatively()) {
+                Some(content) => {
+                    author.shared.state.versions.begin_field_history(key, element, content);
                     author.note(key, Change::FieldExpired(element));
                 }
                 None => author.note(key, Change::Remove { kind, element }),
@@ -172,10 +207,16 @@ fn may_keep_expired_fields(entry: &Entry, now: UnixMs) -> bool {
 /// The first `count` fields that had expired at `time`, with their contents. `None` if the entry is no hash,
 /// or has no such field.
 fn expired_fields(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<Vec<u8>, Content>> {
+    let names = expired_names(entry, time, count)?;
+    names.into_iter().map(|name| content_of(entry, &name).map(|content| (name, content))).collect()
+}
+
+/// The names of the fields of [`expired_fields`], in the order of their times.
+fn expired_names(entry: &Entry, time: UnixMs, count: usize) -> Option<Vec<Vec<u8>>> {
     let value = entry.next_field_expiry().filter(|at| *at <= time).and_then(|_| entry.value())?;
     let Value::Hash(hash) = &*value else { return None };
     let expired = hash.expiry_times()?.iter().take(count).take_while(|(_, at)| *at as u64 <= time.0);
-    expired.map(|(name, _)| name.to_vec()).map(|name| content_of(entry, &name).map(|it| (name, it))).collect()
+    Some(expired.map(|(name, _)| name.to_vec()).collect())
 }
 
 impl Author<'_> {

@@ -157,7 +157,7 @@ impl Keys<'_> {
                 return self.data.notify(EventClass::Expired, "expired", db, name);
             }
             Change::DropExpiry
-            | Change::Begin
+            | Change::Begin { .. }
             | Change::ProlongField { .. }
             | Change::Unite { .. }
             | Change::IfMissing { .. }

@@ -73,7 +73,7 @@
 //! | subject | modules |
 //! | --- | --- |
 //! | the state beside the keys | `site`, `stored` (its form in snapshots), `list_ids`, `sorted_ids` |
-//! | writes | `capture`, `author`, `elements`, `definitions` |
+//! | writes | `capture`, `author`, `births`, `elements`, `definitions` |
 //! | effects by type | `numbers`, `deletes`, `list_effects`, `stream_effects`, `edits` |
 //! | merges | `records`, `keys`, `orphans`, `contests` |
 //! | expiry and eviction | `expiry`, `field_expiry`, `expired_keys`, `pacing`, `checkpoints`, `eviction` |
@@ -83,6 +83,7 @@
 #![forbid(unsafe_code)]
 
 mod author;
+mod births;
 mod capture;
 mod check;
 mod checkpoints;

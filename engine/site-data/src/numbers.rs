@@ -92,14 +92,25 @@ impl Author<'_> {
         }
     }
 
-    /// Sends only the expiry time of a field that has kept its number, and returns whether that was the case.
+    /// Sends only the expiry time of a field that has kept its value, and returns whether that was the case.
     ///
     /// 1. fra runs HEXPIRE on a counter, while nyc increments it.
     /// 2. If fra put the field anew, that would replace the value on which nyc's increment counts, and lose
     ///    the increment.
-    pub(crate) fn time_changed(&mut self, key: Key<'_>, field: &[u8], (old, new): Changed<'_>) -> bool {
-        let is_enough =
-            self.is_upgraded() && old.is_some_and(|old| old.bytes == new.bytes) && new.decimal().is_some();
+    ///
+    /// A put would also outlast a concurrent delete, and so undo a logout. A text is still put if the command
+    /// `writes_value`, as a new login does. It is also put before the seventh protocol, because an earlier
+    /// release removes an expired text for good, and only a put brings it back.
+    pub(crate) fn time_changed(
+        &mut self,
+        key: Key<'_>,
+        field: &[u8],
+        (old, new): Changed<'_>,
+        writes_value: bool,
+    ) -> bool {
+        let keeps_value = old.is_some_and(|old| old.bytes == new.bytes);
+        let spares_text = self.binds_times() && !writes_value;
+        let is_enough = self.is_upgraded() && keeps_value && (spares_text || new.decimal().is_some());
         if is_enough {
             self.set_field_time(key, field, new.expires);
             self.prolong_field(key, field, new.expires);

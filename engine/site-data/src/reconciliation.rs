@@ -307,7 +307,7 @@ impl Reconciler {
         // Finally, describe the key by the effects that would send it whole, and apply those that count.
         let (their_state, theirs) = changes.received.state_and_keys();
         let whole = Author::describe(data, scratch, self.writer, |author| match definition {
-            Some(bytes) => author.note(key, Change::Set { bytes, expires: None }),
+            Some(bytes) => author.note(key, Change::Set { bytes, expires: None, is_birth: false }),
             None if entry.is_none() => author.note(key, Change::DELETE),
             None => write_key(author, key, has_expired, has_appended),
         });
@@ -315,7 +315,7 @@ impl Reconciler {
         // time. Of two values of a field, one that has expired yields to one that lives.
         let effects = whole.effects().filter(|effect| match effect.change {
             _ if !unites => true,
-            Change::Delete { .. } | Change::Begin => false,
+            Change::Delete { .. } | Change::Begin { .. } => false,
             Change::Put { element, expires, .. } => match theirs.get(key, element) {
                 None => true,
                 Some(other) if has_passed(expires) != has_passed(other.expires) => has_passed(other.expires),

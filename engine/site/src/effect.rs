@@ -79,6 +79,8 @@ pub enum Change<'a> {
     Set {
         bytes: &'a [u8],
         expires: Option<u64>,
+        /// The string is a new key, as with [`Change::Begin`], and no new value of a living one.
+        is_birth: bool,
     },
     /// Gives an element a value. `expires` is the expiry time of a field of a hash.
     Put {
@@ -119,18 +121,21 @@ pub enum Change<'a> {
     Prolong {
         expires: Option<u64>,
         origins: &'a [u8],
+        /// The time does not count for a successor of the key. This is false before the seventh protocol,
+        /// when a key has no birth by which to recognise it.
+        is_bound: bool,
     },
     /// A tentative expiry: deletes a key that has expired, unless a concurrent longer time cancels that. It
     /// is used from the fifth protocol on.
     Expired(Stamp),
-    /// Does for a field with a number what [`Change::Prolong`] does for a key. The origins of a field are its
+    /// Does for a field what [`Change::Prolong`] does for a key. The origins of a field are its
     /// values, and a separate edit gives it the time.
     ProlongField {
         element: &'a [u8],
         expires: Option<u64>,
         origins: &'a [u8],
     },
-    /// A tentative expiry of the field with this name, which holds a number.
+    /// A tentative expiry of the field with this name.
     FieldExpired(&'a [u8]),
     /// A tentative expiry of some generations of a key, which leaves their namesakes. It takes the values and
     /// times among the batches `context`, an encoded [`VersionVector`]. This change and the next five are
@@ -178,7 +183,11 @@ pub enum Change<'a> {
     DropExpiry,
     /// Replaces [`Change::DropExpiry`] for a key that begins, from the third protocol on. Concurrent expiry
     /// times that have passed by then do not count for the new key.
-    Begin,
+    Begin {
+        /// The key is a new one, for which the prolongations of its predecessors do not count. This is false
+        /// for a key that is only sent whole, and before the seventh protocol.
+        is_birth: bool,
+    },
     /// Deletes what the author had seen of the key.
     Delete {
         /// The key is deleted because it has expired. Unlike [`Change::Expired`], which the fifth protocol
@@ -230,6 +239,10 @@ impl<'a> Change<'a> {
     /// Whether the change deletes the whole key as expired.
     pub fn is_expiry(self) -> bool {
         matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
+    }
+
+    pub(crate) fn is_birth(self) -> bool {
+        matches!(self, Change::Set { is_birth: true, .. } | Change::Begin { is_birth: true })
     }
 
     pub(crate) fn is_about_field_expiry(self) -> bool {
@@ -319,8 +332,8 @@ impl<'a> Effect<'a> {
             out.string(element);
         };
         match self.change {
-            Change::Set { bytes, expires } => {
-                out.push(0);
+            Change::Set { bytes, expires, is_birth } => {
+                out.push(if is_birth { 25 } else { 0 });
                 out.string(bytes);
                 out.time(expires);
             }
@@ -356,8 +369,8 @@ impl<'a> Effect<'a> {
                 out.push(5);
                 out.time(expires);
             }
-            Change::Prolong { expires, origins } => {
-                out.push(14);
+            Change::Prolong { expires, origins, is_bound } => {
+                out.push(if is_bound { 27 } else { 14 });
                 out.time(expires);
                 out.string(origins);
             }
@@ -408,7 +421,7 @@ impl<'a> Effect<'a> {
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
-            Change::Begin => out.push(13),
+            Change::Begin { is_birth } => out.push(if is_birth { 26 } else { 13 }),
             Change::Flush => out.push(8),
             Change::WithinSite(commands) => {
                 out.push(9);
@@ -425,7 +438,9 @@ impl<'a> Effect<'a> {
         let batches =
             |from: &mut Reader<'a>| from.string().filter(|it| VersionVector::read(&mut Reader(it)).is_some());
         let change = match from.number()? {
-            0 => Change::Set { bytes: from.string()?, expires: from.time()? },
+            sort @ (0 | 25) => {
+                Change::Set { bytes: from.string()?, expires: from.time()?, is_birth: sort == 25 }
+            }
             1 => Change::Put {
                 kind: Kind::read(from)?,
                 element: from.string()?,
@@ -451,8 +466,10 @@ impl<'a> Effect<'a> {
                 has_expired: false,
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
             },
-            13 => Change::Begin,
-            14 => Change::Prolong { expires: from.time()?, origins: batches(from)? },
+            sort @ (13 | 26) => Change::Begin { is_birth: sort == 26 },
+            sort @ (14 | 27) => {
+                Change::Prolong { expires: from.time()?, origins: batches(from)?, is_bound: sort == 27 }
+            }
             15 => Change::Expired(Stamp(from.number()?)),
             16 => Change::ProlongField {
                 element: from.string()?,

@@ -61,6 +61,8 @@
 //!   time cancels it.
 //! - A **generation** is one life of a name, from a SET or the write that creates the key. It has a deadline
 //!   of its own.
+//! - A **birth** is the write that creates a key, or puts another key in its place. A prolongation counts only
+//!   for a key whose birth its author had seen.
 //! - **Namesakes** are generations of one name that different sites have begun concurrently.
 //! - A **contest** ([`Contest`]) is a key at which a merge has brought namesakes together. The primary
 //!   expires those whose deadline has passed.

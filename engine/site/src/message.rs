@@ -30,19 +30,28 @@ pub enum Protocol {
     Fifth,
     /// Generations with deadlines of their own, NX that yields, and permanent cancellations of expiries.
     Sixth,
+    /// Prolongations that are bound to the birth of their key, and that leave the text of a field alone.
+    Seventh,
 }
 
 impl Protocol {
-    pub const NEWEST: Protocol = Protocol::Sixth;
+    pub const NEWEST: Protocol = Protocol::Seventh;
 
     /// Reads a version. One from a later release counts as the newest that this release knows, which is the
     /// most that the two can use together.
     pub(crate) fn read(from: &mut Reader<'_>) -> Option<Protocol> {
         Some(
-            [Protocol::First, Protocol::Second, Protocol::Third, Protocol::Fourth, Protocol::Fifth]
-                .get(from.index()?)
-                .copied()
-                .unwrap_or(Protocol::NEWEST),
+            [
+                Protocol::First,
+                Protocol::Second,
+                Protocol::Third,
+                Protocol::Fourth,
+                Protocol::Fifth,
+                Protocol::Sixth,
+            ]
+            .get(from.index()?)
+            .copied()
+            .unwrap_or(Protocol::NEWEST),
         )
     }
 }

@@ -40,6 +40,7 @@ mod site_files;
 mod site_generations;
 mod site_histories;
 mod site_late_writes;
+mod site_lifetimes;
 mod site_limits;
 mod site_losses;
 mod site_pacing;

@@ -49,7 +49,7 @@ fn sites_that_had_parted_reconcile() {
     assert!(open("parted").has_logged(B, "has reconciled its keys"));
 }
 
-/// The folders `protocol-*` are from the last commits with the protocols 3 and 4, and from the release with protocol 5. Their
+/// The folders `protocol-*` are from the last commits with the protocols 3, 4 and 6, and from the release with protocol 5. Their
 /// sites have also run these commands. Then both have rewritten their files, and have gone on as in `owing`.
 ///
 /// ```text
@@ -58,11 +58,13 @@ fn sites_that_had_parted_reconcile() {
 /// nyc:  INCRBYFLOAT x 0.25
 /// ```
 ///
-/// With protocol 5, nyc has then let the keys expire, added one to `used` and to the field, and deleted `idle` for want of
+/// From protocol 5 on, nyc has then let the keys expire, added one to `used` and to the field, and deleted `idle` for want of
 /// memory. So its snapshot has tentative expiries, which fra's times cancel.
 #[test]
 fn files_of_every_earlier_protocol_open_and_merge() {
-    for (case, used) in [("protocol-3", "50"), ("protocol-4", "50"), ("protocol-5", "51")] {
+    for (case, used) in
+        [("protocol-3", "50"), ("protocol-4", "50"), ("protocol-5", "51"), ("protocol-6", "51")]
+    {
         let mesh = &mut open(case);
         let reads = ["GET n", "LRANGE l 0 -1", "GET x", "GET used", "HGET f n", "GET idle"];
         assert_eq!(reads.map(|read| say(mesh, B, read)), ["1111", "b c", "0.75", used, used, "v"], "{case}");

@@ -180,7 +180,7 @@ impl Rebaser {
         out: &mut Rewrite<'a, S>,
     ) -> bool {
         let Effect { key, change } = effect;
-        let begins_key = matches!(change, Change::Begin | Change::Set { .. });
+        let begins_key = matches!(change, Change::Begin { .. } | Change::Set { .. });
         let field = match change {
             Change::ProlongField { element, .. } | Change::FieldExpired(element) => Some(element),
             _ => change.element().filter(|(kind, _)| *kind == Kind::Hash).map(|(_, element)| element),

@@ -66,6 +66,8 @@ pub struct Rebaser {
     replaced: BTreeSet<Place>,
     /// Keys that this site has begun, although they exist.
     begun: BTreeSet<(usize, Vec<u8>)>,
+    /// Keys that this site has emptied, although they may have other elements.
+    emptied: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that have nothing but what was rebased.
     own: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that were missing when this site's first write came, and that it has not begun.
@@ -120,6 +122,7 @@ impl Rebaser {
             steps: BTreeSet::new(),
             replaced: BTreeSet::new(),
             begun: BTreeSet::new(),
+            emptied: BTreeSet::new(),
             own: BTreeSet::new(),
             absent: BTreeSet::new(),
             changed: state.changed.clone(),
@@ -318,7 +321,13 @@ impl Rebaser {
         }
         let is_lossless = match change {
             // The author has begun or emptied the key. The time belongs to elements that it had not seen.
-            Change::DropExpiry | Change::Begin => {
+            Change::DropExpiry | Change::Begin { .. } => {
+                // A key that the author has emptied and created again is about to take the time of its predecessor.
+                if change == Change::DropExpiry {
+                    self.emptied.insert((key.db, key.name.to_vec()));
+                } else if time.is_some() && self.emptied.contains(&(key.db, key.name.to_vec())) {
+                    self.lose(key, Loser::ThisSite);
+                }
                 self.begun.insert((key.db, key.name.to_vec()));
                 return true;
             }
@@ -345,6 +354,13 @@ impl Rebaser {
                 | Operation::Patch(Patch::Range(..) | Patch::Bit(..), _) => false,
                 _ => true,
             }),
+            // The stored key may be a successor of the author's, which has to keep even a shorter time. Its birth has
+            // no version any more, so nothing rules that out.
+            Change::Prolong { expires, is_bound: true, .. }
+                if !self.begun.contains(&(key.db, key.name.to_vec())) =>
+            {
+                expires == time
+            }
             // Of concurrent times the later one counts, so only an earlier one takes something away.
             Change::Expire(expires) | Change::Prolong { expires, .. } => {
                 expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX)
@@ -453,6 +469,10 @@ impl Rebaser {
                 } else {
                     return;
                 }
+            }
+            // The birth of the author's key was left out, so that of a namesake would make this time outdated.
+            Change::Prolong { expires, origins, .. } if self.begun.contains(&(key.db, key.name.to_vec())) => {
+                Change::Prolong { expires, origins, is_bound: false }
             }
             Change::Edit { kind, element, stamp, edit } => return out.edit(key, kind, element, stamp, edit),
             Change::Expired(stamp) => {

@@ -46,6 +46,8 @@ pub(super) struct Additions {
     expiries: ByWriter<Stamp>,
     /// The stamps of the edits since the last expiry.
     edits: ByWriter<Stamp>,
+    /// The deletes since the last expiry.
+    deletes: ByWriter<()>,
     /// The cancelled expiries of the current round.
     cancelled: Vec<Cancelled>,
     /// The batch and the element of a [`Change::IfMissing`], if that was the last effect.
@@ -71,6 +73,7 @@ impl Additions {
     pub fn pass_expiry(&mut self, expiry: &Logged, stamp: Stamp, prolonged_until_ms: Option<u64>) {
         self.expiries.push(expiry.version, stamp);
         self.edits = ByWriter::default();
+        self.deletes = ByWriter::default();
         self.time_to_come.take_if(|round| *round != expiry.round);
         self.cancelled.retain(|cancelled| cancelled.round == expiry.round);
         if let Some(until_ms) = prolonged_until_ms {
@@ -99,8 +102,14 @@ impl Additions {
             // The removal of a new value that has yielded would take the old value in its place.
             Change::ValuesRemoved { .. } if self.removes_added_value(change) => {}
             // The key has never expired, so its generation goes on.
-            Change::Begin if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
-                merge.apply_as(change, Some(Event::Writes))
+            Change::Begin { is_birth } if knew_cancelled_expiry && merge.store.head(merge.key).is_some() => {
+                // After a delete, the key exists only by concurrent writes, and the author has made a successor.
+                let follows_delete = self.deletes.last_known(merge.author.knew).next().is_some();
+                merge.apply_as(Change::Begin { is_birth: is_birth && follows_delete }, Some(Event::Writes))
+            }
+            Change::Delete { .. } => {
+                self.deletes.push(version, ());
+                merge.apply(change);
             }
             // A plain put would have replaced the old value too, so it stays what it is.
             Change::Put { kind, element, bytes, merging, .. } => {
@@ -115,7 +124,7 @@ impl Additions {
             // The old value now contains the new one, so an expiry of the old value has to heed this time.
             // With the origins of the new value, the time would pass for that of a namesake.
             Change::Expire(expires) | Change::Prolong { expires, .. } if knew_cancelled_expiry => {
-                merge.apply(Change::Prolong { expires, origins: NO_ORIGINS })
+                merge.apply(Change::Prolong { expires, origins: NO_ORIGINS, is_bound: false })
             }
             Change::Edit { stamp, .. } => {
                 self.edits.push(version, stamp);

@@ -169,11 +169,8 @@ impl KeyVersions {
         let mut passed = Vec::new();
         let mut living = Vec::new();
         for family in &families {
-            let own_time_ms = latest_time_within(&self.times, &family.reach).max(self.inherited_time_ms(
-                family,
-                generations,
-                circumstances.now_ms,
-            ));
+            let own_time_ms = latest_time_within(&self.times, &self.births, &family.reach)
+                .max(self.inherited_time_ms(family, generations, circumstances.now_ms));
             // The only values of a key take the longest of its concurrent times, which the store shows already.
             if own_time_ms.is_some() && families.len() == 1 {
                 return Vec::new();
@@ -365,24 +362,22 @@ impl KeyVersions {
         let mut values = Vec::new();
         for value in &element.values {
             let content = value.content.as_ref()?;
-            let of_value = self.fields.times(field).iter().filter(|time| time.prolongs(value.version));
+            // A prolongation without origins may be that of a deleted value. Its edit tells which values it was for.
+            let is_of_value =
+                |time: &&Time| time.prolongs(value.version) && element.has_edit_of(value.version, time.by);
+            let of_value = self.fields.times(field).iter().filter(is_of_value);
             let newest_time = of_value.max_by_key(|time| time.by);
             values.push(FieldValue {
                 version: value.version,
                 deadline_ms: newest_time.map_or(content.expires.unwrap_or(u64::MAX), Time::end_ms),
                 time_by: newest_time.map(|time| time.by),
-                is_number: content.decimal().is_some(),
                 is_shown: element.shown_values().any(|shown| shown.version == value.version),
             });
         }
         let has_passed = |value: &FieldValue| value.deadline_ms <= now_ms;
         if values.iter().any(has_passed) {
             let context = context_of(&values, has_passed)?;
-            // Prolonging a text writes it anew. Only a number needs an expiry that can be cancelled.
-            if values.iter().any(|value| has_passed(value) && value.is_number) {
-                return Some(Resolution::ExpireFieldValues { field: field.clone(), context });
-            }
-            return Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context });
+            return Some(Resolution::ExpireFieldValues { field: field.clone(), context });
         }
         // A field has the time of the value that it shows. The hidden values go now, or they would come back when a site
         // that lacks them expires or deletes the shown one. The removal names only their own batches, by which a replay
@@ -401,7 +396,6 @@ struct FieldValue {
     deadline_ms: u64,
     /// The batch that has given it that deadline, unless it came with the value.
     time_by: Option<Version>,
-    is_number: bool,
     is_shown: bool,
 }
 

@@ -99,7 +99,7 @@ impl<S: Store> Merge<'_, S> {
         let stays = is_unknown && self.store.head(self.key).is_some();
         match (change, change.element()) {
             (Change::Delete { .. }, _) if stays => {
-                self.remove_seen_times();
+                self.remove_seen_times_and_births();
                 self.remove_seen_except(&[shown]);
             }
             (_, Some((kind, name))) if stays && kind != shown => {

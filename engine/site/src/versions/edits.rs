@@ -189,6 +189,13 @@ impl Element {
         is_shown && edits.show(edit, mark, knew, stored)
     }
 
+    /// Whether the batch `by` has edited the value with the version `value`.
+    pub(super) fn has_edit_of(&self, value: Version, by: Version) -> bool {
+        // Callers ask about recent batches, which are at the end of the log.
+        let mut log = self.edits.iter().flat_map(|edits| edits.log.iter().rev());
+        log.any(|logged| logged.mark.version == by && logged.knew.has(value))
+    }
+
     /// Applies a step to the store. A step has no stamp, so every site puts it before all increments and
     /// patches that its author had not seen.
     pub(super) fn merge_step<S: Store>(

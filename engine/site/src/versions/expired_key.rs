@@ -101,6 +101,7 @@ impl ExpiredKey {
         let Checkpoint { value, versions: before, seen } = &history.checkpoint;
         let has_only_history = versions.elements.is_empty()
             && versions.times.is_empty()
+            && versions.births.is_empty()
             && versions.fields.is_empty()
             && versions.generations.is_none();
         if !has_only_history || history.cancelled > 0 {
@@ -136,13 +137,14 @@ impl KeyVersions {
             && self.survivors.is_none()
             && self.value_versions().all(|version| knew.has(version))
             && self.times.iter().all(|time| knew.has(time.by))
+            && self.births.batches().all(|(writer, number)| knew.of(writer) >= number)
     }
 }
 
 impl Form {
     fn goes_with_an_expiry_by(&self, knew: &VersionVector) -> bool {
         match self {
-            Form::Set { version, .. } => knew.has(*version),
+            Form::Set(string) => knew.has(string.version),
             Form::Packed { bytes, .. } => super::unpack(bytes).goes_with_an_expiry_by(knew),
             Form::General(versions) => versions.goes_with_an_expiry_by(knew),
             Form::Expired(expired) => {

@@ -1,14 +1,13 @@
 //! Tentative expiries of the fields of a hash.
 //!
-//! Prolonging a field with a text writes it anew, and that value outlasts a concurrent expiry like any unseen
-//! one. A field with a number keeps its value instead, so that concurrent increments still count on it. An
-//! expiry would then remove it:
+//! Prolonging a field does not write its value, so that concurrent increments still count on it, and a
+//! concurrent delete still removes it. But a concurrent expiry would remove it too:
 //!
 //! 1. During a partition, fra prolongs a field that holds a counter.
 //! 2. The old time runs out at nyc, which removes the field.
 //! 3. The sites merge. nyc had seen the value, so the counter would be lost.
 //!
-//! So such a field has times and a history as if it were a key.
+//! So a field has times and a history as if it were a key.
 //!
 //! # The normal course
 //!
@@ -93,7 +92,7 @@ impl Fields {
         self.by_name.get(&name.into())?.history.as_deref()
     }
 
-    /// The concurrent times that prolongations have given a field with a number.
+    /// The concurrent times that prolongations have given a field.
     pub fn times(&self, name: &[u8]) -> &[Time] {
         self.by_name.get(&name.into()).map_or(&[], |field| &field.times)
     }
@@ -122,7 +121,7 @@ impl Fields {
                 (element, Change::GenerationExpired { stamp: Stamp(0), deadline_ms: 0, context })
             }
             Change::ProlongField { element, expires, origins } => {
-                (element, Change::Prolong { expires, origins })
+                (element, Change::Prolong { expires, origins, is_bound: false })
             }
             Change::ExpiryCancelled { field: Some(name), expiry } => {
                 (name, Change::ExpiryCancelled { field: None, expiry })

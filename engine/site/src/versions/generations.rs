@@ -21,6 +21,7 @@
 use squall_base::allocation::{allocation_bytes, box_bytes};
 
 use super::Author;
+use super::births::Births;
 use super::key::KeyVersions;
 use super::times::{BEGUN, Time, all_origins};
 use crate::codec::{Put, Reader};
@@ -45,7 +46,7 @@ impl Event {
     /// `None` for an effect that neither adds a value or a time nor ends the key, such as an increment.
     pub fn of(change: Change<'_>) -> Option<Event> {
         match change {
-            Change::Begin | Change::Set { .. } => Some(Event::Begins),
+            Change::Begin { .. } | Change::Set { .. } => Some(Event::Begins),
             Change::Put { .. } | Change::Expire(_) | Change::Prolong { .. } => Some(Event::Writes),
             Change::Expired(_)
             | Change::GenerationExpired { .. }
@@ -118,8 +119,12 @@ impl Generation {
 }
 
 /// The latest of the times that are among the batches `reach`. `None` if there is none, and `u64::MAX` for "never".
-pub(super) fn latest_time_within(times: &[Time], reach: &VersionVector) -> Option<u64> {
-    let deadlines = times.iter().filter(|time| time.at != BEGUN && !time.is_union);
+///
+/// An outdated time still tells when the late writes of the predecessor expire. But it does not count for the successor,
+/// whose later authors may have seen it.
+pub(super) fn latest_time_within(times: &[Time], births: &Births, reach: &VersionVector) -> Option<u64> {
+    let counts = |time: &Time| !births.outdate(time) || births.are_unknown_to(reach);
+    let deadlines = times.iter().filter(|time| time.at != BEGUN && !time.is_union && counts(time));
     deadlines.filter(|time| reach.has(time.by)).map(Time::end_ms).max()
 }
 
@@ -236,13 +241,13 @@ impl KeyVersions {
             let list = Vec::from_iter(self.sole_generation(event, author, shown_time()));
             self.generations = Some(Box::new(Generations { list, ..Generations::default() }));
         }
-        let KeyVersions { generations: Some(generations), times, .. } = self else { return false };
+        let KeyVersions { generations: Some(generations), times, births, .. } = self else { return false };
         // A stable time is only in the store, and a key that has one has a single generation.
         let stable_time = if times.is_empty() { shown_time().flatten() } else { None };
         let deadline_of = |generation: &Generation| match event {
             Event::Expires => Some(0),
             _ if is_first => shown_time().flatten(),
-            _ => latest_time_within(times, &generation.reach).or(stable_time),
+            _ => latest_time_within(times, births, &generation.reach).or(stable_time),
         };
         let makes_difference = match event {
             Event::Begins => {
@@ -257,12 +262,16 @@ impl KeyVersions {
             }
             Event::Unites => false,
         };
+        // The successor may be about to get a time that has passed. The key would then hide the late writes of the
+        // predecessor too, although their own time still runs.
+        let has_missed_outdated_time =
+            times.iter().any(|time| births.outdate(time) && !author.knew.has(time.by));
         if makes_difference || is_first {
             generations.contested.raise(author.version.writer, author.version.number);
             for generation in &generations.list {
                 generations.contested.unite(&generation.origins);
             }
-        } else if author.knew.covers(&generations.contested) {
+        } else if author.knew.covers(&generations.contested) && !has_missed_outdated_time {
             // The versions of a busy key must not stay for ever.
             return false;
         }
@@ -325,8 +334,8 @@ impl KeyVersions {
         // Namesakes that have merged before the upgrade to the sixth protocol have no record. What outlasts the end of one
         // of them is the other one then, and no late write that would have to expire with it.
         let is_of_namesake = |time: &&Time| event != Event::Writes && !time.is_of_key_known_to(author.knew);
-        let of_namesakes = Vec::from_iter(self.shown_times().filter(is_of_namesake).cloned());
-        let origins = all_origins(if of_namesakes.is_empty() { &self.times } else { &of_namesakes });
+        let has_namesake = self.shown_times().any(|time| is_of_namesake(&time));
+        let origins = all_origins(self.shown_times().filter(|time| !has_namesake || is_of_namesake(time)));
         // The authors of the remaining writes had seen the key begin. An expiry of only those writes has to say so, or a
         // concurrent PERSIST of the same key would not cancel it.
         reach.unite(&origins);

@@ -18,7 +18,7 @@
 //! cancellation, it also does so for each effect whose author had not seen all that the last replay had to
 //! put in order.
 //!
-//! A hash field that holds a number has a history of the same type (`fields`).
+//! A hash field has a history of the same type (`fields`).
 
 use std::sync::Arc;
 
@@ -58,7 +58,7 @@ pub(super) struct History {
     /// because a time absorbs the earlier ones whose origins are no older.
     prolongations: Vec<(Writer, ByWriter<(u64, u64)>)>,
     /// The batches whose order has mattered in the last replay. An effect whose author had not seen all of
-    /// them needs another replay. This is empty without a cancelled expiry.
+    /// them needs another replay. This is empty unless a time outlasts an expiry.
     pub ordered: VersionVector,
     /// How many expiries the last replay has left out.
     pub cancelled: usize,
@@ -316,6 +316,21 @@ impl History {
             && (self.checkpoint.versions.fields.have_history() || self.log.iter().any(expires_field))
     }
 
+    /// Whether `end` is a SET that leaves births in place which a concurrent effect had not seen. A replay
+    /// without those births would judge differently which times are outdated.
+    fn needs_births_before(&self, end: &Logged) -> bool {
+        if !matches!(end.change(), Change::Set { is_birth: false, .. }) {
+            return false;
+        }
+        let logged = self.log.iter().filter(|it| it.change().is_birth() && end.follows(it));
+        let logged = logged.map(|it| (it.version.writer, it.version.number));
+        let mut births = VersionVector::default();
+        for (writer, number) in self.checkpoint.versions.births.batches().chain(logged) {
+            births.raise(writer, number);
+        }
+        self.log.iter().any(|it| !end.follows(it) && !births.iter().all(|birth| it.has_seen(birth)))
+    }
+
     /// The position in the log of the last stable effect that has removed all that its author had seen, and
     /// that comes before every tentative expiry in a replay.
     fn last_stable_end(&self, period: u64, scope: Scope) -> Option<usize> {
@@ -365,7 +380,8 @@ impl History {
         let is_final = !self.ordered.has(end.version)
             && knew.covers(&self.ordered)
             && knew.covers(&self.checkpoint.seen)
-            && !self.has_fields_beside(end);
+            && !self.has_fields_beside(end)
+            && !self.needs_births_before(end);
         let frees = self.checkpoint.value.is_some() || self.log.iter().enumerate().any(|it| is_gone(&it));
         if !is_final || !frees {
             return None;

@@ -9,7 +9,7 @@
 //!   the kind that is shown. That takes time for each element, so `kinds`, `survivors` and `deferred` avoid
 //!   it where they can.
 //! - The **times** of a key are its concurrent expiry times. They merge like the values of an element, and
-//!   the latest is shown.
+//!   the latest is shown, unless it was given to a predecessor of the key (`births`).
 //!
 //! Every author has seen what the store has without a version. So an effect may replace or remove that
 //! without a further look.
@@ -26,6 +26,7 @@ use std::sync::Arc;
 
 use squall_base::allocation::{box_bytes, btree_bytes};
 
+use super::births::Births;
 use super::contests::Contests;
 use super::edits::{EDIT_BYTES, Edits, Stored};
 use super::element::{Element, Value};
@@ -51,6 +52,8 @@ const HAS_EDITS: u8 = 64;
 const HAS_ORIGINS: u64 = 1 << 13;
 /// A flag in the stored number of times: the generations follow.
 const HAS_GENERATIONS: u64 = 1 << 14;
+/// A flag in the stored number of times: the births follow.
+const HAS_BIRTHS: u64 = 1 << 15;
 /// The cost of taking an element out of the store and putting it back, in the units of
 /// [`super::Versions::ordering_steps`].
 pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
@@ -64,6 +67,8 @@ pub(super) struct KeyVersions {
     pub times: Vec<Time>,
     /// The times are dropped when this period is stable.
     times_period: u64,
+    /// The writes that have created the key, which tell whether a time is meant for it.
+    pub births: Births,
     /// An estimate of the bytes of the contents that the values hold.
     pub held_bytes: usize,
     /// An estimate of the bytes that the edits take.
@@ -75,7 +80,7 @@ pub(super) struct KeyVersions {
     pub survivors: Option<Box<Survivors>>,
     /// The checkpoint and the log of the key, while it has a tentative expiry.
     pub history: Option<Arc<History>>,
-    /// The times and histories of hash fields that hold numbers.
+    /// The times and histories of hash fields.
     pub fields: Fields,
     /// Which writes belong together, while the key's values may belong to different generations.
     pub generations: Option<Box<Generations>>,
@@ -91,6 +96,7 @@ impl KeyVersions {
     pub fn is_empty(&self) -> bool {
         self.elements.is_empty()
             && self.times.is_empty()
+            && self.births.is_empty()
             && !self.follows_expiries()
             && self.generations.is_none()
     }
@@ -107,6 +113,7 @@ impl KeyVersions {
         btree_bytes::<(Kind, Name), Element>(elements)
             + elements * box_bytes::<Value>()
             + self.held_bytes
+            + self.births.heap_bytes()
             + self.generations.as_ref().map_or(0, |generations| generations.memory_bytes())
             + self.unbounded_bytes()
     }
@@ -151,9 +158,9 @@ impl KeyVersions {
         self.times.iter().filter(|time| time.at == BEGUN).map(|time| time.by)
     }
 
-    /// The times of which the key shows the latest. A union is none of them.
+    /// The times of which the key shows the latest. Unions and outdated times are not among them.
     pub fn shown_times(&self) -> impl Iterator<Item = &Time> {
-        self.times.iter().filter(|time| !time.is_union)
+        self.times.iter().filter(|time| !time.is_union && !self.births.outdate(time))
     }
 
     /// The survivors, while a change of the shown kind is deferred for them.
@@ -221,8 +228,11 @@ impl KeyVersions {
         {
             self.elements.retain(|(other, _), _| *other == kind);
         }
+        if change.is_birth() {
+            self.births = Births::only((version.writer, version.number), period);
+        }
         match change {
-            Change::Set { bytes, expires } => {
+            Change::Set { bytes, expires, .. } => {
                 parts_of_set(bytes, expires).into_iter().for_each(|part| self.note(part, version, period));
             }
             Change::Put { kind, element: name, bytes, merging, .. } => {
@@ -248,11 +258,14 @@ impl KeyVersions {
                 }
             }
             Change::Remove { kind, element } => drop(self.elements.remove(&(kind, element.into()))),
-            Change::Expire(_) | Change::Prolong { .. } | Change::Begin => {
+            Change::Expire(_) | Change::Prolong { .. } | Change::Begin { .. } => {
                 self.times = Vec::from_iter(Time::of(change, version));
                 self.times_period = period;
             }
-            Change::DropExpiry => self.times.clear(),
+            Change::DropExpiry => {
+                self.times.clear();
+                self.births = Births::default();
+            }
             Change::FieldExpired(element) => {
                 self.note(Change::Remove { kind: Kind::Hash, element }, version, period)
             }
@@ -296,6 +309,7 @@ impl KeyVersions {
         if self.times_period <= period {
             self.times.clear();
         }
+        self.births.drop_until(period, &self.times);
     }
 
     /// Encodes the versions. What later protocols have added follows a flag, so a key without it keeps the
@@ -310,7 +324,8 @@ impl KeyVersions {
         let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
         let origins_flag = if has_origins { HAS_ORIGINS } else { 0 };
         let generations_flag = if self.generations.is_some() { HAS_GENERATIONS } else { 0 };
-        out.number(self.times.len() as u64 + origins_flag + generations_flag);
+        let births_flag = if self.births.is_empty() { 0 } else { HAS_BIRTHS };
+        out.number(self.times.len() as u64 + origins_flag + generations_flag + births_flag);
         for time in &self.times {
             time.by.write(out);
             out.time(time.at);
@@ -323,6 +338,9 @@ impl KeyVersions {
         }
         if let Some(generations) = &self.generations {
             generations.write(out);
+        }
+        if !self.births.is_empty() {
+            self.births.write(out);
         }
     }
 
@@ -340,8 +358,9 @@ impl KeyVersions {
         };
         let elements = from.list(element)?;
         let count = from.number()?;
-        let times =
-            (0..count & !(HAS_ORIGINS | HAS_GENERATIONS)).map(|_| Time::read(from)).collect::<Option<_>>()?;
+        let times = (0..count & !(HAS_ORIGINS | HAS_GENERATIONS | HAS_BIRTHS))
+            .map(|_| Time::read(from))
+            .collect::<Option<_>>()?;
         let mut versions =
             KeyVersions { elements, times, times_period: from.number()?, ..KeyVersions::default() };
         if count & HAS_ORIGINS != 0 {
@@ -353,6 +372,9 @@ impl KeyVersions {
         }
         if count & HAS_GENERATIONS != 0 {
             versions.generations = Some(Box::new(Generations::read(from)?));
+        }
+        if count & HAS_BIRTHS != 0 {
+            versions.births = Births::read(from)?;
         }
         Some(versions)
     }
@@ -445,8 +467,13 @@ impl<S: Store> Merge<'_, S> {
         }
         self.versions.update_survivors(change);
         let head = self.hold_time();
+        if change.is_birth() {
+            self.versions.births.add(self.author, &self.versions.times, self.period);
+        } else if matches!(change, Change::Prolong { is_bound: true, .. }) {
+            self.versions.births.note_prolongation(self.author);
+        }
         match change {
-            Change::Set { bytes, expires } => {
+            Change::Set { bytes, expires, .. } => {
                 return parts_of_set(bytes, expires).into_iter().for_each(|part| self.apply_to_key(part));
             }
             Change::Put { kind, element, .. }
@@ -461,7 +488,7 @@ impl<S: Store> Merge<'_, S> {
                     self.change_element(kind, element, change, true);
                 }
             }
-            Change::Expire(_) | Change::Prolong { .. } | Change::Begin => {
+            Change::Expire(_) | Change::Prolong { .. } | Change::Begin { .. } => {
                 self.remove_seen_times();
                 self.versions.times.extend(Time::of(change, self.author.version));
             }
@@ -469,7 +496,7 @@ impl<S: Store> Merge<'_, S> {
             Change::FieldExpired(element) => {
                 return self.apply_to_key(Change::Remove { kind: Kind::Hash, element });
             }
-            Change::DropExpiry => self.remove_seen_times(),
+            Change::DropExpiry => self.remove_seen_times_and_births(),
             Change::Unite { .. } => {
                 // A union replaces no time. It lies beside them, and only cancels expiries.
                 self.versions.times.extend(Time::of(change, self.author.version));
@@ -485,7 +512,7 @@ impl<S: Store> Merge<'_, S> {
             | Change::FieldValuesExpired { .. }
             | Change::ValuesRemoved { .. } => unreachable!("the caller has narrowed the author"),
             Change::Delete { .. } | Change::Flush => {
-                self.remove_seen_times();
+                self.remove_seen_times_and_births();
                 self.delete(head.map(|(kind, _)| kind));
             }
         }
@@ -641,15 +668,21 @@ impl<S: Store> Merge<'_, S> {
         if let Some((_, time @ Some(_))) = head
             && self.versions.shown_times().next().is_none()
         {
-            self.versions.times.push(Time { by: Version::STABLE, at: time, origins: None, is_union: false });
+            self.versions.times.push(Time::plain(Version::STABLE, time));
         }
         head
     }
 
     /// Removes the times that the author had seen, as a put removes values.
-    pub fn remove_seen_times(&mut self) {
+    fn remove_seen_times(&mut self) {
         self.versions.times.retain(|time| !self.author.knew.has(time.by));
         self.versions.times_period = self.period;
+    }
+
+    /// Removes what an author who has ended the key had seen of it, apart from its values.
+    pub fn remove_seen_times_and_births(&mut self) {
+        self.remove_seen_times();
+        self.versions.births.remove_seen(self.author.knew);
     }
 
     /// Gives the key in the store the latest of its concurrent times. That time does not count if it had

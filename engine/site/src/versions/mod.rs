@@ -42,8 +42,11 @@
 //! | tentative expiries of keys | `times`, `tentative`, `expired_key`, `history`, `replay`, `additions` |
 //! | tentative expiries of hash fields | `fields`, `one_field`, `removals` |
 //! | keys of one name with different deadlines | `generations`, `contests` |
+//! | a new key under the name of a deleted one | `births` |
+//! | the small form of a string from one SET | `string_row` |
 
 mod additions;
+mod births;
 mod by_writer;
 mod contests;
 mod deferred;
@@ -65,6 +68,7 @@ mod places;
 mod ranks;
 mod removals;
 mod replay;
+mod string_row;
 mod sum;
 mod survivors;
 mod tentative;
@@ -86,6 +90,7 @@ use self::history::History;
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
 use self::replay::Scope;
+use self::string_row::StringRow;
 use crate::codec::{Put, Reader, piece};
 use crate::effect::{Change, Effect, Kind, Merging, Step};
 use crate::store::{Key, Saved, Store};
@@ -97,6 +102,8 @@ const SWEPT_BYTES: usize = 2 << 20;
 /// The largest expired value that a sweep frees itself. Larger ones go to [`Versions::discarded`], so that
 /// freeing them does not stall clients.
 const FREED_VALUE_BYTES_MAX: usize = 64 << 10;
+/// The number that precedes a stored row in the general form. `string_row` has the other numbers.
+const GENERAL_FORM: u64 = 1;
 
 /// The author of the batch that is being merged.
 #[derive(Clone, Copy)]
@@ -184,7 +191,7 @@ struct Row {
 #[derive(Clone, Debug)]
 enum Form {
     /// A string and its expiry time, from one SET. Most keys need no more, and no allocation.
-    Set { version: Version, expires: Option<u64>, period: u64 },
+    Set(StringRow),
     /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a tenth of the memory.
     Packed { bytes: Box<[u8]>, oldest_period: u64 },
     /// A tentative expiry, with no other effect on its key since.
@@ -209,16 +216,12 @@ impl Row {
     fn write(&self, out: &mut Vec<u8>) {
         out.number(self.db as u64);
         out.string(&self.name);
-        out.flag(!matches!(self.form, Form::Set { .. }));
+        out.number(if let Form::Set(string) = &self.form { string.stored_form() } else { GENERAL_FORM });
         match &self.form {
             Form::General(versions) => versions.write(out),
             Form::Expired(expired) => expired.to_versions().write(out),
             Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
-            Form::Set { version, expires, period } => {
-                version.write(out);
-                out.time(*expires);
-                out.number(*period);
-            }
+            Form::Set(string) => string.write(out),
         }
     }
 }
@@ -227,7 +230,7 @@ impl Form {
     #[inline]
     fn heap_bytes(&self) -> usize {
         match self {
-            Form::Set { .. } => 0,
+            Form::Set(_) => 0,
             Form::Packed { bytes, .. } => allocation_bytes(bytes.len()),
             Form::Expired(expired) => expired.bytes,
             Form::General(versions) => arc_bytes(size_of::<KeyVersions>()) + versions.heap_bytes(),
@@ -238,7 +241,7 @@ impl Form {
     #[inline]
     fn edit_bytes(&self) -> usize {
         match self {
-            Form::Set { .. } | Form::Packed { .. } => 0,
+            Form::Set(_) | Form::Packed { .. } => 0,
             // The key is gone, so the dataset does not bound even its row.
             Form::Expired(expired) => Table::<Row>::ROW_BYTES + expired.bytes,
             Form::General(versions) => versions.unbounded_bytes(),
@@ -250,7 +253,7 @@ impl Form {
     #[inline]
     fn follows_expiries(&self) -> bool {
         match self {
-            Form::Set { .. } | Form::Packed { .. } => false,
+            Form::Set(_) | Form::Packed { .. } => false,
             Form::Expired(_) => true,
             Form::General(versions) => versions.follows_expiries(),
         }
@@ -261,12 +264,7 @@ impl Form {
             Form::General(versions) => versions,
             Form::Packed { bytes, .. } => Arc::new(unpack(&bytes)),
             Form::Expired(expired) => Arc::new(expired.to_versions()),
-            Form::Set { version, expires, period } => {
-                let mut versions = KeyVersions::default();
-                // The store has the string, so the versions need no bytes.
-                versions.note(Change::Set { bytes: b"", expires }, version, period);
-                Arc::new(versions)
-            }
+            Form::Set(string) => Arc::new(string.to_versions()),
         }
     }
 
@@ -286,7 +284,7 @@ impl Form {
     fn drop_until(&mut self, horizon: Horizon, discarded: &mut Vec<Saved>) -> bool {
         let last_stable = horizon.stable;
         match self {
-            Form::Set { period, .. } => *period > last_stable,
+            Form::Set(string) => string.period > last_stable,
             Form::Packed { oldest_period, .. } if *oldest_period > last_stable => true,
             Form::Packed { bytes, .. } => {
                 let mut versions = unpack(bytes);
@@ -327,7 +325,7 @@ impl Form {
     fn with_element<R>(&self, kind: Kind, name: &[u8], look: impl FnOnce(&Element) -> R) -> Option<R> {
         let place = (kind, name.into());
         match self {
-            Form::Set { version, period, .. } => {
+            Form::Set(StringRow { version, period, .. }) => {
                 if kind != Kind::String {
                     return None;
                 }
@@ -409,7 +407,7 @@ impl Versions {
     pub fn base_of(&self, key: Key<'_>, kind: Kind, element: &[u8], step: Step) -> Option<Version> {
         match self.find(key) {
             None => Some(Version::STABLE),
-            Some(Form::Set { version, .. }) => Some(*version),
+            Some(Form::Set(string)) => Some(string.version),
             Some(form) => {
                 form.with_element(kind, element, |it| it.base_of(step)).unwrap_or(Some(Version::STABLE))
             }
@@ -494,7 +492,11 @@ impl Versions {
             }
             // Only a history has a use for the mark.
             Change::IfMissing { .. } => {}
-            Change::Set { expires, .. } => self.insert(key, Form::Set { version, expires, period }),
+            change @ Change::Set { .. }
+                if let Some(string) = StringRow::after(self.find(key), change, version, period) =>
+            {
+                self.insert(key, Form::Set(string))
+            }
             // A delete needs no tombstone. With causal delivery, no write that it has removed can arrive
             // again.
             Change::Delete { .. } => drop(self.take(key)),
@@ -526,17 +528,20 @@ impl Versions {
         store: &mut impl Store,
     ) {
         let key = effect.key;
-        let has_seen_all = || match self.find(key) {
-            None => true,
-            Some(Form::Set { version, .. }) => author.knew.has(*version),
-            Some(_) => false,
+        let row_without_conflict = || {
+            let before = self.find(key);
+            let is_seen = |form: &Form| matches!(form, Form::Set(string) if author.knew.has(string.version));
+            if !before.is_none_or(is_seen) {
+                return None;
+            }
+            StringRow::after(before, effect.change, author.version, self.period)
         };
         match effect.change {
             Change::Flush => self.flush(key.db, author, store),
             // The most common effect, a SET that meets no concurrent write, needs no general form.
-            Change::Set { bytes, expires } if has_seen_all() => {
+            Change::Set { bytes, expires, .. } if let Some(string) = row_without_conflict() => {
                 store.set_string(key, bytes, expires);
-                self.insert(key, Form::Set { version: author.version, expires, period: self.period });
+                self.insert(key, Form::Set(string));
             }
             Change::WithinSite(_) => {}
             Change::IfMissing { .. } if !self.follows_expiries(key) => {}
@@ -623,7 +628,7 @@ impl Versions {
             self.merge_key(Key { db, name }, author, store, |merge| {
                 merge.log_in_fields(Change::DELETE);
                 merge.track(Event::Deletes);
-                merge.remove_seen_times();
+                merge.remove_seen_times_and_births();
                 merge.take_out(None);
             });
         }
@@ -763,8 +768,8 @@ impl Versions {
     /// Reads one row of a snapshot, and adds it to the table.
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {
         let key = Key { db: from.index()?, name: from.string()? };
-        let is_general = from.flag()?;
-        let form = if is_general {
+        let stored_form = from.number()?;
+        let form = if stored_form == GENERAL_FORM {
             let mut versions = KeyVersions::read(from, 0)?;
             versions.count_bytes();
             // Without this, a restart would turn each small expiry into a history of several times its size.
@@ -773,7 +778,7 @@ impl Versions {
                 None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),
             }
         } else {
-            Form::Set { version: Version::read(from)?, expires: from.time()?, period: from.number()? }
+            Form::Set(StringRow::read(from, stored_form)?)
         };
         self.insert(key, form);
         Some(())

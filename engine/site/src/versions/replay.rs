@@ -19,6 +19,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::additions::Additions;
+use super::births::Births;
 use super::by_writer::ByWriter;
 use super::contests::Contests;
 use super::history::{History, Logged, expiry_stamp};
@@ -104,15 +105,17 @@ impl<'a> Sequence<'a> {
     ///    first round.
     /// 3. nyc expires the key when fra's first time has run out too. Its expiry is in the first round.
     /// 4. Only fra's second time cancels it. Without this search, the key would be lost.
-    fn canceller_behind(&self, at: usize, expiry: Expiry<'_>) -> Option<Version> {
+    fn canceller_behind(&self, at: usize, expiry: Expiry<'_>, births: &Births) -> Option<Version> {
         let Author { version, knew } = expiry.author;
         self.prolongations.unknown(knew).find_map(|rows| {
             let behind = rows[rows.partition_point(|row| row.1 < at)..].iter().map(|row| self.effects[row.1]);
             let concurrent = behind.take_while(|it| !it.has_seen((version.writer, version.number)));
             concurrent
-                .filter_map(|it| Time::of(it.change(), it.version))
-                .find(|it| it.cancels(expiry))
-                .map(|it| it.by)
+                .filter_map(|it| Some((it, Time::of(it.change(), it.version)?)))
+                .find(|(it, time)| {
+                    time.cancels(expiry) && !(time.is_bound && births.are_unknown_to(&it.knew()))
+                })
+                .map(|(_, time)| time.by)
         })
     }
 
@@ -154,9 +157,19 @@ impl History {
         let mut additions = Additions::default();
         let mut cancellers = VersionVector::default();
         let mut cancelled = Vec::new();
+        // The expiries that are in force only because the times that outlast them are outdated.
+        let mut upheld = VersionVector::default();
+        let mut round = 0;
+        let mut births = Births::default();
         for (at, logged) in sequence.effects.iter().enumerate() {
             let change = logged.change();
             let author = Author { version: logged.version, knew: &logged.knew() };
+            // All expiries of a round are judged by the births from before it. The first one removes those, and
+            // an outdated time would then cancel the second.
+            if logged.round != round {
+                round = logged.round;
+                births = versions.births.clone();
+            }
             let merge = &mut Merge {
                 key,
                 versions: &mut versions,
@@ -168,7 +181,13 @@ impl History {
                 contests: (has_generations && scope == Scope::Key).then_some(&mut old_contests),
             };
             if let Some(stamp) = expiry_stamp(change) {
-                let cancellation = self.cancellation_of(&sequence, at, author, &merge.versions.times);
+                let judge = |births: &Births| {
+                    self.cancellation_of(&sequence, at, author, &merge.versions.times, births)
+                };
+                let cancellation = judge(&births);
+                if cancellation.is_none() && !births.is_empty() && judge(&Births::default()).is_some() {
+                    upheld.raise(logged.version.writer, logged.version.number);
+                }
                 match cancellation {
                     Some(Cancellation { by, is_in_force, .. }) => {
                         cancellers.raise(by.writer, by.number);
@@ -199,6 +218,8 @@ impl History {
             ordered.unite(&self.checkpoint.seen);
             ordered = sequence.up_to_concurrent(ordered);
         }
+        // A delete that is concurrent with an upheld expiry may remove the births, and so change the verdict.
+        ordered.unite(&upheld);
         self.ordered = ordered;
         self.cancelled = cancelled.len();
         // Only the protocol with generations has the effect that makes a cancellation permanent.
@@ -207,14 +228,15 @@ impl History {
         (versions, self.log.len() * STEPS_PER_EFFECT + self.bytes / BYTES_PER_STEP + additions.steps)
     }
 
-    /// Why the expiry at position `at` is cancelled, where the key has these `times`. `None` if it is in
-    /// force.
+    /// Why the expiry at position `at` is cancelled, where the key has these `times` and `births`. `None` if
+    /// it is in force.
     fn cancellation_of(
         &self,
         sequence: &Sequence<'_>,
         at: usize,
         author: Author<'_>,
         times: &[Time],
+        births: &Births,
     ) -> Option<Cancellation> {
         let change = sequence.effects[at].change();
         let narrowed = change.narrowed();
@@ -226,7 +248,8 @@ impl History {
                 _ => author.version.unix_ms,
             },
         };
-        let in_force = || times.iter().filter(|time| time.cancels(expiry));
+        // The prolongation of a deleted key must not bring back its expired successor.
+        let in_force = || times.iter().filter(|time| time.cancels(expiry) && !births.outdate(time));
         if let Some(by) = in_force().map(|time| time.by).min() {
             return Some(Cancellation {
                 by,
@@ -234,7 +257,8 @@ impl History {
                 is_in_force: true,
             });
         }
-        let behind = if self.may_be_cancelled(author) { sequence.canceller_behind(at, expiry) } else { None };
+        let behind =
+            if self.may_be_cancelled(author) { sequence.canceller_behind(at, expiry, births) } else { None };
         // The time that has cancelled an expiry may be replaced afterwards, by a site that knows of no
         // expiry. A permanent cancellation prevents this loss:
         //

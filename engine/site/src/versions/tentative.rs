@@ -83,9 +83,19 @@ impl Versions {
         }
     }
 
+    /// Whether an expiry of this field is in force, so that its old value may yet come back.
+    pub fn hides_field(&self, key: Key<'_>, field: &[u8]) -> bool {
+        self.history(key, Some(field)).is_some_and(History::hides_a_value)
+    }
+
+    /// Whether any field of the key has an expiry that is not stable.
+    pub fn has_expired_fields(&self, key: Key<'_>) -> bool {
+        matches!(self.with_expiries(key), Some(Form::General(versions)) if versions.fields.have_history())
+    }
+
     /// The origins for a [`Change::Prolong`] of this site: the batches that have begun the key.
     pub fn origins(&self, key: Key<'_>, now_ms: u64, stable: &VersionVector) -> VersionVector {
-        self.current(key).map(|it| origins_after(&it.times, now_ms, stable)).unwrap_or_default()
+        self.current(key).map(|it| origins_after(it.shown_times(), now_ms, stable)).unwrap_or_default()
     }
 
     /// The origins for a [`Change::ProlongField`] of this site: the batches that have put the field's values.

@@ -38,6 +38,8 @@ pub(super) struct Time {
     pub origins: Option<VersionVector>,
     /// Whether this stands for a [`Change::Unite`]. Such a time is never shown, and only cancels expiries.
     pub is_union: bool,
+    /// Whether the birth of a successor makes this time outdated (`births`).
+    pub is_bound: bool,
 }
 
 /// A tentative expiry, as the times that may cancel it see it.
@@ -55,25 +57,39 @@ impl Time {
     /// The time that a change gives. `None` unless the change gives nothing but a time.
     pub fn of(change: Change<'_>, by: Version) -> Option<Time> {
         let (at, origins) = match change {
-            Change::Begin => (BEGUN, None),
+            Change::Begin { .. } => (BEGUN, None),
             Change::Expire(at) => (at, None),
-            Change::Prolong { expires, origins } | Change::Unite { expires, origins } => {
+            Change::Prolong { expires, origins, .. } | Change::Unite { expires, origins } => {
                 (expires, VersionVector::read(&mut Reader(origins)))
             }
             _ => return None,
         };
-        Some(Time { by, at, origins, is_union: matches!(change, Change::Unite { .. }) })
+        let is_union = matches!(change, Change::Unite { .. });
+        let is_bound = matches!(change, Change::Prolong { is_bound: true, .. });
+        Some(Time { by, at, origins, is_union, is_bound })
+    }
+
+    /// A time that is no prolongation and no union.
+    pub fn plain(by: Version, at: Option<u64>) -> Time {
+        Time { by, at, origins: None, is_union: false, is_bound: false }
     }
 
     /// Reads a time without its origins.
     pub fn read(from: &mut Reader<'_>) -> Option<Time> {
-        Some(Time { by: Version::read(from)?, at: from.time()?, origins: None, is_union: false })
+        Some(Time::plain(Version::read(from)?, from.time()?))
     }
 
-    /// Writes 0 for a time without origins. Otherwise the origins follow a 1, or a 2 for a union.
+    /// Writes 0 for a time without origins. Otherwise the origins follow a 2 for a union, a 3 for a bound
+    /// prolongation, and a 1 for any other.
     pub fn write_origins(&self, out: &mut Vec<u8>) {
         let Some(origins) = &self.origins else { return out.number(0) };
-        out.number(if self.is_union { 2 } else { 1 });
+        out.number(if self.is_union {
+            2
+        } else if self.is_bound {
+            3
+        } else {
+            1
+        });
         origins.write(out);
     }
 
@@ -84,6 +100,7 @@ impl Time {
             self.origins = Some(VersionVector::read(from)?);
         }
         self.is_union = sort == 2;
+        self.is_bound = sort == 3;
         Some(())
     }
 
@@ -153,13 +170,17 @@ impl Time {
 
 /// The origins for a new time that replaces these. Times that have passed by `now_ms` are left out, because
 /// the new time must not cancel the expiry of their generations.
-pub(super) fn origins_after(times: &[Time], now_ms: u64, stable: &VersionVector) -> VersionVector {
-    let running = times.iter().filter(|time| !time.is_union && (time.at == BEGUN || time.end_ms() >= now_ms));
+pub(super) fn origins_after<'t>(
+    times: impl Iterator<Item = &'t Time>,
+    now_ms: u64,
+    stable: &VersionVector,
+) -> VersionVector {
+    let running = times.filter(|time| time.at == BEGUN || time.end_ms() >= now_ms);
     origins_of(running.flat_map(Time::beginnings).collect(), stable)
 }
 
 /// The origins of all these times, also of those that have passed.
-pub(super) fn all_origins(times: &[Time]) -> VersionVector {
+pub(super) fn all_origins<'t>(times: impl Iterator<Item = &'t Time>) -> VersionVector {
     origins_after(times, 0, &VersionVector::default())
 }
 

@@ -36,8 +36,13 @@ impl World {
 
     /// All sites have a document, which is stable.
     fn with_document(sites: usize) -> World {
+        World::after(sites, Put(DOCUMENT))
+    }
+
+    /// All sites have the result of a command, which is stable.
+    fn after(sites: usize, command: Command) -> World {
         let mut next = Vec::new();
-        World::of(sites).steps_of(0, &[Put(DOCUMENT)], 0, &mut next);
+        World::of(sites).steps_of(0, &[command], 0, &mut next);
         loop {
             let world = next.swap_remove(0);
             next.clear();
@@ -131,6 +136,11 @@ fn every_order_of_writes_to_a_string() {
 fn every_order_of_writes_to_two_kinds_and_to_the_expiry() {
     explore(2, 3, ON_TWO_KINDS, 0);
     explore(2, 3, ON_EXPIRY, 0);
+}
+
+#[test]
+fn every_order_of_a_time_and_a_new_key_of_the_same_name() {
+    explore_from(World::after(2, Put(X)), 3, &[Put(X), Remove(X), Expire(Some(5)), Flush], 0);
 }
 
 const ON_MEMBERS: &[Command] = &[

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use squall_site::codec::Reader;
-use squall_site::{Batch, Comparison, FORMAT, Message, Record, State, Status, Writer};
+use squall_site::{Batch, Change, Comparison, FORMAT, Message, Record, State, Status, Writer};
 
 use crate::document::Action;
 use crate::meaning::{Command, DOCUMENT, STRING, X};
@@ -73,7 +73,12 @@ fn edits_are_stored_and_damaged_ones_cause_no_panic() {
 #[test]
 fn stored_forms_stay_what_they_are() {
     let (data, batch) = sample();
-    assert_eq!(&batch.bytes[..], b"\x06\x02\x01\x01b\0\0\x01k\x01\x01\x01x\x012\0\x01\0\x01k\x06");
+    assert_eq!(&batch.bytes[..], b"\x06\x02\x01\x01b\0\0\x01k\x1a\0\x01k\x01\x01\x01x\x012\0\x01");
+    // The first protocol has no births, and drops the key's time after the same put.
+    let released = b"\x06\x02\x01\x01b\0\0\x01k\x01\x01\x01x\x012\0\x01\0\x01k\x06";
+    let record = Record::from_words(b"unit", released).expect("it is whole");
+    let changes = Vec::from_iter(record.batches()[0].effects().map(|effect| effect.change));
+    assert_eq!(changes, [batch.effects().last().expect("the put").change, Change::DropExpiry]);
     damaged(&batch.bytes).for_each(|bytes| drop(Record::from_words(b"unit", &bytes)));
     let bytes = data.encoded();
     damaged(&bytes).for_each(|bytes| drop(State::read(&mut Reader(&bytes), 0)));

@@ -14,6 +14,9 @@ pub const DOCUMENT: Element = (Kind::Whole, b"");
 pub const X: Element = (Kind::Hash, b"x");
 pub const Y: Element = (Kind::Hash, b"y");
 
+/// The times of [`Command::Expire`] count from here, so that no clock of a test reaches them.
+pub const FAR_AHEAD_MS: u64 = 1 << 50;
+
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Command {
     Put(Element),
@@ -55,9 +58,18 @@ impl Write {
     fn time(&self) -> Option<Option<u64>> {
         match self.command {
             Command::Put(STRING) => Some(None),
-            Command::Expire(time) => Some(time),
+            Command::Expire(time) => Some(time.map(|time| time + FAR_AHEAD_MS)),
             _ => None,
         }
+    }
+
+    fn creates_key(&self) -> bool {
+        self.begins_or_ends_key && matches!(self.command, Command::Put(_) | Command::Increment(_))
+    }
+
+    /// Whether nothing is left of the key that the author had seen, if there was one.
+    fn ends_seen_key(&self) -> bool {
+        self.begins_or_ends_key || self.command == Command::Flush
     }
 
     fn is_put(&self) -> bool {
@@ -105,9 +117,23 @@ pub fn shown(writes: &[&Write]) -> Shown {
     }
     let Some((_, kind)) = newest else { return Shown::default() };
     numbers.retain(|element, _| element.0 == kind);
-    let takes_time =
-        |by: &Write| by.time().is_some() || by.begins_or_ends_key || by.command == Command::Flush;
-    let left =
-        writes.iter().filter(|write| !writes.iter().any(|by| takes_time(by) && by.knew.has(write.version)));
-    (numbers, left.filter_map(|write| write.time()).max_by_key(|time| time.unwrap_or(u64::MAX)).flatten())
+    (numbers, expiry_time(writes))
+}
+
+/// The longest of the times that nobody has replaced. An EXPIRE belongs to the key that its author had: once
+/// that has ended and the name has a new key, the EXPIRE does not count.
+fn expiry_time(writes: &[&Write]) -> Option<u64> {
+    let is_taken = |write: &Write, takes: fn(&Write) -> bool| {
+        writes.iter().any(|by| takes(by) && by.knew.has(write.version))
+    };
+    let living_keys =
+        Vec::from_iter(writes.iter().filter(|it| it.creates_key() && !is_taken(it, Write::ends_seen_key)));
+    let is_of_predecessor = |write: &Write| {
+        matches!(write.command, Command::Expire(_))
+            && !living_keys.is_empty()
+            && !living_keys.iter().any(|creation| write.knew.has(creation.version))
+    };
+    let left = writes.iter().filter(|write| !is_taken(write, |by| by.time().is_some() || by.ends_seen_key()));
+    let times = left.filter(|write| !is_of_predecessor(write)).filter_map(|write| write.time());
+    times.max_by_key(|time| time.unwrap_or(u64::MAX)).flatten()
 }

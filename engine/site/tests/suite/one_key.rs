@@ -6,7 +6,7 @@ use squall_site::{
 };
 
 use crate::document::Document;
-use crate::meaning::{self, Command, DOCUMENT, Element, STRING, Shown, Write, X, Y};
+use crate::meaning::{self, Command, DOCUMENT, Element, FAR_AHEAD_MS, STRING, Shown, Write, X, Y};
 
 const KEY: Key<'static> = Key { db: 0, name: b"k" };
 
@@ -123,6 +123,7 @@ impl Data {
         let (amount, knew) = (1_i64 << writes.len(), self.state.ledger.seen.clone());
         let (content, before, mut on) = (Content::of(amount.to_string()), self.store.head(KEY), None);
         let (stamp, edit) = (self.state.clock.next(unix_ms), &mut Vec::new());
+        let origins = self.state.versions.origins(KEY, unix_ms, &self.state.ledger.stable).to_bytes();
         let change = match command {
             Command::Edit(action) => {
                 *edit = before.filter(|it| it.0 == Kind::Whole).and(self.store.1.edit_for(action, amount))?;
@@ -131,7 +132,7 @@ impl Data {
             }
             Command::Put(STRING) => {
                 self.store.set_string(KEY, &content.bytes, None);
-                Change::Set { bytes: &content.bytes, expires: None }
+                Change::Set { bytes: &content.bytes, expires: None, is_birth: before.is_none() }
             }
             Command::Put((kind, _)) | Command::Increment((kind, _))
                 if before.is_some_and(|it| it.0 != kind) =>
@@ -165,8 +166,9 @@ impl Data {
             }
             Command::Expire(_) | Command::Delete if before.is_none() => return None,
             Command::Expire(time) => {
-                self.store.set_expiry(KEY, time);
-                Change::Expire(time)
+                let expires = time.map(|time| time + FAR_AHEAD_MS);
+                self.store.set_expiry(KEY, expires);
+                Change::Prolong { expires, origins: &origins, is_bound: true }
             }
             Command::Delete | Command::Flush => {
                 self.store.delete(KEY);
@@ -175,8 +177,11 @@ impl Data {
         };
         let begins_or_ends_key = before.is_some() != self.store.head(KEY).is_some();
         self.state.open(writer, site, unix_ms);
+        if begins_or_ends_key && matches!(change, Change::Put { .. }) {
+            self.state.note(&Effect { key: KEY, change: Change::Begin { is_birth: true } });
+        }
         self.state.note(&Effect { key: KEY, change });
-        if begins_or_ends_key && matches!(change, Change::Put { .. } | Change::Remove { .. }) {
+        if begins_or_ends_key && matches!(change, Change::Remove { .. }) {
             self.state.note(&Effect { key: KEY, change: Change::DropExpiry });
         }
         let batch = self.state.seal()?;

@@ -1,0 +1,424 @@
+//! Commands that create, change, delete and prolong one key, checked without the table of conflicts. Sites that
+//! exchange their writes between any two commands have to answer like one plain server. And every pair and triple
+//! of concurrent commands has to end as the rules in `docs/sites-applications.md` say.
+
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+use squall_clock::Nanos;
+use squall_testkit::{in_parallel, sample};
+
+use crate::mesh::{A, B, C, Mesh, seconds};
+use crate::site_limits::{figure, limited, reconcile, repeat};
+use crate::sites::{assert_at_rest, heal, say, sites};
+
+const OF_ANY_TYPE: &str = "DEL k|PEXPIRE k 25|PEXPIRE k 335|PEXPIRE k 95 NX|PEXPIRE k 0|PERSIST k|RENAME k other|\
+                           RENAME other k|COPY other k REPLACE|FLUSHDB";
+
+/// The read of each type, and its writes. `#` stands for a new number.
+const OF_ONE_TYPE: [(&str, &str); 6] = [
+    (
+        "GET k",
+        "SET k #|SET k # PX 45|SET k # KEEPTTL|SET k # NX PX 75|MSET k #|INCR k|GETEX k PX 55|GETDEL k",
+    ),
+    ("SORT k", "SADD k 1|SADD k 2|SREM k 1 2|SMOVE k other 1|SUNIONSTORE k other|SDIFFSTORE k k other"),
+    ("LRANGE k 0 -1", "RPUSH k #|LPOP k|LTRIM k 1 0|LMOVE k k LEFT RIGHT|SORT other STORE k"),
+    ("ZRANGE k 0 -1 WITHSCORES", "ZADD k # a|ZINCRBY k 0.5 b|ZPOPMIN k|ZUNIONSTORE k 1 other"),
+    ("JSON.GET k", r#"JSON.SET k $ {"a":#}|JSON.MERGE k $ {"b":#}|JSON.DEL k $.*"#),
+    (
+        "HMGET k a n",
+        "HSET k a text#|HSETEX k PX 45 FIELDS 1 a text|HSETNX k a text#|HINCRBY k n 1|HDEL k a n|\
+         HPEXPIRE k 35 FIELDS 2 a n|HGETEX k PX 245 FIELDS 1 a|HPERSIST k FIELDS 2 a n|HPTTL k FIELDS 2 a n",
+    ),
+];
+
+#[test]
+fn sites_that_exchange_their_writes_between_commands_answer_like_one_server() {
+    const PLAIN: usize = C;
+    in_parallel(Vec::from_iter((0..).zip(OF_ONE_TYPE)), |(seed, (read, writes))| {
+        let mesh = &mut sites(2);
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |end: usize| rng.next_u32() as usize % end;
+        let mut story = String::new();
+        for number in 0..1_000 {
+            let commands = Vec::from_iter([OF_ANY_TYPE, writes][below(2)].split('|'));
+            let command = commands[below(commands.len())].replace('#', &number.to_string());
+            let site = below(2);
+            // A short pause leaves the versions in place, and a long one lets them go.
+            let pause_ms = [10, 10, 10, 50, 400][below(5)];
+            story += &format!("\n{site}: {command}, and {pause_ms} ms");
+            assert_eq!(say(mesh, site, &command), say(mesh, PLAIN, &command), "{story}");
+            mesh.run(Nanos::from_millis(pause_ms));
+            for read in [read, "PTTL k"] {
+                let expected = say(mesh, PLAIN, read);
+                assert_eq!([A, B].map(|at| say(mesh, at, read)), [&*expected; 2], "{story}\n{read}");
+            }
+        }
+    });
+}
+
+/// The commands of each of three sites that are apart.
+type History<T> = [Vec<T>; 3];
+
+/// Every way in which two or three commands can be concurrent.
+fn pairs_and_triples<T: Copy>(commands: &[T]) -> Vec<History<T>> {
+    let mut histories = Vec::new();
+    for &first in commands {
+        for &second in commands {
+            histories.push([vec![first], vec![second], vec![]]);
+            for &third in commands {
+                histories.push([vec![first, second], vec![third], vec![]]);
+                histories.push([vec![first], vec![second, third], vec![]]);
+                histories.push([vec![first], vec![second], vec![third]]);
+            }
+        }
+    }
+    histories
+}
+
+/// The commands of one history, in which `@` stands for a key of its own.
+#[derive(Debug)]
+struct Case {
+    before: String,
+    apart: [String; 3],
+    /// The content and the time to live that the key may have in the end.
+    allowed: Vec<(String, Ttl)>,
+}
+
+/// Seconds to live. The values lie so far apart that the duration of a test does not blur them.
+type Ttl = u32;
+/// This one passes before the sites meet.
+const PASSING: Ttl = 1;
+const SHORT: Ttl = 1_000;
+const FIRST: Ttl = 2_000;
+const LONG: Ttl = 3_000;
+const FOREVER: Ttl = Ttl::MAX;
+
+/// Plays all cases in one partition, in which each site writes later than the one before it.
+fn check(cases: &[Case], read: &str, read_ttl: &str) {
+    let mesh = &mut sites(3);
+    let ask = |mesh: &mut Mesh, at, key: usize, commands: &str| {
+        say(mesh, at, &commands.replace('@', &format!("k{key}")))
+    };
+    for (key, case) in cases.iter().enumerate() {
+        ask(mesh, A, key, &case.before);
+    }
+    heal(mesh);
+    mesh.isolate(A);
+    mesh.isolate(B);
+    for at in [A, B, C] {
+        for (key, case) in cases.iter().enumerate() {
+            ask(mesh, at, key, &case.apart[at]);
+        }
+        mesh.run(Nanos::from_millis(10));
+    }
+    mesh.run(seconds(2));
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+    let mut wrong = Vec::new();
+    for (key, case) in cases.iter().enumerate() {
+        // The reply is negative for a key that has no time, or is missing.
+        let ttl =
+            ask(mesh, A, key, read_ttl).parse().map_or(FOREVER, |left: Ttl| left.next_multiple_of(SHORT));
+        let found = (ask(mesh, A, key, read).replace("nil", ""), ttl);
+        if !case.allowed.contains(&found) {
+            wrong.push(format!("{found:?} after {case:?}"));
+        }
+    }
+    assert!(
+        wrong.is_empty(),
+        "{} of {} are wrong: {:#?}",
+        wrong.len(),
+        cases.len(),
+        &wrong[..wrong.len().min(8)]
+    );
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum OnKey {
+    /// Adds an element, which creates a missing key, and then gives the key this time, if any.
+    Add(Option<Ttl>),
+    Prolong(Ttl),
+    Delete,
+    Empty,
+    RenameAway,
+    /// Puts another key in its place.
+    Replace,
+}
+
+/// The commands for a type whose elements are numbers. `#` is the element, and `@:new` a key with that element.
+#[derive(Clone, Copy)]
+struct Type {
+    add: &'static str,
+    empty: &'static str,
+    replace: &'static str,
+}
+
+const TYPES: [Type; 3] = [
+    Type { add: "SADD @ #", empty: "SPOP @ 9", replace: "SUNIONSTORE @ @:new" },
+    Type { add: "RPUSH @ #", empty: "LPOP @ 9", replace: "RENAME @:new @" },
+    Type { add: "ZINCRBY @ 1 #", empty: "ZPOPMIN @ 9", replace: "COPY @:new @ REPLACE" },
+];
+
+impl Type {
+    fn commands(self, command: OnKey, element: usize) -> String {
+        let commands = match command {
+            OnKey::Add(None) => self.add.to_owned(),
+            OnKey::Add(Some(ttl)) => format!("{}; EXPIRE @ {ttl}", self.add),
+            OnKey::Prolong(FOREVER) => "PERSIST @".to_owned(),
+            OnKey::Prolong(ttl) => format!("EXPIRE @ {ttl}"),
+            OnKey::Delete => "DEL @".to_owned(),
+            OnKey::Empty => self.empty.to_owned(),
+            OnKey::RenameAway => "RENAME @ @:old".to_owned(),
+            OnKey::Replace => format!("DEL @:new; {}; {}", self.add.replace('@', "@:new"), self.replace),
+        };
+        commands.replace('#', &element.to_string()) + "; "
+    }
+}
+
+/// What the clients of one site know of the key. The old key has the element 0.
+#[derive(Default)]
+struct View {
+    /// The first time of the old key, until the site ends that key.
+    old: Option<Ttl>,
+    added: Vec<usize>,
+    /// The time that the site has given to the key that it has now.
+    given: Option<Ttl>,
+}
+
+impl View {
+    fn apply(&mut self, command: OnKey, element: usize) {
+        match command {
+            OnKey::Add(ttl) => {
+                self.added.push(element);
+                self.given = ttl.or(self.given);
+            }
+            OnKey::Prolong(_) if self.old.is_none() && self.added.is_empty() => {}
+            OnKey::Prolong(FOREVER) if self.given.or(self.old).is_none_or(|ttl| ttl == FOREVER) => {}
+            OnKey::Prolong(ttl) => self.given = Some(ttl),
+            OnKey::Delete | OnKey::Empty | OnKey::RenameAway => *self = View::default(),
+            OnKey::Replace => *self = View { added: vec![element], ..View::default() },
+        }
+    }
+
+    fn has_new_key(&self) -> bool {
+        self.old.is_none() && !self.added.is_empty()
+    }
+}
+
+/// The rules of the guide: a delete removes what its site had seen, a time belongs to the key that it was given
+/// to, and the longest time of one key or of living namesakes counts.
+fn merged(views: &[View; 3]) -> (String, Ttl) {
+    let old = views[0].old.filter(|_| views.iter().all(|view| view.old.is_some()));
+    let has_new_key = views.iter().any(View::has_new_key);
+    let of_present_key = views.iter().filter(|view| view.has_new_key() == has_new_key);
+    let ttl = of_present_key.filter_map(|view| view.given).max().or(old).unwrap_or(FOREVER);
+    let elements = old.map(|_| 0).into_iter().chain(views.iter().flat_map(|view| view.added.clone()));
+    let elements = Vec::from_iter(elements.map(|element| element.to_string()));
+    if elements.is_empty() || ttl == PASSING { (String::new(), FOREVER) } else { (elements.join(" "), ttl) }
+}
+
+/// `old` is the time of the key that all sites have at first, if there is one.
+fn case_of_key(history: &History<OnKey>, of_type: Type, old: Option<Ttl>) -> Case {
+    let before = old.map(|ttl| of_type.commands(OnKey::Add((ttl != FOREVER).then_some(ttl)), 0));
+    let mut views = [A, B, C].map(|_| View { old, ..View::default() });
+    let mut apart = <[String; 3]>::default();
+    for at in [A, B, C] {
+        for (element, command) in (10 * at + 1..).zip(&history[at]) {
+            views[at].apply(*command, element);
+            apart[at] += &of_type.commands(*command, element);
+        }
+    }
+    Case { before: before.unwrap_or_default(), apart, allowed: vec![merged(&views)] }
+}
+
+#[test]
+fn every_pair_and_triple_of_commands_on_a_key_ends_as_the_guide_says() {
+    use OnKey::{Add, Delete, Empty, Prolong, RenameAway, Replace};
+    let commands = [
+        Add(None),
+        Add(Some(SHORT)),
+        Prolong(SHORT),
+        Prolong(LONG),
+        Prolong(FOREVER),
+        Delete,
+        Empty,
+        RenameAway,
+        Replace,
+    ];
+    let histories = pairs_and_triples(&commands);
+    let starts = [Some(FIRST), Some(FOREVER), None];
+    let matrix = TYPES.into_iter().flat_map(|of_type| starts.map(|old| (of_type, old)));
+    in_parallel(sample(4, matrix), |(of_type, old)| {
+        let cases = Vec::from_iter(histories.iter().map(|history| case_of_key(history, of_type, old)));
+        check(&cases, "SORT @", "TTL @");
+    });
+}
+
+#[test]
+fn a_new_key_keeps_its_own_time_when_either_time_passes_during_the_partition() {
+    use OnKey::{Add, Delete, Empty, Prolong, RenameAway, Replace};
+    let mut cases = Vec::new();
+    for end in [Delete, Empty, RenameAway, Replace] {
+        for new_ttl in [None, Some(PASSING), Some(SHORT)] {
+            for old_ttl in [PASSING, LONG, FOREVER] {
+                let history = [vec![Prolong(old_ttl)], vec![end, Add(new_ttl)], vec![]];
+                cases.extend(TYPES.map(|of_type| case_of_key(&history, of_type, Some(FIRST))));
+            }
+        }
+    }
+    check(&cases, "SORT @", "TTL @");
+}
+
+#[test]
+fn the_late_writes_of_a_deleted_key_and_its_successor_expire_apart() {
+    let case = |old_ttl: Ttl, new_ttl: Ttl, left: &str| Case {
+        before: "SADD @ 0".to_owned(),
+        apart: [
+            format!("SADD @ 1; EXPIRE @ {old_ttl}"),
+            format!("DEL @; SADD @ 2; EXPIRE @ {new_ttl}"),
+            String::new(),
+        ],
+        allowed: vec![(left.to_owned(), LONG)],
+    };
+    check(&[case(PASSING, LONG, "2"), case(LONG, PASSING, "1")], "SORT @", "TTL @");
+}
+
+#[test]
+fn a_new_value_of_a_living_string_keeps_a_concurrent_time_and_a_new_key_does_not() {
+    let cases = [
+        ("SET @ new EX 1000", LONG),
+        ("SET @ new KEEPTTL", LONG),
+        ("SETEX @ 1000 new", LONG),
+        ("SET @ new EX 1000; SITES REWRITE @", LONG),
+        ("GETDEL @; SETEX @ 1000 new", SHORT),
+        ("DEL @; SET @ first; SET @ new EX 1000", SHORT),
+        ("EXPIRE @ 0; APPEND @ new", FOREVER),
+        ("SET @:new new EX 1000; RENAME @:new @", SHORT),
+    ];
+    let cases = cases.map(|(write, ttl)| Case {
+        before: format!("SET @ old EX {FIRST}"),
+        apart: [format!("EXPIRE @ {LONG}"), write.to_owned(), String::new()],
+        allowed: vec![("new".to_owned(), ttl)],
+    });
+    check(&cases, "GET @", "TTL @");
+}
+
+#[derive(Clone, Copy)]
+enum OnField {
+    Write(Ttl),
+    Prolong(Ttl),
+    Delete,
+}
+
+/// The rules of the guide: the newest written value stays with its own time. Without one, a delete wins against
+/// any time, and otherwise the newest time counts.
+fn case_of_field(history: &History<(&str, OnField)>) -> Case {
+    let gone = (String::new(), FOREVER);
+    let mut old = Some(("old".to_owned(), FIRST));
+    let mut newest = None;
+    let mut was_hidden = false;
+    for (at, commands) in history.iter().enumerate() {
+        let mut own: Option<(String, Ttl)> = None;
+        for (_, command) in commands {
+            match *command {
+                OnField::Write(ttl) => {
+                    own = Some((format!("by{at}"), ttl));
+                    old = None;
+                }
+                OnField::Prolong(ttl) => own.iter_mut().chain(&mut old).for_each(|value| value.1 = ttl),
+                OnField::Delete => {
+                    was_hidden |= own.take().is_some() && newest.is_some();
+                    old = None;
+                }
+            }
+        }
+        newest = own.or(newest);
+    }
+    let mut allowed = vec![newest.or(old).unwrap_or(gone.clone())];
+    // A site that merges a newer value before its delete may remove the older one for good.
+    allowed.extend(was_hidden.then_some(gone));
+    let commands_of = |at: usize| Vec::from_iter(history[at].iter().map(|(words, _)| *words)).join("; ");
+    let apart = [A, B, C].map(|at| commands_of(at).replace('#', &format!("by{at}")));
+    Case { before: format!("HSETEX @ EX {FIRST} FIELDS 1 f old"), apart, allowed }
+}
+
+#[test]
+fn every_pair_and_triple_of_commands_on_a_field_ends_as_the_guide_says() {
+    let histories = pairs_and_triples(&[
+        ("HSET @ f #", OnField::Write(FOREVER)),
+        ("HSETEX @ EX 1000 FIELDS 1 f #", OnField::Write(SHORT)),
+        ("HEXPIRE @ 1000 FIELDS 1 f", OnField::Prolong(SHORT)),
+        ("HGETEX @ EX 3000 FIELDS 1 f", OnField::Prolong(LONG)),
+        ("HPERSIST @ FIELDS 1 f", OnField::Prolong(FOREVER)),
+        ("HDEL @ f", OnField::Delete),
+        ("DEL @", OnField::Delete),
+    ]);
+    check(&Vec::from_iter(histories.iter().map(case_of_field)), "HGET @ f", "HTTL @ FIELDS 1 f");
+}
+
+#[test]
+fn the_time_of_a_deleted_key_cancels_no_expiry_of_its_successor() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "SET n 100 EX 600");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, A, "PERSIST n");
+    say(mesh, B, "DEL n; INCRBY n 10; EXPIRE n 2");
+    mesh.run(seconds(1));
+    mesh.isolate(B);
+    mesh.run(seconds(2));
+    for at in [B, C] {
+        assert_eq!(say(mesh, at, "INCR n"), "1");
+    }
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "GET n"), "2");
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn a_logout_holds_although_its_field_seemed_to_have_expired() {
+    for (logout, expected) in [
+        ("HDEL h f", "nil"),
+        ("HGETDEL h FIELDS 1 f", "nil"),
+        ("DEL h", "nil"),
+        ("HDEL h other; DEL h", "nil"),
+        ("HDEL h other", "token"),
+    ] {
+        let mesh = &mut sites(2);
+        say(mesh, A, "HSETEX h EX 4 FIELDS 1 f token");
+        heal(mesh);
+        mesh.isolate(A);
+        say(mesh, A, "HEXPIRE h 600 FIELDS 1 f");
+        mesh.run(seconds(3));
+        say(mesh, B, logout);
+        reconcile(mesh);
+        assert_eq!(say(mesh, B, "HGET h f"), expected, "{logout}");
+        assert_at_rest(mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn a_rebase_counts_a_new_key_to_which_it_gives_the_old_time() {
+    for (prolong, renew, expected) in [
+        ("EXPIRE k 3000", "MULTI; LPOP k; RPUSH k new; EXEC", FOREVER),
+        ("PERSIST k", "DEL k; RPUSH k new; EXPIRE k 1000", SHORT),
+    ] {
+        for full in [A, B] {
+            let mesh = &mut limited(2);
+            say(mesh, A, "RPUSH k old; EXPIRE k 2000");
+            heal(mesh);
+            mesh.isolate(A);
+            say(mesh, A, prolong);
+            say(mesh, B, renew);
+            mesh.run(seconds(4));
+            repeat(mesh, full, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+            reconcile(mesh);
+            assert_at_rest(mesh, &[A, B]);
+            let ttl = say(mesh, A, "TTL k").parse().map_or(FOREVER, |left: Ttl| left.next_multiple_of(SHORT));
+            assert!(
+                ttl == expected || figure(mesh, A, "site_reconciled_keys") == 1,
+                "{renew}, {full}: {ttl}"
+            );
+        }
+    }
+}
