@@ -21,14 +21,25 @@ pub(super) fn reuse_names(seed: u64, scenario: &mut Scenario, has_proxy: bool) {
     }
     let rng = &mut seeded_rng(seed, "site swarm namesakes", 0);
     let lease = Span::from_millis(*pick(rng, &[300, 700, 1_500]));
+    add_client_at_each_site(scenario, WorkKind::Namesakes, 10.0, lease, has_proxy);
+}
+
+/// Gives each site a client that prolongs keys while those of other sites delete them and create them again.
+pub(super) fn replace_prolonged_keys(seed: u64, scenario: &mut Scenario, has_proxy: bool) {
+    let rng = &mut seeded_rng(seed, "site swarm successors", 0);
+    let lease = Span::from_millis(*pick(rng, &[300, 1_500, 4_000]));
+    add_client_at_each_site(scenario, WorkKind::Successors, 5.0, lease, has_proxy);
+}
+
+fn add_client_at_each_site(scenario: &mut Scenario, kind: WorkKind, rate: f64, lease: Span, has_proxy: bool) {
     for site in &scenario.sites {
-        let mut work = WorkSpec::on_nodes(WorkKind::Namesakes, site.nodes.clone(), 500);
-        work.rate = 10.0;
+        let mut work = WorkSpec::on_nodes(kind, site.nodes.clone(), 500);
+        work.rate = rate;
         work.lease = lease;
         work.proxy = has_proxy;
         work.cluster = site.shards.map(|_| true);
         scenario.clients.push(unspanned(ClientGroup {
-            name: format!("{}-namesakes", site.name),
+            name: format!("{}-{}", site.name, kind.name_and_meaning().0),
             count: 1,
             work,
         }));

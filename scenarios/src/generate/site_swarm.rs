@@ -188,6 +188,7 @@ pub fn draw(seed: u64) -> Scenario {
     }
     if story != Story::OneWrite {
         site_expiry::reuse_names(seed, &mut scenario, shape.has_proxy);
+        site_expiry::replace_prolonged_keys(seed, &mut scenario, shape.has_proxy);
     }
     scenario
 }

@@ -41,7 +41,14 @@ impl Subject {
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
     pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
     pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
-        matches!(kind, WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions | WorkKind::Namesakes)
+        matches!(
+            kind,
+            WorkKind::Promises
+                | WorkKind::Caches
+                | WorkKind::Sessions
+                | WorkKind::Namesakes
+                | WorkKind::Successors
+        )
     });
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
     pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);

@@ -1,14 +1,16 @@
 //! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
 //! of those keys only that a node has recorded in its file as reconciled. An eviction excuses the loss of a prolonged key, if a
-//! site has evicted that very key. Nothing excuses a write that is there too often.
+//! site has evicted that very key. Neither excuses what a client had found before it. Nothing excuses a write that is there
+//! too often, and an expiry excuses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_clock::Mono;
 use squall_driver::LOST_VALUES_FILE;
 use squall_resp::Value;
 use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::lost_writes;
-use squall_sim::{Action, Answer, BROKEN_PROMISE, LOST_PROLONGED_KEY, Outcome, World, pair_key};
+use squall_sim::{Action, Answer, BROKEN_PROMISE, Fault, LOST_PROLONGED_KEY, Outcome, World, pair_key};
 
 use crate::excuses::Excuse;
 use crate::guests::Guests;
@@ -16,6 +18,14 @@ use crate::nodes::node_state::reply_text;
 use crate::run::run_record::RunRecord;
 
 const EXCUSED: &str = "excused by a reconciliation";
+
+/// Each reconciled key, with the time of its first reconciliation.
+type Reconciled = BTreeMap<String, Mono>;
+
+/// Whether one of the `events` had happened to a key when an operation was `completed`, and so may explain its finding.
+fn had_happened(events: &BTreeMap<String, Mono>, key: &str, completed: Option<Mono>) -> bool {
+    events.get(key).is_some_and(|at| Some(*at) <= completed)
+}
 
 pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario, record: &mut RunRecord) {
     let Some(first) = scenario.sites.first() else { return };
@@ -26,8 +36,15 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
     }
     let keys = recorded_keys(world, guests, scenario);
     record.reconciled_keys = keys.len() as u64;
-    let keys: BTreeSet<_> =
-        keys.into_iter().filter_map(|(key, is_reconciled)| is_reconciled.then_some(key)).collect();
+    // A node records a key by its own clock. If that may be wrong, the record counts for the whole run.
+    let is_of_clock = |fault: &Fault| matches!(fault, Fault::ClockJump { .. } | Fault::ClockDrift { .. });
+    let are_clocks_right = !record.injected_faults.iter().any(|injected| is_of_clock(&injected.fault));
+    let time_of = |unix_ms: u64| {
+        let micros = unix_ms.saturating_mul(1_000).saturating_sub(scenario.start_micros());
+        Mono(if are_clocks_right { micros.saturating_mul(1_000) } else { 0 })
+    };
+    let keys: Reconciled =
+        keys.into_iter().filter_map(|(key, unix_ms)| Some((key, time_of(unix_ms?)))).collect();
     excuse_prolonged_keys(record, &keys);
     if !keys.is_empty() {
         excuse(record, &keys);
@@ -35,7 +52,7 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
 }
 
 /// Judges each lost prolonged key by itself, so that an excused one cannot hide another that the same operation has found.
-fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &BTreeSet<String>) {
+fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &Reconciled) {
     // The simulator cannot look into a real server, which tells only whether it has evicted any key.
     let has_unobserved_evictions = record.samples.iter().any(|sample| {
         record.guests.servers.contains_key(&sample.node)
@@ -46,13 +63,12 @@ fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &BTreeSet<String>) 
         if !reason.starts_with(LOST_PROLONGED_KEY) {
             continue;
         }
-        let was_evicted =
-            |key: &str| record.evicted_keys.get(key).is_some_and(|at| Some(*at) <= operation.completed);
+        let was_evicted = |key: &str| had_happened(&record.evicted_keys, key, operation.completed);
         let mut unexcused = Vec::new();
         for loss in reason.split("; ") {
             if loss.split(' ').any(was_evicted) {
                 record.excuses.grant(Excuse::EvictedKey, 1);
-            } else if loss.split(' ').any(|key| reconciled.contains(key)) {
+            } else if loss.split(' ').any(|key| had_happened(reconciled, key, operation.completed)) {
                 record.excuses.grant(Excuse::ReconciledKey, 1);
             } else if has_unobserved_evictions {
                 record.excuses.grant(Excuse::UnobservedEviction, 1);
@@ -68,8 +84,13 @@ fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &BTreeSet<String>) 
     }
 }
 
-/// False for a key that no reconciliation has recorded.
-fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) -> BTreeMap<String, bool> {
+/// The keys in the nodes' files of lost values, each with the Unix milliseconds of its first reconciliation. A key that
+/// was only lost to the expiry of an earlier release has none.
+fn recorded_keys(
+    world: &World,
+    guests: Option<&Guests>,
+    scenario: &Scenario,
+) -> BTreeMap<String, Option<u64>> {
     let mut keys = BTreeMap::new();
     let machines =
         scenario.sites.iter().flat_map(|site| &site.nodes).filter_map(|name| world.machine_by_name(name));
@@ -78,8 +99,10 @@ fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) ->
         let mut rest = &file[..];
         while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
-            if let [_, _, _, cause, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
-                *keys.entry(key.to_owned()).or_default() |= matches!(cause, "here" | "there");
+            if let [_, unix_ms, _, cause, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
+                let reconciled_ms = unix_ms.parse().ok().filter(|_| matches!(cause, "here" | "there"));
+                let first_ms: &mut Option<u64> = keys.entry(key.to_owned()).or_default();
+                *first_ms = [*first_ms, reconciled_ms].into_iter().flatten().min();
             }
             rest = &rest[used..];
         }
@@ -88,12 +111,13 @@ fn recorded_keys(world: &World, guests: Option<&Guests>, scenario: &Scenario) ->
 }
 
 /// An operation that is excused counts as one whose outcome nobody knows.
-fn excuse(record: &mut RunRecord, keys: &BTreeSet<String>) {
+fn excuse(record: &mut RunRecord, keys: &Reconciled) {
     let Some(data) = &mut record.final_data else { return };
-    let has_pair = |key: &str| keys.contains(key) || keys.contains(&pair_key(key));
+    let has_pair = |key: &str| keys.contains_key(key) || keys.contains_key(&pair_key(key));
     let lost: BTreeSet<_> = lost_writes(&record.history, data).lost.into_iter().collect();
     let mut counts: BTreeMap<String, i64> = data.counters.clone();
     for operation in &mut record.history {
+        // Increments cannot be told apart, so those beyond the final count are taken for the lost ones.
         let is_counted =
             operation.action == Action::Increment && matches!(operation.outcome, Outcome::Done(_));
         let is_beyond_count = counts.get_mut(&operation.key).filter(|_| is_counted).is_some_and(|left| {
@@ -102,10 +126,13 @@ fn excuse(record: &mut RunRecord, keys: &BTreeSet<String>) {
         });
         let is_excused = match &operation.outcome {
             Outcome::Refused(reason) => {
-                reason.starts_with(BROKEN_PROMISE) && reason.split(' ').any(|word| keys.contains(word))
+                reason.starts_with(BROKEN_PROMISE)
+                    && reason.split(' ').any(|word| had_happened(keys, word, operation.completed))
             }
-            Outcome::Done(Answer::Torn(..)) => has_pair(&operation.key),
-            _ => (is_beyond_count || lost.contains(&operation.id)) && keys.contains(&operation.key),
+            Outcome::Done(Answer::Torn(..)) => [&operation.key, &pair_key(&operation.key)]
+                .iter()
+                .any(|key| had_happened(keys, key, operation.completed)),
+            _ => (is_beyond_count || lost.contains(&operation.id)) && keys.contains_key(&operation.key),
         };
         if is_excused {
             operation.outcome = Outcome::Unknown(EXCUSED.to_owned());

@@ -43,6 +43,7 @@ fn every_workload_runs_without_violations() {
                     | WorkKind::Caches
                     | WorkKind::Sessions
                     | WorkKind::Namesakes
+                    | WorkKind::Successors
                     | WorkKind::Queries
                     | WorkKind::CompareAndSwap
             );

@@ -16,7 +16,7 @@ use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{WorkKind, WorkSpec, Workload, WriteConfirmation};
-use super::{list_append, merging, mixed_commands, namesakes, user};
+use super::{list_append, merging, mixed_commands, namesakes, successors, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
@@ -301,6 +301,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 return vec![merging::session(&mut self.rng, &self.workload, key, id.0)];
             }
             WorkKind::Namesakes => return vec![namesakes::request(&mut self.rng, &self.workload, key, id.0)],
+            WorkKind::Successors => {
+                return vec![successors::request(&mut self.rng, &self.workload, key, id.0)];
+            }
             WorkKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
             }

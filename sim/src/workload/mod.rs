@@ -17,6 +17,7 @@ mod released;
 mod replies;
 mod requests;
 mod subscriber;
+mod successors;
 mod user;
 mod values;
 
@@ -203,6 +204,8 @@ pub enum WorkKind {
     ListAppend,
     /// Scripts that use names again after they have expired, and check that only the new elements stay.
     Namesakes,
+    /// Scripts that prolong keys, delete them and create them again, and check that a new key keeps its own time.
+    Successors,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -382,6 +385,7 @@ impl WorkKind {
         WorkKind::Scripts,
         WorkKind::ListAppend,
         WorkKind::Namesakes,
+        WorkKind::Successors,
         WorkKind::Appends,
         WorkKind::Lists,
         WorkKind::Sets,
@@ -472,6 +476,10 @@ impl WorkKind {
                 "namesakes",
                 "scripts write keys and fields that expire after a `lease`, and use their names again: old elements stay gone, new ones stay",
             ),
+            WorkKind::Successors => (
+                "successors",
+                "scripts prolong keys and fields, delete them, and create keys of the same names: a new key keeps its own TTL, a deleted field stays gone",
+            ),
             WorkKind::Queries => (
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
@@ -522,6 +530,7 @@ impl WorkKind {
             | WorkKind::Caches
             | WorkKind::Sessions
             | WorkKind::Namesakes
+            | WorkKind::Successors
             | WorkKind::Queries
             | WorkKind::MixedCommands => Action::Change,
             WorkKind::Queues if reads => Action::Pop,
@@ -573,6 +582,7 @@ impl WorkKind {
             WorkKind::Caches => "cache",
             WorkKind::Sessions => "session",
             WorkKind::Namesakes => "namesake",
+            WorkKind::Successors => "successor",
             WorkKind::Queries => "query",
             WorkKind::ListAppend => "txn",
         }

@@ -72,12 +72,13 @@ end
 "#;
 
 /// Each finding is reported once, and names its key, so that a reconciliation or an eviction of that key can excuse it.
+/// An element that is back waits for the next check if there are losses to report, which its reply would hide.
 const CHECKS: &str = r#"
 local lost = {}
 local function is_first_finding(name) return call('SADD', k'reported', name) == 1 end
 for _, name in ipairs(call('SRANDMEMBER', k'renewed', 12)) do
   local of_type = types[name:match('%a+')]
-  if of_type.has(k(name), 'old') and is_first_finding(name) then
+  if #lost == 0 and of_type.has(k(name), 'old') and is_first_finding(name) then
     return 'BROKEN: an expired element is back: ' .. k(name)
   end
   if not of_type.has(k(name), 'new') and is_first_finding(name) then lost[#lost + 1] = '$LOST ' .. k(name) end

@@ -16,7 +16,11 @@ pub(super) struct TakenElement {
 pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcome {
     match (kind, action, reply) {
         (
-            WorkKind::Promises | WorkKind::Caches | WorkKind::Sessions | WorkKind::Namesakes,
+            WorkKind::Promises
+            | WorkKind::Caches
+            | WorkKind::Sessions
+            | WorkKind::Namesakes
+            | WorkKind::Successors,
             _,
             Value::Bulk(broken),
         ) => Outcome::Refused(broken.escape_ascii().to_string()),
