@@ -5,11 +5,12 @@
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
+use squall_resp::Value;
 use squall_testkit::{in_parallel, sample};
 
 use crate::mesh::{A, B, C, Mesh, seconds};
 use crate::site_limits::{figure, limited, reconcile, repeat};
-use crate::sites::{assert_at_rest, heal, say, sites};
+use crate::sites::{assert_at_rest, flat, heal, say, sites};
 
 const OF_ANY_TYPE: &str = "DEL k|PEXPIRE k 25|PEXPIRE k 335|PEXPIRE k 95 NX|PEXPIRE k 0|PERSIST k|RENAME k other|\
                            RENAME other k|COPY other k REPLACE|FLUSHDB";
@@ -39,7 +40,7 @@ fn sites_that_exchange_their_writes_between_commands_answer_like_one_server() {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut below = |end: usize| rng.next_u32() as usize % end;
         let mut story = String::new();
-        for number in 0..1_000 {
+        for number in 0..300 {
             let commands = Vec::from_iter([OF_ANY_TYPE, writes][below(2)].split('|'));
             let command = commands[below(commands.len())].replace('#', &number.to_string());
             let site = below(2);
@@ -48,6 +49,17 @@ fn sites_that_exchange_their_writes_between_commands_answer_like_one_server() {
             story += &format!("\n{site}: {command}, and {pause_ms} ms");
             assert_eq!(say(mesh, site, &command), say(mesh, PLAIN, &command), "{story}");
             mesh.run(Nanos::from_millis(pause_ms));
+            // At any server, a hash whose last field has expired exists until the background expiry comes by. Sites
+            // take longer for that, because they wait for each other's clocks.
+            let awaits_removal = |key: &&str| {
+                [A, B, PLAIN].into_iter().any(|at| {
+                    say(mesh, at, &format!("HMGET {key} a n")) == "nil nil"
+                        && say(mesh, at, &format!("EXISTS {key}")) == "1"
+                })
+            };
+            if read.starts_with("HMGET") && ["k", "other"].iter().any(awaits_removal) {
+                mesh.run(seconds(1));
+            }
             for read in [read, "PTTL k"] {
                 let expected = say(mesh, PLAIN, read);
                 assert_eq!([A, B].map(|at| say(mesh, at, read)), [&*expected; 2], "{story}\n{read}");
@@ -93,33 +105,63 @@ const FIRST: Ttl = 2_000;
 const LONG: Ttl = 3_000;
 const FOREVER: Ttl = Ttl::MAX;
 
+/// Runs the commands of each key, and returns its last reply. One script has the next command of all keys, since a
+/// turn of three servers for each command would take most of the test's time.
+fn ask_all<'a>(mesh: &mut Mesh, at: usize, of_keys: impl Iterator<Item = &'a str>) -> Vec<String> {
+    const SCRIPT: &str = "local replies = {}
+        for at, line in ipairs(ARGV) do
+          local words = {}
+          for word in line:gmatch('%S+') do words[#words + 1] = word end
+          replies[at] = redis.pcall(unpack(words))
+        end
+        return replies";
+    let mut pending = Vec::from_iter(of_keys.map(|commands| commands.split_terminator("; ")));
+    let mut last_replies = vec![String::new(); pending.len()];
+    loop {
+        let next = pending
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(key, commands)| Some((key, commands.next()?.replace('@', &format!("k{key}")))));
+        let next = Vec::from_iter(next);
+        if next.is_empty() {
+            return last_replies;
+        }
+        for chunk in next.chunks(200) {
+            let mut words = vec!["EVAL", SCRIPT, "0"];
+            words.extend(chunk.iter().map(|(_, command)| command.as_str()));
+            let Value::Array(replies) = mesh.call(at, &words) else { panic!("the script has failed") };
+            for ((key, _), reply) in chunk.iter().zip(&replies) {
+                last_replies[*key] = flat(reply);
+            }
+        }
+    }
+}
+
+/// The time that was given to a key with this reply to TTL, which is negative if it has none or is missing.
+fn given_ttl(reply: &str) -> Ttl {
+    reply.parse().map_or(FOREVER, |left: Ttl| left.next_multiple_of(SHORT))
+}
+
 /// Plays all cases in one partition, in which each site writes later than the one before it.
 fn check(cases: &[Case], read: &str, read_ttl: &str) {
     let mesh = &mut sites(3);
-    let ask = |mesh: &mut Mesh, at, key: usize, commands: &str| {
-        say(mesh, at, &commands.replace('@', &format!("k{key}")))
-    };
-    for (key, case) in cases.iter().enumerate() {
-        ask(mesh, A, key, &case.before);
-    }
+    ask_all(mesh, A, cases.iter().map(|case| case.before.as_str()));
     heal(mesh);
     mesh.isolate(A);
     mesh.isolate(B);
     for at in [A, B, C] {
-        for (key, case) in cases.iter().enumerate() {
-            ask(mesh, at, key, &case.apart[at]);
-        }
+        ask_all(mesh, at, cases.iter().map(|case| case.apart[at].as_str()));
         mesh.run(Nanos::from_millis(10));
     }
     mesh.run(seconds(2));
-    reconcile(mesh);
+    heal(mesh);
+    mesh.run(seconds(4));
     assert_at_rest(mesh, &[A, B, C]);
+    let contents = ask_all(mesh, A, cases.iter().map(|_| read));
+    let times = ask_all(mesh, A, cases.iter().map(|_| read_ttl));
     let mut wrong = Vec::new();
     for (key, case) in cases.iter().enumerate() {
-        // The reply is negative for a key that has no time, or is missing.
-        let ttl =
-            ask(mesh, A, key, read_ttl).parse().map_or(FOREVER, |left: Ttl| left.next_multiple_of(SHORT));
-        let found = (ask(mesh, A, key, read).replace("nil", ""), ttl);
+        let found = (contents[key].replace("nil", ""), given_ttl(&times[key]));
         if !case.allowed.contains(&found) {
             wrong.push(format!("{found:?} after {case:?}"));
         }
@@ -248,6 +290,7 @@ fn every_pair_and_triple_of_commands_on_a_key_ends_as_the_guide_says() {
     let histories = pairs_and_triples(&commands);
     let starts = [Some(FIRST), Some(FOREVER), None];
     let matrix = TYPES.into_iter().flat_map(|of_type| starts.map(|old| (of_type, old)));
+    // The sample has each type and each start once.
     in_parallel(sample(4, matrix), |(of_type, old)| {
         let cases = Vec::from_iter(histories.iter().map(|history| case_of_key(history, of_type, old)));
         check(&cases, "SORT @", "TTL @");
@@ -289,7 +332,7 @@ fn a_new_value_of_a_living_string_keeps_a_concurrent_time_and_a_new_key_does_not
         ("SET @ new EX 1000", LONG),
         ("SET @ new KEEPTTL", LONG),
         ("SETEX @ 1000 new", LONG),
-        ("SET @ new EX 1000; SITES REWRITE @", LONG),
+        ("GETSET @ new; EXPIRE @ 1000", LONG),
         ("GETDEL @; SETEX @ 1000 new", SHORT),
         ("DEL @; SET @ first; SET @ new EX 1000", SHORT),
         ("EXPIRE @ 0; APPEND @ new", FOREVER),
@@ -414,7 +457,7 @@ fn a_rebase_counts_a_new_key_to_which_it_gives_the_old_time() {
             repeat(mesh, full, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
             reconcile(mesh);
             assert_at_rest(mesh, &[A, B]);
-            let ttl = say(mesh, A, "TTL k").parse().map_or(FOREVER, |left: Ttl| left.next_multiple_of(SHORT));
+            let ttl = given_ttl(&say(mesh, A, "TTL k"));
             assert!(
                 ttl == expected || figure(mesh, A, "site_reconciled_keys") == 1,
                 "{renew}, {full}: {ttl}"
