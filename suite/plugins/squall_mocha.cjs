@@ -9,7 +9,6 @@ const { Globals } = require('./squall_isolation.cjs');
 const { ModuleHooks, Modules, versionProblem } = require('./squall_modules.cjs');
 const { Session, refuse, takeSettings } = require('./squall_session.cjs');
 
-const VERSION_MIN = 9;
 const HOOKS = ['beforeAll', 'beforeEach', 'afterEach', 'afterAll'];
 
 class Mocha {
@@ -104,7 +103,8 @@ class Mocha {
       runner.on('pending', (it) => it === test && run.finish('skipped'));
       runner.on('fail', (it, error) => (it === test || it.type !== 'test') && run.fail(error));
     });
-    mocha.dispose();
+    // Mocha has this since version 7.2.
+    mocha.dispose?.();
   }
 }
 
@@ -153,23 +153,22 @@ function takeOver(helpers, helpersFile) {
     return requireInMocha.resolve(isFile ? path.resolve(name) : name);
   };
   let plugin;
-  helpers.handleRequires = async (requires = [], ...rest) => {
+  const open = async (requires = [], ...rest) => {
     const settings = takeSettings();
-    const { version } = requireInMocha('../../package.json');
-    const isOld = parseInt(version, 10) < VERSION_MIN;
-    const problem = isOld
-      ? `this is mocha ${version}, but the plugin needs mocha ${VERSION_MIN} or later`
-      : versionProblem('mocha');
+    const problem = versionProblem('mocha');
     if (problem) await refuse(settings, problem);
     plugin = new Mocha(await Session.open(settings), requires, resolve);
     return handleRequires(requires, ...rest);
   };
-  helpers.runMocha = (original, options) => {
-    // Without a plugin, this version is being refused.
-    if (!plugin) return new Promise(() => {});
-    // When mocha calls this, it has found the files.
-    original.loadFilesAsync = () => plugin.serve(original, options.file ?? []);
-    return runMocha(original, { ...options, parallel: false, watch: false });
+  let opened;
+  helpers.handleRequires = (...parameters) => (opened ??= open(...parameters));
+  helpers.runMocha = async (original, options, ...rest) => {
+    // Before version 7.2, mocha does not wait for `handleRequires`.
+    await opened;
+    // When mocha calls either of these, it has found the files. Before version 7.1, it has only the second.
+    const serve = () => plugin.serve(original, options.file ?? []);
+    Object.assign(original, { loadFilesAsync: serve, run: serve });
+    return runMocha(original, { ...options, parallel: false, watch: false }, ...rest);
   };
 }
 

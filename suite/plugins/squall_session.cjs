@@ -1,8 +1,9 @@
 'use strict';
 // Serves the orders of `squall test` for any test runner of Node.js. `src/session/plugins.rs` describes the messages.
 //
-// A runner's plugin passes an object to `Session.serve` that has the runner's `name`, its test `files`, perhaps `notes`, and
-// a method `load(file, run)`. That loads the file anew, offers its tests to `run.choose`, and runs those that are kept.
+// A runner's plugin passes an object to `Session.serve` that has the runner's `name`, its test `files`, perhaps the files
+// that it has `leftOut` with the reasons, and a method `load(file, run)`. That loads the file anew, offers its tests to
+// `run.choose`, and runs those that are kept.
 
 const { once } = require('events');
 const { readSync, writeSync } = require('fs');
@@ -203,13 +204,13 @@ class Session {
       if (error) errors.push([this.sources.nameOf(file), error]);
     }
     const unmapped = this.sources.unmappedFiles();
-    const notes = [...(runner.notes ?? [])];
+    const notes = [];
     if (unmapped.length > 0) {
       notes.push(
         `Line numbers may be wrong in ${unmapped.slice(0, 3).join(', ')}: the compiler writes no source maps.`,
       );
     }
-    return { tests, errors, notes };
+    return { tests, errors, notes, left_out: runner.leftOut };
   }
 
   /** Calls `action` with a fresh run, and cleans up after it. Without an order to run a test, files are only loaded. */

@@ -80,9 +80,8 @@ async function makePlan(settings, specifications) {
   const first = all.find((it) => it.environment === 'node') ?? all[0];
   const files = all.filter((it) => it.environment === first.environment).map((it) => it.file);
   const others = all.filter((it) => it.environment !== first.environment).map((it) => path.relative('', it.file));
-  const notes =
-    others.length > 0 ? [`Left out, since their environment is not ${first.environment}: ${others.join(', ')}.`] : [];
-  return { first: first.specification, files, notes };
+  const reason = `their environment is not ${first.environment}. Give them a \`squall test\` of their own`;
+  return { first: first.specification, files, leftOut: others.map((file) => [file, reason]) };
 }
 
 class Vitest {

@@ -69,6 +69,15 @@ impl Entry {
         Some(&self.elements[position].1)
     }
 
+    /// The members of a collection, or the names of its fields.
+    fn members(&self) -> impl Iterator<Item = &Bytes> {
+        self.elements.iter().filter_map(|(field, value)| match self.shape {
+            Shape::Fields => Some(field),
+            Shape::Members => Some(value),
+            Shape::Text | Shape::Opaque => None,
+        })
+    }
+
     /// The value of a string.
     pub(crate) fn text(&self) -> Option<&Bytes> {
         self.elements.first().filter(|_| self.shape == Shape::Text).map(|(_, value)| value)
@@ -90,6 +99,31 @@ impl Change {
 
     pub(crate) fn leaves_ttl(&self) -> bool {
         self.after.as_ref().is_some_and(|entry| entry.has_ttl())
+    }
+
+    pub(crate) fn added_members(&self) -> BTreeSet<&Bytes> {
+        &members_of(self.after.as_deref()) - &members_of(self.before.as_deref())
+    }
+
+    pub(crate) fn removed_members(&self) -> BTreeSet<&Bytes> {
+        &members_of(self.before.as_deref()) - &members_of(self.after.as_deref())
+    }
+}
+
+fn members_of(entry: Option<&Entry>) -> BTreeSet<&Bytes> {
+    entry.into_iter().flat_map(Entry::members).collect()
+}
+
+pub(crate) fn has_ttl(data: &Data, key: &Key) -> bool {
+    data.get(key).is_some_and(|entry| entry.has_ttl())
+}
+
+pub(crate) fn apply(data: &mut Data, changes: &[Change]) {
+    for change in changes {
+        match &change.after {
+            Some(entry) => Arc::make_mut(data).insert(change.key.clone(), Arc::clone(entry)),
+            None => Arc::make_mut(data).remove(&change.key),
+        };
     }
 }
 

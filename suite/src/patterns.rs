@@ -1,11 +1,11 @@
-//! Recognises the common uses of keys in a recording: locks, leases, counters, and entries of a cache.
+//! Recognises the common uses of keys in a recording: locks, leases, counters, transfers, and entries of a cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_resp::Value;
 
 use crate::command::{Access, Command};
-use crate::data::{Change, Key, Shape};
+use crate::data::{Change, Key, Shape, has_ttl};
 use crate::mask::tokens;
 use crate::recording::{Operation, Recording, Request};
 
@@ -32,6 +32,10 @@ const STATISTICS_WORDS: [&str; 17] = [
     "failures",
     "duplicates",
 ];
+const FAILURE_WORDS: [&str; 8] =
+    ["error", "errors", "failed", "failure", "failures", "dead", "deadletter", "dlq"];
+/// Two amounts with fractions count as equal if they differ by less than this.
+const ROUNDING_ERROR_MAX: f64 = 1e-6;
 /// What these commands leave in a key does not depend on the value that it had.
 const PLAIN_WRITES: [&str; 11] =
     ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hsetnx", "expire", "pexpire", "del"];
@@ -47,12 +51,22 @@ pub(crate) struct Transient {
     pub(crate) is_lease: bool,
 }
 
+fn words_of(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    name.split(|byte| !byte.is_ascii_alphabetic())
+}
+
+fn has_word(name: &[u8], wanted: &[&str]) -> bool {
+    words_of(name).any(|word| wanted.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())))
+}
+
 /// Whether a word of the key's name says that it is a lock.
 pub fn has_lock_name(key: &[u8]) -> bool {
-    let mut words = key.split(|byte| !byte.is_ascii_alphabetic());
-    words.any(|word| {
-        word.ends_with(b"Lock") || LOCK_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
-    })
+    has_word(key, &LOCK_WORDS) || words_of(key).any(|word| word.ends_with(b"Lock"))
+}
+
+/// Whether a word of the key's name says that it holds work which has failed, as a dead-letter queue does.
+pub(crate) fn has_failure_name(key: &Key) -> bool {
+    has_word(&key.name, &FAILURE_WORDS)
 }
 
 pub(crate) fn has_cache_name(key: &Key) -> bool {
@@ -118,13 +132,13 @@ pub(crate) fn counters<'a>(recording: &'a Recording, operation: &'a Operation) -
     let read: BTreeSet<&Key> = reads.filter(|it| it.access == Access::Read).flat_map(|it| &it.keys).collect();
     let changes = || recording.requests_of(operation).flat_map(|request| &request.changes);
     // Giving a counter its TTL changes no element.
-    let only_counts = |key: &Key| {
-        changes()
-            .filter(|it| it.key == *key)
-            .all(|it| !it.deletes() && changed_fields(it).all(|(_, counts)| counts))
-    };
+    let only_counts = |change: &Change| !change.deletes() && changed_fields(change).all(|(_, counts)| counts);
+    let otherwise_changed: BTreeSet<&Key> =
+        changes().filter(|change| !only_counts(change)).map(|change| &change.key).collect();
     let counting = changes().filter(|change| changed_fields(change).next().is_some_and(|(_, counts)| counts));
-    counting.filter(|change| !read.contains(&change.key) && only_counts(&change.key)).collect()
+    counting
+        .filter(|change| !read.contains(&change.key) && !otherwise_changed.contains(&change.key))
+        .collect()
 }
 
 /// The fields that have a new value, each with whether that is a number which has grown by one. A string has one field.
@@ -145,10 +159,7 @@ fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
 
 /// The counters that the operation keeps beside its real work, and whose name says that they are statistics.
 pub(crate) fn statistics(recording: &Recording, operation: &Operation) -> Vec<Key> {
-    let has_name = |name: &[u8]| {
-        let mut words = name.split(|byte| !byte.is_ascii_alphabetic());
-        words.any(|word| STATISTICS_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())))
-    };
+    let has_name = |name: &[u8]| has_word(name, &STATISTICS_WORDS);
     let is_statistic = |change: &&Change| {
         has_name(&change.key.name) || changed_fields(change).all(|(field, _)| has_name(field))
     };
@@ -230,7 +241,7 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         let mut same_line =
             recording.requests.iter().filter(|it| it.label.signature == write.label.signature);
         let overwrites = same_line.any(|it| it.changes.iter().any(|change| !change.creates()));
-        let expires = operation.after.as_ref().and_then(|data| data.get(key)).is_some_and(|it| it.has_ttl());
+        let expires = operation.after.iter().any(|data| has_ttl(data, key));
         let mut later = recording.requests[*position..].iter().filter(|it| it.label.operation.is_some());
         let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
         // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban.
@@ -240,4 +251,36 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         has_cache_name(key) || wants_value && !overwrites && (expires || is_invalidated)
     };
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
+}
+
+/// Whether a number falls in one of two keys by as much as a number rises in the other.
+pub(crate) fn moves_an_amount(one: &Change, other: &Change) -> bool {
+    let other_increases = increases(other);
+    let is_balanced =
+        |own: &f64| other_increases.iter().any(|other| (own + other).abs() < ROUNDING_ERROR_MAX);
+    one.key != other.key && increases(one).iter().any(is_balanced)
+}
+
+/// By how much each number of a key has grown, if it has changed. A new number has grown from zero.
+fn increases(change: &Change) -> Vec<f64> {
+    let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<f64>().ok();
+    let elements = change.after.iter().filter(|it| it.shape != Shape::Members).flat_map(|it| &it.elements);
+    let increases = elements.filter_map(|(field, value)| {
+        let earlier = change.before.as_ref().and_then(|before| before.value_of(field));
+        Some(number(value)? - earlier.map_or(Some(0.0), |text| number(text))?)
+    });
+    increases.filter(|increase| increase.abs() >= ROUNDING_ERROR_MAX).collect()
+}
+
+/// Whether a member leaves one key, and turns up in another: as a member, as its value, or as a part of a new key's name.
+pub(crate) fn moves_a_member(source: &Change, destination: &Change) -> bool {
+    let Some(entry) = &destination.after else { return false };
+    let added = destination.added_members();
+    let name_parts = || destination.key.name.split(|byte| *byte == b':');
+    source.key != destination.key
+        && source.removed_members().into_iter().any(|member| {
+            added.contains(member)
+                || entry.text() == Some(member)
+                || destination.creates() && name_parts().any(|part| part == member)
+        })
 }

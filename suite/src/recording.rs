@@ -340,6 +340,16 @@ impl Recording {
         operation.requests.iter().map(|position| &self.requests[*position])
     }
 
+    /// The requests that follow the last one of the operation while the body of the test runs.
+    pub(crate) fn requests_after(&self, operation: &Operation) -> impl Iterator<Item = &Request> {
+        let first = operation.requests.last().map_or(0, |last| last + 1);
+        self.requests[first..].iter().filter(|request| request.is_during_body)
+    }
+
+    pub(crate) fn has_changes(&self, operation: &Operation) -> bool {
+        self.requests_of(operation).any(|request| !request.changes.is_empty())
+    }
+
     /// The position of the request at which the fault came.
     pub(crate) fn hit(&self) -> Option<usize> {
         self.requests.iter().position(|request| request.is_hit)

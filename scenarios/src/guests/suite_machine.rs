@@ -52,6 +52,8 @@ struct CommandCounter {
     port: u16,
     /// The bytes of an incomplete command. `None` once the connection has turned out to speak another protocol.
     input: RefCell<Option<BytesMut>>,
+    /// It goes on where the last chunk has ended, so that a long command is read only once.
+    parser: RefCell<RequestParser>,
 }
 
 impl RedisRoute {
@@ -214,7 +216,12 @@ impl Surroundings for SuiteMachine {
             self.0.other_connections.borrow_mut().refused_ports.insert(dialed.port());
         }
         let input = RefCell::new(Some(BytesMut::new()));
-        Some(Box::new(CommandCounter { machine: self.clone(), port: dialed.port(), input }))
+        Some(Box::new(CommandCounter {
+            machine: self.clone(),
+            port: dialed.port(),
+            input,
+            parser: RefCell::default(),
+        }))
     }
 }
 
@@ -225,7 +232,7 @@ impl Tap for CommandCounter {
         input.extend_from_slice(bytes);
         // Any line of text is an inline command, so only arrays count, which all client libraries send.
         while input.starts_with(b"*") {
-            match RequestParser::new().parse(input, &Limits::default()) {
+            match self.parser.borrow_mut().parse(input, &Limits::default()) {
                 Ok(Parsed::Incomplete) => return,
                 Ok(Parsed::Command { consumed } | Parsed::Empty { consumed }) => {
                     drop(input.split_to(consumed))

@@ -6,6 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::guests::{command, has};
+use crate::suite_verdicts::not_judged;
 use crate::test_suites::{ids, result, write};
 
 const PACKAGES: &str = r#"node -e '["async-retry", "ioredis", "ioredis-mock", "jest", "mocha", "redis", "tsx", "vitest"]
@@ -83,13 +84,16 @@ fn assert_findings(result: &Value, expected: &[&str]) {
 }
 
 #[track_caller]
-fn assert_finds_the_race_of_the_bank(manifest: &str, imports: &str, line: &str) {
+fn assert_finds_the_race_of_the_bank(manifest: &str, imports: &str, line: &str) -> Value {
     let test = format!("{imports}\n{BANK_TEST}");
     let folder = project(&[("package.json", manifest), ("bank.ts", BANK), ("bank.test.ts", &test)]);
+    // Only vitest looks for test files by itself.
+    write(&folder, "page.test.ts", "// @vitest-environment jsdom\n");
     let result = result(folder, RACES, line);
     assert_findings(&result, &["race:Bank.add"]);
     let steps = result["findings"][0]["steps"].to_string();
     assert!(steps.contains("await db.get(key)") && steps.contains("await db.set(key, total)"), "{result:#}");
+    result
 }
 
 #[test]
@@ -97,7 +101,10 @@ fn vitest_is_judged_with_the_lines_of_typescript() {
     if has(PACKAGES) {
         // Vitest reads the parameters of an `afterAll` in another way than those of other hooks.
         let imports = "import { afterAll, afterEach, describe, it } from 'vitest'; afterAll(() => {});";
-        assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
+        let result =
+            assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
+        assert_eq!(not_judged(&result, "their environment is not node"), ["page.test.ts"]);
+        assert!(result["inconclusive"].to_string().contains("source lines were judged"), "{result:#}");
     }
 }
 
@@ -132,7 +139,7 @@ test.concurrent('adds', async () => {
 ";
 
 #[test]
-fn jest_is_judged_with_es_modules_and_refused_without_circus() {
+fn jest_is_judged_with_es_modules() {
     if !has(PACKAGES) {
         return;
     }
@@ -140,12 +147,28 @@ fn jest_is_judged_with_es_modules_and_refused_without_circus() {
         ("package.json", r#"{"type": "module", "jest": {"transform": {}}}"#),
         ("app.js", ES_MODULE),
         ("app.test.js", CONCURRENT_TEST),
-        ("jasmine2.cjs", ""),
     ]);
     let line = "NODE_OPTIONS=--experimental-vm-modules node_modules/.bin/jest";
     assert_findings(&result(&folder, RACES, line), &["race:add"]);
-    let refused = result(&folder, RACES, &format!("{line} --testRunner ./jasmine2.cjs"));
-    assert!(refused["inconclusive"].to_string().contains("needs jest-circus"), "{refused:#}");
+}
+
+const JASMINE_TEST: &str = r"describe.only('a sum', () => {
+  test.concurrent('grows', () => app.add(db));
+  test.skip('is not ready', () => expect(1).toBe(2));
+  test('is wrong', () => expect(1).toBe(2));
+});
+test('is out of focus', () => expect(1).toBe(2));
+";
+
+#[test]
+fn jest_is_judged_with_jasmine() {
+    if has(&format!("{PACKAGES} && node -e 'require.resolve(\"jest-jasmine2\")'")) {
+        let line = "node_modules/.bin/jest --testRunner jest-jasmine2 --transform '{}'";
+        let result = result(mocha_project(LOST_UPDATE, JASMINE_TEST), RACES, line);
+        assert_eq!(ids(&result), ["race:add"], "{result:#}");
+        assert_eq!(result["coverage"]["tests"], 2);
+        assert_eq!(result["failed_tests"][0]["test"], "app.test.js > a sum > is wrong");
+    }
 }
 
 const SHAPES: &str = r"const prefix = (() => 'sum:')();
@@ -199,10 +222,15 @@ exports.Store = class Store extends require('events') {
   async keep() { await this.db.set('d', 1).catch(() => this.unsaved.push('d')); }
   async hide() { await this.db.set('e', 1).catch(() => {}); }
 };
+exports.Vault = class Vault {
+  #error;
+  async save(db) { await db.set('f', 1).catch((error) => (this.#error = error)); }
+};
 ";
 const REPORTS_TEST: &str = r"for (const method of ['answer', 'tell', 'announce', 'keep', 'hide']) {
   it(method, () => new app.Store(db, () => {}).on('error', Boolean)[method]());
 }
+it('keeps the error private', () => new app.Vault().save(db));
 ";
 
 #[test]
@@ -210,6 +238,7 @@ fn only_a_failure_that_is_reported_in_no_way_is_silent() {
     if has(PACKAGES) {
         let result = result(mocha_project(REPORTS, REPORTS_TEST), &["--only", "silent-failure"], MOCHA);
         assert_findings(&result, &["silent-failure:Store.hide"]);
+        assert_eq!(not_judged(&result, "unclear whether the caller can tell"), ["app.js:14"]);
     }
 }
 
@@ -228,8 +257,12 @@ exports.tell = (db) => enqueue(async () => void (await db.set('b', 1)));
 const store = async (db) => void (await db.set('c', 1).catch(() => {}));
 exports.submit = (db) => enqueue({ db });
 exports.detach = async (db) => void enqueue(() => db.set('d', 1).catch(() => {}));
+const polled = [];
+const handle = (job) => job.db.set('e', 1).catch(() => {}).then(() => job.resolve());
+(function poll() { polled.splice(0).forEach(handle); setTimeout(poll, 20); })();
+exports.leave = (db) => new Promise((resolve) => polled.push({ db, resolve }));
 ";
-const QUEUE_TEST: &str = r"for (const name of ['hide', 'tell', 'submit']) it(name, () => app[name](db));
+const QUEUE_TEST: &str = r"for (const name of ['hide', 'tell', 'submit', 'leave']) it(name, () => app[name](db));
 it('detach', () => app.detach(db).then(() => new Promise((resolve) => setTimeout(resolve, 100))));
 ";
 
@@ -238,6 +271,29 @@ fn a_job_whose_caller_waits_must_not_fail_silently() {
     if has(PACKAGES) {
         let result = result(mocha_project(QUEUE, QUEUE_TEST), &["--only", "silent-failure"], MOCHA);
         assert_findings(&result, &["silent-failure:hide", "silent-failure:submit"]);
+        assert_eq!(not_judged(&result, "background work loses"), ["app.js:15", "app.js:17"], "{result:#}");
+    }
+}
+
+const LATER: &str = r"exports.acquire = async (db) => {
+  await db.set('report', 'worker-7', 'PX', 5000, 'NX');
+  return async function giveBack() { await db.del('report'); };
+};
+exports.remember = async (db) => {
+  await db.set('code', 1);
+  setTimeout(() => db.expire('code', 60), 10);
+};
+";
+const LATER_TEST: &str = r"it('unlocks', async () => (await app.acquire(db))());
+it('expires', () => app.remember(db).then(() => new Promise((resolve) => setTimeout(resolve, 100))));
+";
+
+#[test]
+fn an_unlock_in_a_closure_and_a_ttl_that_a_timer_sets_are_judged() {
+    if has(PACKAGES) {
+        let rules = ["--only", "foreign-unlock", "--only", "missing-ttl"];
+        let result = result(mocha_project(LATER, LATER_TEST), &rules, MOCHA);
+        assert_findings(&result, &["foreign-unlock:giveBack", "missing-ttl:remember"]);
     }
 }
 

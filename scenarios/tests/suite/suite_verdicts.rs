@@ -20,7 +20,7 @@ fn first_wrong<'a>(result: &'a Value, id: &str) -> [&'a str; 3] {
 }
 
 /// The places that are not judged for a reason with these words.
-fn not_judged<'a>(result: &'a Value, words: &str) -> Vec<&'a str> {
+pub(crate) fn not_judged<'a>(result: &'a Value, words: &str) -> Vec<&'a str> {
     let omissions = result["not_judged"].as_array().expect("a list of omissions");
     let meant =
         omissions.iter().filter(|it| it["reason"].as_str().is_some_and(|reason| reason.contains(words)));
@@ -229,6 +229,7 @@ def test_counters():
     let result = result(project(app, tests), &["--min-judged", "0"], "pytest");
     assert_eq!(result["status"], "passed", "{result:#}");
     assert!(result["notes"].to_string().contains("notices and mends"), "{result:#}");
+    assert_eq!(not_judged(&result, "name of a statistic"), ["app.py:38"]);
 }
 
 #[test]
@@ -391,4 +392,182 @@ fn an_accepted_retry_of_the_client_does_not_cover_later_functions() {
     assert_eq!(later["status"], "failed");
     assert_eq!(later["findings"][0]["affects"], serde_json::json!(["charge"]));
     assert_eq!(first_wrong(&later, "doubled-write:redis-py"), ["balance", "-10", "-5"]);
+}
+
+#[test]
+fn a_ttl_hides_no_half_transfer_and_a_job_that_is_recorded_as_failed_is_not_lost() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import uuid
+def rename():
+    if db.hset('draft', 'name', 'bob'):
+        db.hset('draft', 'initial', 'b')
+def transfer():
+    db.decrby('credit:ada', 30)
+    db.incrby('credit:bob', 30)
+def render():
+    if job := db.lpop('jobs'):
+        db.set(f'result:{job}', 'ready', ex=60)
+def log_in():
+    db.set(f'session:{uuid.uuid4()}', 'ada', ex=3600)
+    db.set('last-user', 'ada')
+def work():
+    db.lmove('active', 'jobs:failed')
+    if job := db.lmove('jobs', 'active'):
+        db.pipeline().sadd('done', job).lrem('active', 1, job).execute()
+def work_and_drop():
+    db.delete('active')
+    if job := db.lmove('jobs', 'active'):
+        db.pipeline().sadd('done', job).lrem('active', 1, job).execute()
+"#;
+    let tests = r#"
+import pytest
+@pytest.mark.parametrize('name', ['rename', 'transfer', 'render', 'log_in', 'work', 'work_and_drop'])
+def test_call(name):
+    app.db.pipeline().set('credit:ada', 100, ex=60).set('credit:bob', 0, ex=60).rpush('jobs', 'j1').execute()
+    app.db.pipeline().hset('draft', 'id', 1).expire('draft', 60).execute()
+    getattr(app, name)()
+"#;
+    let result = result(project(app, tests), &["--only", "partial-operation"], "pytest");
+    let expected = ["render", "transfer", "work_and_drop"].map(|name| format!("partial-operation:{name}"));
+    assert_eq!(ids(&result), expected, "{result:#}");
+    assert_eq!(not_judged(&result, "only keys with a TTL"), ["app.py:6"]);
+    assert!(result["notes"].to_string().contains("as failed in jobs:failed"), "{result:#}");
+}
+
+#[test]
+fn a_write_that_a_worker_loses_and_a_result_that_a_retry_changes_are_no_pass() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import contextlib, threading, time
+def swallows(job):
+    with contextlib.suppress(redis.RedisError):
+        db.sadd('done', job)
+def raises(job):
+    db.sadd('done', job)
+def acknowledges(job):
+    db.pipeline().sadd('done', job).lrem('active', 1, job).execute()
+def serve(handle):
+    while job := db.blmove('jobs', 'active', 5):
+        with contextlib.suppress(redis.RedisError):
+            handle(job)
+def start(handle):
+    threading.Thread(target=serve, args=[handle], daemon=True).start()
+def join():
+    is_new = redis.Redis().sadd('members', 'ada')
+    db.set('greeting', 'welcome' if is_new else 'hello again', ex=60)
+"#;
+    let tests = r#"
+import pytest, time
+@pytest.mark.parametrize('name', ['swallows', 'raises', 'acknowledges'])
+def test_worker(name):
+    app.start(getattr(app, name))
+    time.sleep(0.1)
+    app.db.rpush('jobs', 'j1')
+    time.sleep(0.1)
+def test_join():
+    app.join()
+"#;
+    let result = result(project(app, tests), &["--only", "silent-failure"], "pytest");
+    assert_eq!(result["status"], "inconclusive", "{result:#}");
+    assert_eq!(not_judged(&result, "background work loses"), ["app.py:7", "app.py:9"], "{result:#}");
+    assert_eq!(not_judged(&result, "overwritten key with a TTL"), ["app.py:19"]);
+}
+
+#[test]
+fn races_are_tried_in_readers_and_in_further_tests_and_spare_a_clean_up() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+def status():
+    if db.sismember('done', 'j'):
+        return 'done'
+    return 'waiting' if db.sismember('waiting', 'j') else 'unknown'
+def careful_status():
+    if db.sismember('waiting', 'j'):
+        return 'waiting'
+    return 'done' if db.sismember('done', 'j') else 'unknown'
+def total():
+    return db.scard('waiting') + db.scard('done')
+def overview():
+    return [db.scard('waiting'), db.scard('done')]
+def finish():
+    db.smove('waiting', 'done', 'j')
+def withdraw(amount):
+    if int(db.get('balance')) >= amount:
+        db.decrby('balance', amount)
+def invalidate():
+    pages = sorted(db.smembers('tag'))
+    db.delete('tag', *pages)
+    return pages
+def drain():
+    jobs = sorted(db.smembers('tag'))
+    db.delete('tag')
+    return jobs
+"#;
+    let tests = r#"
+import pytest
+def test_job():
+    app.db.sadd('waiting', 'j')
+    app.status()
+    app.overview()
+    app.finish()
+    app.careful_status()
+    app.total()
+@pytest.mark.parametrize('amount', [10, 60])
+def test_withdraw(amount):
+    app.db.set('balance', 100)
+    app.withdraw(amount)
+@pytest.mark.parametrize('name', ['invalidate', 'drain'])
+def test_tag(name):
+    app.db.pipeline().sadd('tag', 'page:1').set('page:1', 'text').execute()
+    getattr(app, name)()
+"#;
+    let result = result(project(app, tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), ["race:withdraw", "race:drain", "race:status", "race:total"], "{result:#}");
+    assert_eq!(first_wrong(&result, "race:withdraw"), ["balance", "-20", "40"]);
+    assert_eq!(first_wrong(&result, "race:status")[1..], ["'unknown'", "'waiting'"]);
+    for words in ["overview can return a mix", "two calls of invalidate"] {
+        assert!(result["notes"].to_string().contains(words), "{result:#}");
+    }
+}
+
+#[test]
+fn an_error_that_an_event_or_a_queue_carries_is_not_silent() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+def save(report):
+    try:
+        db.set('a', 1)
+    except redis.RedisError as error:
+        report(error)
+def with_event(failed):
+    save(lambda error: failed.set())
+def with_queue(errors):
+    save(errors.put)
+def with_neither(errors):
+    save(str)
+"#;
+    let tests = "import queue, threading\ndef test_event():\n    app.with_event(threading.Event())\n\
+                 def test_queue():\n    app.with_queue(queue.Queue())\n\
+                 def test_neither():\n    app.with_neither(queue.Queue())\n";
+    let result = result(project(app, tests), &["--only", "silent-failure"], "pytest");
+    assert_eq!(ids(&result), ["silent-failure:with_neither"], "{result:#}");
+    assert!(result["inconclusive"].is_null(), "{result:#}");
+}
+
+/// Simulated time stands still in this command. If the run waited for it, the watchdog would report it as stuck.
+#[test]
+fn the_budget_ends_a_command_that_only_computes() {
+    if has(PYTEST) {
+        let result = result(project("", ""), &["--for", "300ms"], "while :; do :; done");
+        assert_eq!(result["inconclusive"], "the time was over before the first test", "{result:#}");
+    }
 }

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use crate::finding::Selector;
 use crate::outcome::{Omission, TEST_TOO_LARGE};
+use crate::patterns::statistics;
 use crate::plan::Sites;
-use crate::recording::{Frame, Origin, Recording, Request, Sender};
+use crate::recording::{Frame, Operation, Origin, Recording, Request, Sender};
 
 /// What an omission counts.
 pub(super) const TESTS: &str = "test";
@@ -25,6 +26,7 @@ const UNMARKED: &str = "no plugin knows their client, or another process sends t
 const OUTLASTING: &str = "they subscribe, or outlast the call that has led to them";
 const OF_A_LOOP: &str = "a loop sends them that runs as long as its thread or task";
 const OF_A_LIBRARY: &str = "a library sends them in the background";
+const STATISTICS: &str = "their counter has the name of a statistic, so its value is not compared";
 const ONLY_WAITING: &str = "they only wait for data that no test sends";
 
 /// Where commands come from.
@@ -85,11 +87,29 @@ impl Ledger {
         self.omit(count, unit, reason, Some(place));
     }
 
+    /// Nobody knows the source lines of such a file, so it counts as one.
+    pub(super) fn omit_file(&mut self, file: String, reason: &str) {
+        self.omit_from_project(1, FILES, reason, Place::Named(file));
+    }
+
+    /// A name is no proof: `login:attempts` may decide who is locked out. So the user has to see what it has excused.
+    fn omit_statistics(&mut self, recording: &Recording, operation: &Operation) {
+        let keys: BTreeSet<_> = statistics(recording, operation).into_iter().collect();
+        for request in recording.requests_of(operation) {
+            let count = request.changes.iter().filter(|change| keys.contains(&change.key)).count();
+            if count > 0 {
+                let place = self.place_of(request);
+                self.omit(count, COMMANDS, STATISTICS, Some(place));
+            }
+        }
+    }
+
     /// Takes the recording of a test that has passed.
     pub(super) fn add_recording(&mut self, recording: &Recording) {
         let mut is_of_operation = vec![!recording.has_plugin; recording.requests.len()];
         let mut obstacles = vec![None; recording.requests.len()];
         for operation in &recording.operations {
+            self.omit_statistics(recording, operation);
             let obstacle = recording.obstacle(operation);
             for &position in &operation.requests {
                 is_of_operation[position] = true;

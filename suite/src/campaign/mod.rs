@@ -10,21 +10,24 @@ mod worker;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 pub use worker::{Worker, Worlds};
 
 use crate::finding::Selector;
 use crate::outcome::{OUT_OF_TIME, Outcome};
-use crate::plan::Plan;
+use crate::plan::{Plan, Target};
 use crate::recording::Test;
+use crate::rules::Verdict;
 use crate::session::{Discovery, Interruption};
 use ledger::{COMMANDS, OF_FIXTURES};
 use tally::Tally;
 use worker::{Job, Queue, Report};
 
 const TICK: Duration = Duration::from_millis(100);
+const FURTHER_VARIANTS: &str = "the same race has been judged with other values";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -57,11 +60,14 @@ pub enum Phase {
     Starting,
     Recording,
     Injecting,
+    Ending,
 }
 
 struct Campaign<'a> {
     options: &'a Options,
     queue: Arc<Queue>,
+    workers: Vec<Worker>,
+    threads: Vec<JoinHandle<()>>,
     reports: Receiver<(Job, Report)>,
     show: &'a mut dyn FnMut(Progress),
     begun: Instant,
@@ -74,42 +80,54 @@ struct Campaign<'a> {
 }
 
 /// `show` is called several times a second.
-pub fn run(options: &Options, worlds: &dyn Worlds, show: &mut dyn FnMut(Progress)) -> Outcome {
+///
+/// A world notices the end of the budget only when its simulated time goes on, which a test that computes can put off for
+/// minutes. So this does not wait for the worlds then. They end by themselves, or with the process.
+pub fn run(options: &Options, worlds: &Arc<dyn Worlds>, show: &mut dyn FnMut(Progress)) -> Outcome {
     let queue = Arc::new(Queue::open());
     let (sender, reports) = channel();
-    std::thread::scope(|scope| {
-        for _ in 0..options.jobs.max(1) {
-            let worker = Worker::new(&queue, &sender, &options.sources);
-            scope.spawn(move || worker.work(worlds));
-        }
-        drop(sender);
-        let campaign = Campaign {
-            options,
-            queue,
-            reports,
-            show,
-            begun: Instant::now(),
-            tally: Tally::default(),
-            alarms: 0,
-            plan: Plan::default(),
-            tests: Vec::new(),
-            targets: 0,
-        };
-        campaign.run()
-    })
+    let mut campaign = Campaign {
+        options,
+        queue,
+        workers: Vec::new(),
+        threads: Vec::new(),
+        reports,
+        show,
+        begun: Instant::now(),
+        tally: Tally::default(),
+        alarms: 0,
+        plan: Plan::default(),
+        tests: Vec::new(),
+        targets: 0,
+    };
+    for _ in 0..options.jobs.max(1) {
+        let worker = Worker::new(&campaign.queue, &sender, &options.sources);
+        let worlds = Arc::clone(worlds);
+        campaign.workers.push(worker.clone());
+        campaign.threads.push(std::thread::spawn(move || worker.work(&*worlds)));
+    }
+    campaign.run()
 }
 
 impl Drop for Campaign<'_> {
     fn drop(&mut self) {
         self.queue.stop.store(true, Ordering::Relaxed);
         self.queue.close();
+        if !self.is_out_of_time() {
+            // A thread that has panicked has made the outcome inconclusive already.
+            self.threads.drain(..).for_each(|thread| drop(thread.join()));
+        }
     }
 }
 
 impl Campaign<'_> {
     fn run(mut self) -> Outcome {
-        let undone = self.work_off(Phase::Starting, vec![Job::Discover], None);
-        undone.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
+        self.work_off_or_give_up(Phase::Starting, vec![Job::Discover]);
+        // The sequel ends the runner. As the last job it spares a second start, but a budget might leave no time for it.
+        let mut sequel = Vec::from_iter(self.tally.outcome.runner.clone().map(Job::Sequel));
+        if self.options.budget.is_some() {
+            self.work_off_or_give_up(Phase::Starting, std::mem::take(&mut sequel));
+        }
         let mut unrecorded = self.recording_jobs();
         self.tally.outcome.coverage.tests = unrecorded.len();
         // Recordings alone find nothing, so half of the time that is left is kept for their faults. If those need less,
@@ -117,26 +135,43 @@ impl Campaign<'_> {
         while !unrecorded.is_empty() && !self.has_to_stop() {
             let halfway = self.halfway_from(self.begun.elapsed());
             unrecorded = self.work_off(Phase::Recording, unrecorded, halfway);
-            let jobs = self.judging_jobs();
-            let undone = self.work_off(Phase::Injecting, jobs, None);
-            undone.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
+            let targets = self.plan.take_targets();
+            self.judge(targets, false);
         }
         unrecorded.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
+        let variants = self.variants();
+        self.judge(variants, true);
+        self.work_off_or_give_up(Phase::Ending, sequel);
         if self.options.interrupted.load(Ordering::Relaxed) {
             self.tally.outcome.inconclusive = Some("it was interrupted".to_owned());
         }
         std::mem::take(&mut self.tally).finish(self.options, &self.plan.sites)
     }
 
-    fn judging_jobs(&mut self) -> Vec<Job> {
-        let targets = self.plan.take_targets();
+    fn judge(&mut self, targets: Vec<Target>, is_variant: bool) {
         let positions = self.targets..;
         self.targets += targets.len();
         let sites = Arc::new(self.plan.sites.clone());
-        positions
-            .zip(targets)
-            .map(|(position, target)| Job::Judge { position, target, sites: Arc::clone(&sites) })
-            .collect()
+        let job = |(position, target)| Job::Judge { position, target, sites: Arc::clone(&sites), is_variant };
+        self.work_off_or_give_up(Phase::Injecting, positions.zip(targets).map(job).collect());
+    }
+
+    /// The variants of the races that have done no harm so far. Each race gets one before any gets its second.
+    fn variants(&mut self) -> Vec<Target> {
+        let mut ranked = Vec::new();
+        for (candidates, left_out) in self.plan.take_variants() {
+            if let Some(first) = candidates.first().filter(|first| !self.tally.has_race_at(first)) {
+                self.tally.omit_faults(left_out, first, FURTHER_VARIANTS);
+                ranked.extend(candidates.into_iter().enumerate());
+            }
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.into_iter().map(|(_, candidate)| Target { candidates: vec![candidate] }).collect()
+    }
+
+    fn work_off_or_give_up(&mut self, phase: Phase, jobs: Vec<Job>) {
+        let undone = if self.has_to_stop() { jobs } else { self.work_off(phase, jobs, None) };
+        undone.iter().for_each(|job| self.give_up(job, OUT_OF_TIME));
     }
 
     /// The first test of each file, then the second of each, and so on. A time budget then reaches as many lines as it can.
@@ -158,7 +193,7 @@ impl Campaign<'_> {
         jobs.into_iter().map(|(_, job)| job).collect()
     }
 
-    /// Does the jobs, and returns those that have not begun when the campaign has to stop, or when the time `pause_at` has
+    /// Does the jobs, and returns those that are not done when the campaign has to stop, or when the time `pause_at` has
     /// come and at least one is done.
     fn work_off(&mut self, phase: Phase, jobs: Vec<Job>, pause_at: Option<Duration>) -> Vec<Job> {
         let total = jobs.len();
@@ -174,17 +209,19 @@ impl Campaign<'_> {
             if self.has_to_stop() || has_to_pause {
                 undone.extend(self.queue.withdraw());
             }
+            // A thread ends before the campaign only if it has panicked, and then never reports its job.
+            let has_lost_a_world = self.threads.iter().any(JoinHandle::is_finished);
+            if has_lost_a_world {
+                self.tally.outcome.inconclusive.get_or_insert("a world has ended early".to_owned());
+                break;
+            }
+            if self.is_out_of_time() {
+                undone.extend(self.workers.iter().filter_map(Worker::abandon_job));
+            }
             (self.show)(Progress { phase, done, total, alarms: self.alarms });
-            match self.reports.recv_timeout(TICK) {
-                Ok((job, report)) => {
-                    self.take(&job, report);
-                    done += 1;
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => {
-                    self.tally.outcome.inconclusive.get_or_insert("all worlds have ended early".to_owned());
-                    break;
-                }
+            if let Ok((job, report)) = self.reports.recv_timeout(TICK) {
+                self.take(&job, report);
+                done += 1;
             }
         }
         self.queue.stop.store(self.has_to_stop(), Ordering::Relaxed);
@@ -197,19 +234,24 @@ impl Campaign<'_> {
     }
 
     fn has_to_stop(&self) -> bool {
+        self.is_out_of_time() || self.tally.outcome.inconclusive.is_some()
+    }
+
+    fn is_out_of_time(&self) -> bool {
         self.options.budget.is_some_and(|budget| self.begun.elapsed() >= budget)
             || self.options.interrupted.load(Ordering::Relaxed)
-            || self.tally.outcome.inconclusive.is_some()
     }
 
     fn take(&mut self, job: &Job, report: Report) {
         match (job, report) {
             (_, Report::Discovered(Discovery::Plain)) => self.tests = vec![Test::default()],
-            (_, Report::Discovered(Discovery::Runner { name, listing, sequel, loading_commands })) => {
+            (_, Report::Discovered(Discovery::Runner { name, listing, loading_commands })) => {
                 self.tally.ledger.omit(loading_commands, COMMANDS, OF_FIXTURES, None);
                 self.tally.outcome.notes.extend(listing.notes);
                 self.tally.outcome.had_bare_names = listing.had_bare_names;
-                self.tally.sequel = sequel;
+                for (file, reason) in listing.left_out {
+                    self.tally.ledger.omit_file(file, &reason);
+                }
                 self.tally.outcome.runner = Some(name);
                 self.tests = listing.tests;
                 for (file, error) in &listing.errors {
@@ -221,8 +263,12 @@ impl Campaign<'_> {
                     self.plan.add(*position, &Arc::from(recording), &self.options.only);
                 }
             }
+            (_, Report::Sequel(sequel)) => self.tally.sequel = sequel,
+            (Job::Judge { is_variant: true, .. }, Report::Judged(_, Verdict::NotJudged(reason))) => {
+                self.give_up(job, reason);
+            }
             (Job::Judge { position, .. }, Report::Judged(candidate, verdict)) => {
-                self.alarms += usize::from(matches!(verdict, crate::rules::Verdict::Alarm(_)));
+                self.alarms += usize::from(matches!(verdict, Verdict::Alarm(_)));
                 self.tally.add_verdict(*position, &candidate, verdict);
             }
             (_, Report::Recorded(_) | Report::Judged(..)) => {}
@@ -244,13 +290,20 @@ impl Campaign<'_> {
     fn fail(&mut self, job: &Job, reason: &str) {
         match job {
             Job::Record { test, .. } => self.tally.add_failure(&test.id, reason),
-            Job::Discover | Job::Judge { .. } => self.give_up(job, reason),
+            Job::Discover | Job::Sequel(_) | Job::Judge { .. } => self.give_up(job, reason),
         }
     }
 
     fn give_up(&mut self, job: &Job, reason: &str) {
         match job {
-            Job::Discover => self.tally.outcome.inconclusive = Some(reason.to_owned()),
+            Job::Discover | Job::Sequel(_) => {
+                let reason =
+                    if reason == OUT_OF_TIME { "the time was over before the first test" } else { reason };
+                self.tally.outcome.inconclusive.get_or_insert(reason.to_owned());
+            }
+            Job::Judge { target, is_variant: true, .. } => {
+                self.tally.omit_faults(1, &target.candidates[0], reason)
+            }
             Job::Record { test, .. } => self.tally.leave_out(&test.id),
             Job::Judge { target, .. } => self.tally.add_missing_verdict(&target.candidates[0], reason),
         }

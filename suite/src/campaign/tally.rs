@@ -1,10 +1,11 @@
 //! Collects the recordings and verdicts of a campaign into its outcome. The order in which they arrive does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::Options;
 use super::ledger::{FAULTS, Ledger, Place, TESTS};
-use crate::finding::{Cause, Finding, Selector};
+use crate::finding::{Cause, Finding, Rule, Selector};
 use crate::outcome::{Coverage, FailedTest, OUT_OF_TIME, Outcome, TEST_TOO_LARGE, port_hint};
 use crate::plan::{Candidate, Sites};
 use crate::recording::{Recording, TestStatus};
@@ -25,6 +26,8 @@ pub(super) struct Tally {
     findings: BTreeMap<Cause, (usize, Finding)>,
     /// For the examples of the functions that a client library's finding affects, the positions of their targets.
     example_positions: BTreeMap<(Cause, String), usize>,
+    /// The signatures of the requests before which a race has done harm.
+    raced: BTreeSet<Arc<str>>,
     operations_with_faults: BTreeSet<(usize, String)>,
     /// By test and request: the number of its commands.
     requests_with_faults: BTreeMap<(usize, usize), usize>,
@@ -87,15 +90,17 @@ impl Tally {
         let subject = candidate.subject();
         match verdict {
             Verdict::NotJudged(reason) => return self.add_missing_verdict(candidate, reason),
-            Verdict::Unsuitable(reason) => {
-                let place = self.ledger.place_of(subject);
-                return self.ledger.omit(1, FAULTS, reason, Some(place));
-            }
+            Verdict::Unsuitable(reason) => return self.omit_faults(1, candidate, reason),
             Verdict::Passed => {}
             Verdict::Remark(text) => {
                 self.outcome.notes.insert(text);
             }
-            Verdict::Alarm(finding) => self.add_alarm(position, *finding),
+            Verdict::Alarm(finding) => {
+                if finding.cause.rule == Rule::Race {
+                    self.raced.insert(Arc::clone(&subject.label.signature));
+                }
+                self.add_alarm(position, *finding);
+            }
         }
         let coverage = &mut self.outcome.coverage;
         *coverage.faults.entry(candidate.point.kind.fault_name()).or_default() += 1;
@@ -107,6 +112,16 @@ impl Tally {
             let commands = subject.data_commands().count();
             self.requests_with_faults.insert((candidate.test, candidate.point.request), commands);
         }
+    }
+
+    pub(super) fn has_race_at(&self, candidate: &Candidate) -> bool {
+        self.raced.contains(&candidate.subject().label.signature)
+    }
+
+    /// Counts faults without a verdict that cast no doubt on their line, which has had the same kind of fault otherwise.
+    pub(super) fn omit_faults(&mut self, count: usize, candidate: &Candidate, reason: &str) {
+        let place = self.ledger.place_of(candidate.subject());
+        self.ledger.omit(count, FAULTS, reason, Some(place));
     }
 
     pub(super) fn add_missing_verdict(&mut self, candidate: &Candidate, reason: &str) {

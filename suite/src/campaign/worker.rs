@@ -20,7 +20,7 @@ use crate::session::{Discovery, Interruption, Session, Stage};
 const RUNS_PER_WORLD_MAX: usize = 400;
 
 /// Makes the worlds in which tests run.
-pub trait Worlds: Sync {
+pub trait Worlds: Send + Sync {
     /// Starts a server and the services, and then awaits [`Worker::serve`] on a machine of its own. The error says why
     /// the world has ended before that was complete.
     fn open(&self, worker: Worker) -> Result<(), Halt>;
@@ -29,6 +29,8 @@ pub trait Worlds: Sync {
 #[derive(Clone)]
 pub(super) enum Job {
     Discover,
+    /// Finds out what the command does after the runner with this name.
+    Sequel(String),
     /// With the positions of the test in the suite and in its file.
     Record {
         position: usize,
@@ -39,11 +41,14 @@ pub(super) enum Job {
         position: usize,
         target: Target,
         sites: Arc<Sites>,
+        /// The same race has had its verdict in another call, so its lines are judged even if this job gives none.
+        is_variant: bool,
     },
 }
 
 pub(super) enum Report {
     Discovered(Discovery),
+    Sequel(Option<String>),
     Recorded(Box<Recording>),
     Judged(Candidate, Verdict),
     Interrupted(Interruption),
@@ -129,6 +134,12 @@ impl Worker {
         current.clone()
     }
 
+    /// Takes away the job that the worker is doing. Its result is then dropped.
+    pub(super) fn abandon_job(&self) -> Option<Job> {
+        // A worker that waits for a job holds this lock.
+        self.current.try_lock().ok()?.take()
+    }
+
     fn report(&self, report: Report) {
         if let Some(job) = lock(&self.current).take() {
             // The campaign may have ended meanwhile.
@@ -152,6 +163,7 @@ impl Worker {
         {
             let report = match job {
                 Job::Discover => Report::Discovered(session.discover().await?),
+                Job::Sequel(runner) => Report::Sequel(session.sequel(&runner).await?),
                 Job::Record { test, position_in_file, .. } => {
                     Report::Recorded(Box::new(record(&mut session, test, position_in_file).await?))
                 }

@@ -30,8 +30,6 @@ const LETTERS_BETWEEN_MASKS_MAX: usize = 2;
 /// What differs between two runs without faults.
 #[derive(Clone, Debug, Default)]
 pub struct Noise {
-    /// Not even what has the form of an identifier or a time is masked.
-    is_exact: bool,
     key_names: KeyNames,
     /// By the masked name of a key: one of its real names, and what varies in its value.
     values: BTreeMap<Vec<u8>, (Bytes, Place)>,
@@ -65,11 +63,6 @@ enum Fact {
 }
 
 impl Noise {
-    /// For comparing values as they are.
-    pub(crate) fn none() -> Noise {
-        Noise { is_exact: true, ..Noise::default() }
-    }
-
     /// Notes what differs between the data of two runs without faults, at the same moment of their test.
     pub fn learn(&mut self, one: &Data, other: &Data) {
         self.key_names.learn(one, other);
@@ -192,7 +185,6 @@ impl Noise {
         for (real_field, bytes) in &entry.elements {
             let real_value = Node::decode(bytes);
             let (field, value) = match entry.shape {
-                _ if self.is_exact => (real_field.clone(), real_value.clone()),
                 Shape::Text | Shape::Opaque => (Bytes::new(), place.mask(&real_value, concealed)),
                 Shape::Members => (Bytes::new(), place.mask_element(&real_value, concealed)),
                 Shape::Fields => place.mask_field(real_field, &real_value, concealed),
@@ -217,6 +209,17 @@ pub(crate) fn are_alike(one: &str, other: &str, samples: Option<(&str, &str)>) -
     }
     let mask = |text| place.mask(&node(text), &mut Concealed::default());
     one == other || mask(one) == mask(other)
+}
+
+/// Compares the values of these keys as they are. Not even what has the form of an identifier or a time is masked.
+pub(crate) fn compare_exactly(found: &Data, expected: &Data, keys: &BTreeSet<Key>) -> Difference {
+    let found = subset(found, keys);
+    let expected = subset(expected, keys);
+    // Data that is compared with itself teaches that each of its words is stable.
+    let mut noise = Noise::default();
+    noise.learn(&found, &found);
+    noise.learn(&expected, &expected);
+    noise.compare(&found, &expected, |_, _| false)
 }
 
 fn subset(data: &Data, keys: &BTreeSet<Key>) -> Data {
@@ -269,6 +272,20 @@ impl Difference {
             }
         }
         fields
+    }
+
+    /// The masked names of the keys that are wrong.
+    pub(crate) fn wrong_names(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.0.iter().filter(|(_, of_key)| of_key.wrong_facts().next().is_some()).map(|((_, name), _)| name)
+    }
+
+    /// Forgives the keys that were found in addition to the expected ones, if `is_harmless` holds for them.
+    pub(crate) fn excuse_surplus_keys(&mut self, is_harmless: impl Fn(&Key, &Entry) -> bool) {
+        self.0.retain(|_, KeyDifference { keys, facts }| {
+            let lacks_nothing = facts.values().all(|it| it.found.len() >= it.expected.len());
+            let is_surplus = lacks_nothing && keys.found.len() > keys.expected.len();
+            !(is_surplus && keys.found.iter().all(|(key, entry)| is_harmless(key, entry)))
+        });
     }
 
     /// Forgives each surplus element whose field or value, with its identifiers masked, is one of `names`.

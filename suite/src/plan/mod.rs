@@ -8,6 +8,7 @@ mod consumers;
 mod points;
 mod races;
 mod sites;
+mod variants;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use crate::finding::{Rule, Selector};
 use crate::patterns::cache_fills;
 use crate::recording::{Companions, Frame, Recording, Request};
 use sites::lines_and_names;
+use variants::Variants;
 use writers::Writers;
 
 /// If a point cannot be judged in one test, so many are tried in all.
@@ -57,14 +59,20 @@ enum Call {
 /// What points must share to count as the same. The text has source lines and the names of commands.
 type Identity = (Call, Kind, String);
 
+/// Where a candidate is: its test, its kind, its request and its neighbour, and the writer of a torn read.
+type Position = (usize, Kind, usize, usize, Option<usize>);
+
 #[derive(Default)]
 pub(crate) struct Plan {
     /// Here each chain of calls has targets of its own. Which lines are wrappers is known only from all recordings.
     targets: BTreeMap<Identity, Target>,
     pub(crate) sites: Sites,
     writers: Writers,
+    variants: Variants,
     /// The targets that have been given out.
     taken: BTreeSet<Identity>,
+    /// The best candidates of those.
+    chosen: BTreeSet<Position>,
 }
 
 impl Candidate {
@@ -84,6 +92,11 @@ impl Candidate {
     /// It does not depend on the order in which the tests were recorded. A test that needs others is the slowest.
     fn rank(&self) -> (Companions, usize, usize, usize) {
         (self.recording.test.companions, self.recording.requests.len(), self.test, self.point.request)
+    }
+
+    fn position(&self) -> Position {
+        let Point { kind, request, neighbour, partner, .. } = self.point;
+        (self.test, kind, request, neighbour, partner.filter(|_| kind == Kind::TornRead))
     }
 
     fn is_selected_by(&self, selector: &Selector) -> bool {
@@ -116,13 +129,23 @@ impl Plan {
     pub(crate) fn add(&mut self, test: usize, recording: &Arc<Recording>, only: &[Selector]) {
         self.sites.add(recording);
         self.writers.add(test, recording);
+        let mut calls_of_race: BTreeMap<String, usize> = BTreeMap::new();
         for point in points::points(recording) {
             let candidate = Candidate { test, recording: Arc::clone(recording), point };
             if !only.is_empty() && !only.iter().any(|selector| candidate.is_selected_by(selector)) {
                 continue;
             }
             let place = place(&candidate, |request, _| request.label.signature.to_string());
-            for call in calls(&candidate) {
+            let calls = calls(&candidate);
+            if matches!(candidate.point.kind, Kind::Race | Kind::Pause) {
+                // The rounds of one loop must not crowd out the other tests.
+                let count = calls_of_race.entry(place.clone()).or_default();
+                *count += 1;
+                if *count <= CANDIDATES_MAX || calls != [Call::Any] {
+                    self.variants.offer(place.clone(), candidate.clone());
+                }
+            }
+            for call in calls {
                 self.targets
                     .entry((call, candidate.point.kind, place.clone()))
                     .or_default()
@@ -144,15 +167,15 @@ impl Plan {
                 merged.entry((call, kind, place)).or_default().offer(candidate);
             }
         }
-        let mut chosen = BTreeSet::new();
         let mut faults_of_line: BTreeMap<String, usize> = BTreeMap::new();
         let mut ranked = Vec::new();
         for (identity, target) in merged {
             let best = &target.candidates[0];
-            let Point { kind, request, neighbour, .. } = best.point;
+            let kind = best.point.kind;
             // The last call of a function may also be its first, and is then tried once.
-            let is_new = best.point.rival.is_some() || chosen.insert((best.test, kind, request, neighbour));
-            if self.taken.insert(identity) && is_new {
+            if self.taken.insert(identity)
+                && (best.point.rival.is_some() || self.chosen.insert(best.position()))
+            {
                 let earlier_faults =
                     faults_of_line.entry(self.sites.identity(best.subject(), 1)).or_default();
                 ranked.push(((*earlier_faults, kind, best.rank()), target));
@@ -161,6 +184,15 @@ impl Plan {
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, target)| target).collect()
+    }
+
+    /// For each race: the variants that have not been given out as targets, and how many more the suite has.
+    pub(crate) fn take_variants(&mut self) -> Vec<(Vec<Candidate>, usize)> {
+        let mut races: Vec<_> = self.variants.take().collect();
+        for (candidates, _) in &mut races {
+            candidates.retain(|candidate| !self.chosen.contains(&candidate.position()));
+        }
+        races
     }
 
     /// Adds a target for each other source line that writes the key of this race.

@@ -39,6 +39,8 @@ pub(crate) enum Kind {
     RaceWithNext,
     /// As `Race`, but the second client is another call of the suite that writes the key.
     RaceWithOther,
+    /// The operation only reads, and the partner's operation runs between the neighbour and the request.
+    TornRead,
     /// The neighbour finds a lock free, and a second client takes it before the request does.
     LockCheck,
     /// The key expires between the neighbour, which finds it, and the request.
@@ -76,6 +78,7 @@ impl Kind {
             | Kind::Pause
             | Kind::RaceWithNext
             | Kind::RaceWithOther
+            | Kind::TornRead
             | Kind::LockCheck
             | Kind::Expiry
             | Kind::StaleFill => &[Rule::Race],
@@ -89,9 +92,12 @@ impl Kind {
     pub(crate) fn fault_name(self) -> &'static str {
         match self {
             Kind::MissingTtl | Kind::Crash => "crash",
-            Kind::Race | Kind::RaceWithNext | Kind::RaceWithOther | Kind::LockCheck | Kind::StaleFill => {
-                "second client"
-            }
+            Kind::Race
+            | Kind::RaceWithNext
+            | Kind::RaceWithOther
+            | Kind::TornRead
+            | Kind::LockCheck
+            | Kind::StaleFill => "second client",
             Kind::Expiry => "expiry",
             Kind::Pause | Kind::Unlock => "pause",
             Kind::LostReply => "lost reply",
@@ -130,6 +136,9 @@ impl Point {
                 && other.requests[point.request].label == own.requests[self.request].label
                 && other.requests[point.neighbour].label.signature
                     == own.requests[self.neighbour].label.signature
+                // A reader has the same point with the writer before it and with the one after it.
+                && (kind != Kind::TornRead
+                    || point.partner.map(|it| &other.requests[it].label) == self.partner.map(|it| &own.requests[it].label))
         })?;
         Some(self.rival.as_ref().map(|rival| point.against(rival)).unwrap_or(point))
     }
@@ -139,33 +148,37 @@ pub(crate) fn points(recording: &Recording) -> Vec<Point> {
     let mut points = Vec::new();
     for (number, operation) in recording.operations.iter().enumerate() {
         if recording.obstacle(operation).is_none() {
-            points.extend(missing_ttl_points(recording, &operation.requests));
-            points.extend(crash_points(recording, operation));
+            let ttl_points = missing_ttl_points(recording, &operation.requests);
+            points.extend(crash_points(recording, operation, &ttl_points));
+            points.extend(ttl_points);
             points.extend(race_points(recording, number));
             points.extend(expiry_points(recording, operation));
             points.extend(connection_points(recording, &operation.requests));
         }
     }
     let all: Vec<usize> = (0..recording.requests.len()).collect();
-    // An operation may leave the TTL to a timer or a task of its own, which runs after it has returned.
-    points.extend(missing_ttl_points(recording, &all).into_iter().filter(|point| {
-        let [write, expire] = [point.request, point.neighbour].map(|position| &recording.requests[position]);
-        let has_same_root = common_depth(&write.origin.frames, &expire.origin.frames).is_some();
-        write.foreground_operation().is_some() && expire.foreground_operation().is_none() && has_same_root
-    }));
+    points.extend(
+        missing_ttl_points(recording, &all).into_iter().filter(|point| is_late_ttl(recording, point)),
+    );
     if !recording.has_plugin {
-        let follows_at_once = |point: &Point| {
-            let delay =
-                recording.requests[point.neighbour].sent.since(recording.requests[point.request].sent);
-            delay <= TTL_FOLLOWS_WITHIN
-        };
-        points.extend(missing_ttl_points(recording, &all).into_iter().filter(follows_at_once));
         // Only a hang can be judged, and a lost reply shows no other than a reset does.
         points.extend(connection_points(recording, &all).into_iter().filter(|it| it.kind == Kind::Reset));
     }
     points.extend(unlock_points(recording));
     points.extend(consumer_points(recording));
     points
+}
+
+/// Whether a write and its TTL belong together, although no operation contains both.
+fn is_late_ttl(recording: &Recording, point: &Point) -> bool {
+    let write = &recording.requests[point.request];
+    let expire = &recording.requests[point.neighbour];
+    if !recording.has_plugin {
+        return expire.sent.since(write.sent) <= TTL_FOLLOWS_WITHIN;
+    }
+    // An operation may leave the TTL to a timer or a task of its own, which runs after it has returned.
+    let has_same_root = common_depth(&write.origin.frames, &expire.origin.frames).is_some();
+    write.foreground_operation().is_some() && expire.foreground_operation().is_none() && has_same_root
 }
 
 fn connection_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
@@ -205,9 +218,8 @@ fn missing_ttl_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
     points
 }
 
-fn crash_points(recording: &Recording, operation: &Operation) -> Vec<Point> {
+fn crash_points(recording: &Recording, operation: &Operation, ttl_points: &[Point]) -> Vec<Point> {
     let counters = id_counters(recording, operation);
-    let ttl_points = missing_ttl_points(recording, &operation.requests);
     let mut writes = operation.requests.clone();
     writes.retain(|position| !recording.requests[*position].changes.is_empty());
     let mut has_drawn_id = false;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::points::{Kind, Point};
 use crate::command::{Access, Command};
-use crate::data::Key;
+use crate::data::{Key, changes, has_ttl};
 use crate::mask::is_generated;
 use crate::patterns::{claims, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
@@ -48,6 +48,8 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
         );
     }
     for later in followers(recording, number) {
+        points.extend(torn_read(recording, operation, later));
+        points.extend(torn_read(recording, later, operation));
         points.extend(race_with_next(recording, operation, later, &cycles));
         points.extend(stale_fill(recording, operation, later));
     }
@@ -56,15 +58,14 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
 
 /// The operation finds a key that has a TTL, and uses it again without having renewed that.
 pub(super) fn expiry_points(recording: &Recording, operation: &Operation) -> Vec<Point> {
-    let has_ttl =
-        |key: &Key| operation.before.iter().any(|data| data.get(key).is_some_and(|it| it.has_ttl()));
+    let expires = |key: &Key| operation.before.iter().any(|data| has_ttl(data, key));
     // For each key, the request that has found it, until a request may have written it.
     let mut found_by: BTreeMap<&Key, Option<usize>> = BTreeMap::new();
     let mut points = Vec::new();
     for &position in &operation.requests {
         let request = &recording.requests[position];
         let keys: BTreeSet<&Key> = request.data_commands().flat_map(|command| &command.keys).collect();
-        for key in keys.into_iter().filter(|key| has_ttl(key)) {
+        for key in keys.into_iter().filter(|key| expires(key)) {
             // A SET with NX finds the key, and leaves it alone.
             let only_looks = |command: &Command| {
                 command.access == Access::Read || command.access == Access::Write && claims(request, key)
@@ -103,7 +104,7 @@ fn followers(recording: &Recording, number: usize) -> Vec<&Operation> {
     let Some(left) = &recording.operations[number].after else { return Vec::new() };
     let follows = |later: &&Operation| {
         recording.obstacle(later).is_none()
-            && later.before.as_ref().is_some_and(|data| crate::data::changes(left, data).is_empty())
+            && later.before.as_ref().is_some_and(|data| changes(left, data).is_empty())
     };
     recording.operations[number + 1..].iter().take(PARTNERS_MAX).take_while(follows).collect()
 }
@@ -129,6 +130,23 @@ fn race_with_next(
         let point = Point::between(Kind::RaceWithNext, write, cycle.read).on(cycle.key);
         Some(Point { partner: Some(later_read), ..point })
     })
+}
+
+/// The reader changes nothing, and has two requests for keys that the writer changes.
+fn torn_read(recording: &Recording, reader: &Operation, writer: &Operation) -> Option<Point> {
+    if reader.requests.len() < 2 || recording.has_changes(reader) {
+        return None;
+    }
+    let changed = changes(writer.before.as_ref()?, writer.after.as_ref()?);
+    let changed: BTreeSet<&Key> = changed.iter().map(|change| &change.key).collect();
+    let mut reads = reader.requests.iter().filter_map(|position| {
+        let key = recording.requests[*position].keys_read().find(|key| changed.contains(key))?;
+        Some((*position, key))
+    });
+    let (first, _) = reads.next()?;
+    let (second, key) = reads.next()?;
+    let write = writer.requests.iter().rfind(|it| recording.requests[**it].change_of(key).is_some())?;
+    Some(Point { partner: Some(*write), ..Point::between(Kind::TornRead, second, first) })
 }
 
 /// The operation computes an entry from other keys, and the later one changes both such a key and the entry.

@@ -26,7 +26,7 @@ pub(crate) struct Writer {
     rank: (usize, usize),
     requests: Vec<Request>,
     /// The position among those of the last request that changes the key.
-    write: usize,
+    pub(crate) write_position: usize,
     key: Key,
     /// The key's value before and after the call.
     before: Option<Arc<Entry>>,
@@ -55,13 +55,22 @@ impl Writers {
             for lock in transients(recording, operation) {
                 last_writes.remove(&lock.key);
             }
+            let statistics = statistics(recording, operation);
             for (key, write) in last_writes {
-                self.keep(test, recording, operation, key, write);
+                self.keep(test, recording, operation, key, write, &statistics);
             }
         }
     }
 
-    fn keep(&mut self, test: usize, recording: &Recording, operation: &Operation, key: &Key, write: usize) {
+    fn keep(
+        &mut self,
+        test: usize,
+        recording: &Recording,
+        operation: &Operation,
+        key: &Key,
+        write: usize,
+        statistics: &[Key],
+    ) {
         let request = &recording.requests[operation.requests[write]];
         let before = value_in(&operation.before, key);
         let rank = (test, operation.requests[write]);
@@ -76,11 +85,11 @@ impl Writers {
             test: recording.test.id.clone(),
             rank,
             requests: recording.requests_of(operation).cloned().collect(),
-            write,
+            write_position: write,
             key: key.clone(),
             before,
             after: value_in(&operation.after, key),
-            statistics: statistics(recording, operation),
+            statistics: statistics.to_vec(),
         }));
         kept.sort_by_key(|writer| writer.rank);
         kept.truncate(WRITERS_PER_LINE_MAX);
@@ -117,7 +126,7 @@ impl Writers {
 
 impl Writer {
     pub(crate) fn write(&self) -> &Request {
-        &self.requests[self.write]
+        &self.requests[self.write_position]
     }
 
     fn fits(&self, recording: &Recording, operation: &Operation, change: &Change) -> bool {
@@ -158,11 +167,6 @@ impl Writer {
             }
         }
         Replay { requests, ignores_deletions: false, statistics: self.statistics.clone() }
-    }
-
-    /// The position of the write in the replay.
-    pub(crate) fn write_position(&self) -> usize {
-        self.write
     }
 }
 

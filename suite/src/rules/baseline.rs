@@ -69,8 +69,10 @@ impl Trial<'_> {
 
     fn needs_control(&self, operation: &Operation) -> bool {
         let doubtful = match self.point.kind {
-            // These rules compare no values.
-            Kind::MissingTtl | Kind::LockCheck | Kind::Unlock | Kind::Consumer => return false,
+            // These rules compare no stored values.
+            Kind::MissingTtl | Kind::LockCheck | Kind::Unlock | Kind::Consumer | Kind::TornRead => {
+                return false;
+            }
             // What two clients overwrite may be nothing but an identifier that the test has drawn.
             Kind::Race | Kind::Pause | Kind::RaceWithNext | Kind::RaceWithOther | Kind::StaleFill => {
                 Concealed::Identifier

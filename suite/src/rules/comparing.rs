@@ -14,6 +14,8 @@ use crate::recording::{End, Operation, Recording};
 const MASKED: &str = "the value is random as a whole, or has a random amount, so two runs cannot be compared";
 pub(super) const ONLY_A_COUNTER: &str =
     "only a counter beside the real work is off, and no test reads it, so it may merely count attempts";
+pub(super) const ONLY_OVERWRITTEN: &str =
+    "only an overwritten key with a TTL differs, which may be a heartbeat or may hold a result";
 
 /// Whether the caller of an operation can tell that it has met a fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

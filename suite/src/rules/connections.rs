@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use squall_clock::Nanos;
 
-use super::comparing::{ONLY_A_COUNTER, Told};
+use super::comparing::{ONLY_A_COUNTER, ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, ending, event, operation_frame, operation_name, wrong_data};
-use super::{Abort, Judged, NOT_REACHED, Trial, Verdict};
+use super::{Abort, Judged, Trial, Verdict, hit_of};
 use crate::command::Access;
-use crate::compare::{Difference, Noise};
-use crate::data::{Data, Entry, Key, Shape, changes};
+use crate::compare::{Difference, compare_exactly};
+use crate::data::{Data, Entry, Key, Shape, apply, changes};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity, Step};
 use crate::patterns::{cache_fills, has_cache_name, id_counters, leases, overwritten_keys};
@@ -75,6 +75,16 @@ impl Trial<'_> {
                 Err(Abort::NotJudged("background work was still waiting a minute after the fault"))
             }
             Some(End::Hung) => Ok(self.hang(operation_name(self.request()))),
+            // The caller of background work is a loop of the project, which may well swallow the error.
+            Some(End::Raised)
+                if self.request().origin.background && self.base.has_changes(once.operation) =>
+            {
+                let found = Judged::of(operation)?;
+                let harmless = self.harmless_keys(once, &run, found);
+                let difference =
+                    self.difference(found, once, |key, _| harmless.contains(&self.noise.key_name(key)));
+                self.judge_background_error(once, &run, found, &difference)
+            }
             // The caller has been told. What a half-done operation leaves behind is judged by the crashes.
             Some(End::Raised) => Ok(Verdict::Passed),
             _ => self.judge_return(once, &run, Judged::of(operation)?),
@@ -97,9 +107,8 @@ impl Trial<'_> {
     }
 
     fn judge_return(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> Result<Verdict, Abort> {
-        let hit = run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?;
-        let mut harmless = self.harmless_keys(once, found);
-        harmless.extend(self.statistics_of(&[(self.base, once.operation), (run, found.operation)]));
+        let hit = hit_of(run)?;
+        let harmless = self.harmless_keys(once, run, found);
         let ignores = |key: &Key, _: &Entry| harmless.contains(&self.noise.key_name(key));
         let difference = self.difference(found, once, ignores);
         // After a reset, a retry of the code's own may repeat earlier writes too. A library repeats only what was lost.
@@ -110,6 +119,7 @@ impl Trial<'_> {
                 if difference.is_empty() { self.lost_writes(once, found, ignores) } else { difference };
             return self.judge_swallowed_error(once, run, found, &difference);
         };
+        // The request is safe to repeat, as a SET is.
         if difference.is_empty() {
             self.check_derived_values(run, found, once)?;
             return Ok(Verdict::Passed);
@@ -133,10 +143,9 @@ impl Trial<'_> {
     ) -> Difference {
         let changed: BTreeSet<Key> =
             changes(found.before, found.after).into_iter().map(|it| it.key).collect();
-        let is_lost = |key: &Key| {
-            self.request().change_of(key).is_some() && found.after.contains_key(key) && !changed.contains(key)
-        };
-        Noise::none().compare(found.after, once.after, |key, entry| !is_lost(key) || ignores(key, entry))
+        let is_lost = |key: &Key| self.request().change_of(key).is_some() && !changed.contains(key);
+        let lost = found.after.iter().filter(|(key, entry)| is_lost(key) && !ignores(key, entry));
+        compare_exactly(found.after, once.after, &lost.map(|(key, _)| key.clone()).collect())
     }
 
     /// The request has not been sent again, and the operation has returned.
@@ -147,9 +156,8 @@ impl Trial<'_> {
         found: Judged<'_>,
         difference: &Difference,
     ) -> Result<Verdict, Abort> {
-        // Background work has no caller to tell. What it leaves half done is judged by the crashes.
-        if self.request().origin.background {
-            return Ok(Verdict::Passed);
+        if self.request().origin.background && !difference.is_empty() {
+            return self.judge_background_error(once, run, found, difference);
         }
         if difference.is_empty() {
             // A key has been excused as the entry of a cache, although neither its name nor the result says that it is one.
@@ -173,13 +181,7 @@ impl Trial<'_> {
             Told::No => {}
         }
         // The test can only have learnt of the error from the project, in a way that the plugin has not seen.
-        let last = found.operation.requests.last().copied().unwrap_or(0);
-        let looks_at_data =
-            |request: &Request| request.is_during_body && request.data_commands().next().is_some();
-        if matches!(run.status, TestStatus::Failed(_))
-            && self.base.deliveries.is_empty()
-            && !run.requests[last + 1..].iter().any(looks_at_data)
-        {
+        if self.fails_without_asking_redis(run, found) {
             return Err(Abort::NotJudged("an error is caught, but the test notices it without asking Redis"));
         }
         if self.is_of_unread_counters(difference, once.operation) {
@@ -190,6 +192,14 @@ impl Trial<'_> {
         // The function that sends the request may well report the error, to callers of which only some ignore it.
         let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| self.culprit(self.request()));
         Ok(self.alarm(&SWALLOWED, blamed, steps, wrong_data(difference, WITHOUT_FAULT)))
+    }
+
+    /// Whether the test has failed, although nobody has looked at the data since the operation.
+    fn fails_without_asking_redis(&self, run: &Recording, found: Judged<'_>) -> bool {
+        let looks_at_data = |request: &Request| request.data_commands().next().is_some();
+        matches!(run.status, TestStatus::Failed(_))
+            && self.base.deliveries.is_empty()
+            && !run.requests_after(found.operation).any(looks_at_data)
     }
 
     /// The request has been sent again, and the data is not *once*.
@@ -226,7 +236,7 @@ impl Trial<'_> {
         if resent.has(Access::Script) && difference.wrong_fields().iter().all(is_untouched_without_fault) {
             return Ok(Verdict::Passed);
         }
-        // Overwriting a value does the same however often it is done. Such a value differs because the call took longer.
+        // A heartbeat differs because the call took longer. But a result may differ because the retry got another reply.
         let overwritten = overwritten_keys(self.base, once.operation);
         let is_only_overwritten = |(key, _): &(&Key, &Bytes)| {
             overwritten.contains(key)
@@ -234,7 +244,7 @@ impl Trial<'_> {
                 && self.request().change_of(key).is_none()
         };
         if difference.wrong_fields().iter().all(is_only_overwritten) {
-            return Ok(Verdict::Passed);
+            return Err(Abort::NotJudged(ONLY_OVERWRITTEN));
         }
         if self.is_of_unread_counters(difference, once.operation) {
             return Err(Abort::NotJudged(ONLY_A_COUNTER));
@@ -261,8 +271,8 @@ impl Trial<'_> {
     }
 
     /// The keys that may differ: a lease goes by itself, the entry of a cache is filled again, and a short TTL may have
-    /// run out while the client was backing off.
-    fn harmless_keys(&self, once: Judged<'_>, found: Judged<'_>) -> BTreeSet<Vec<u8>> {
+    /// run out while the client was backing off. Statistics count failures too.
+    fn harmless_keys(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> BTreeSet<Vec<u8>> {
         let mut keys = leases(self.base, once.operation);
         let is_missing =
             |key: &Key| found.after.keys().all(|it| self.noise.key_name(it) != self.noise.key_name(key));
@@ -272,7 +282,9 @@ impl Trial<'_> {
         let short_lived =
             once.after.iter().filter(|(_, entry)| entry.expires.is_some_and(|at| at <= horizon));
         keys.extend(short_lived.map(|(key, _)| key.clone()));
-        keys.iter().map(|key| self.noise.key_name(key)).collect()
+        let mut names = self.statistics_of(&[(self.base, once.operation), (run, found.operation)]);
+        names.extend(keys.iter().map(|key| self.noise.key_name(key)));
+        names
     }
 
     /// The request with which the operation has repeated the one that was hit.
@@ -301,21 +313,16 @@ impl Trial<'_> {
 
     /// Whether the request is the transaction of an optimistic lock.
     fn is_watched(&self, once: Judged<'_>) -> bool {
-        let has = |request: &Request, name| request.commands.iter().any(|command| command.name == name);
+        let executes = self.request().commands.iter().any(|command| command.name == "exec");
         let earlier = once.operation.requests.iter().filter(|position| **position < self.point.request);
-        has(self.request(), "exec") && earlier.map(|it| &self.base.requests[*it]).any(|it| has(it, "watch"))
+        executes && earlier.map(|it| &self.base.requests[*it]).any(Request::watches)
     }
 
     /// The data before the operation, and after each of its requests.
     fn stages<'s>(&'s self, once: Judged<'s>) -> impl Iterator<Item = Data> {
         let writes = self.base.requests_of(once.operation).filter(|request| !request.changes.is_empty());
         let later = writes.scan(Arc::clone(once.before), |data, request| {
-            for change in &request.changes {
-                match &change.after {
-                    Some(entry) => Arc::make_mut(data).insert(change.key.clone(), Arc::clone(entry)),
-                    None => Arc::make_mut(data).remove(&change.key),
-                };
-            }
+            apply(data, &request.changes);
             Some(Arc::clone(data))
         });
         std::iter::once(Arc::clone(once.before)).chain(later)

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::evidence::{Harm, event, wrong};
-use super::{Abort, NOT_REACHED, Trial, Verdict};
+use super::{Abort, Trial, Verdict, hit_of};
 use crate::command::{Access, masked_leaves};
 use crate::fault::{Consumer, Fault};
 use crate::finding::{Rule, Severity};
@@ -37,7 +37,7 @@ impl Trial<'_> {
         payload.retain(|leaf| written.iter().any(|word| word == leaf));
         let consumer = Consumer { request: listening.clone(), payload };
         let run = self.inject(Fault::Disconnect { write: self.request().label.clone(), consumer }).await?;
-        let hit = run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?;
+        let hit = hit_of(&run)?;
         let is_back = run.requests[hit..].iter().any(|it| it.label.signature == listening.label.signature);
         let is_subscriber = listening.has(Access::Subscribe);
         let (harm, what) = match run.consumer {

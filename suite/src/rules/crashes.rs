@@ -1,19 +1,26 @@
-//! The process dies between two writes: partial operations, and missing TTLs.
+//! The process dies between two writes, and the operation runs again ten minutes later as its *restart*.
+//!
+//! The data then has to be that of one of two *references*, in which the process dies before its first write or after its
+//! last. If only keys with a TTL differ, that is a finding where the crash has cut a *transfer* in two: an amount or a
+//! member has left one key and has not reached the other. Other such keys may be caches, so they are not judged.
 
 use std::collections::BTreeSet;
 
 use squall_clock::Nanos;
 
 use super::comparing::ONLY_A_COUNTER;
-use super::evidence::{Harm, ending, event, operation_name, wrong, wrong_data};
+use super::evidence::{Harm, ending, event, operation_name, wrong_data};
 use super::{Abort, Judged, Trial, Verdict};
 use crate::compare::Difference;
-use crate::data::{Data, Entry, Key};
+use crate::data::{Change, Data, Entry, Key, has_ttl};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity};
 use crate::mask::masked;
-use crate::patterns::{id_counters, leases, statistics};
-use crate::recording::{Injection, Operation, Recording};
+use crate::patterns::{
+    cache_fills, has_cache_name, has_failure_name, has_lock_name, id_counters, leases, moves_a_member,
+    moves_an_amount, statistics,
+};
+use crate::recording::{Operation, Recording};
 
 const PARTIAL: Harm = Harm {
     rule: Rule::PartialOperation,
@@ -22,63 +29,23 @@ const PARTIAL: Harm = Harm {
     remedy: "Send the writes in one MULTI or script. Work that is taken from a queue has to stay in Redis until it is \
              done (LMOVE, XAUTOCLAIM), and a lock needs a TTL. If a periodic job cleans this up, pass it as --repair.",
 };
-const NO_TTL: Harm = Harm {
-    rule: Rule::MissingTtl,
-    severity: Severity::Medium,
-    title: "a crash leaves a key that never expires",
-    remedy: "Set the TTL together with the value: SET with EX, or both commands in one MULTI or script.",
-};
-const TTL_AT_NEXT_CALL: Harm = Harm {
-    severity: Severity::Low,
-    title: "a crash leaves a key without a TTL, until the next call for that key",
-    ..NO_TTL
-};
 /// So much time passes between a crash and the restart. It outlasts the usual leases and visibility timeouts.
 const DOWNTIME: Nanos = Nanos::from_secs(601);
-const DIES: &str = "the process dies before it sends";
+pub(super) const DIES: &str = "the process dies before it sends";
+const ONLY_EXPIRING: &str = "a crash leaves only keys with a TTL wrong, which may or may not be caches";
+
+/// What a comparison after a crash leaves out.
+struct Ignored {
+    /// A gap in a counter of IDs does no harm, nor does a statistic that has counted the call which died.
+    counters: BTreeSet<Key>,
+    /// The masked names of the leases, which go by themselves, and of the entries of a cache, which are filled again.
+    disposable: BTreeSet<Vec<u8>>,
+    /// If this is set, all keys with a TTL are left out apart from those with these masked names.
+    expiring_except: Option<BTreeSet<Vec<u8>>>,
+}
 
 impl Trial<'_> {
-    /// The recording has the data after each request, so it shows the key without its TTL. A run shows whether the repair
-    /// or the next call mends that.
-    pub(super) async fn missing_ttl(&mut self) -> Result<Verdict, Abort> {
-        let Some(key) = &self.point.key else { return Ok(Verdict::Passed) };
-        let blamed = self.common_culprit(self.request(), self.neighbour());
-        let mut harm = NO_TTL;
-        if let Some(operation) = self.base.operation_of(self.point.request) {
-            let last = self.point.request;
-            let run = self.attempt(self.crash_of(operation, |position| position <= last)).await?;
-            if run.repaired.as_ref().is_some_and(|data| data.get(key).is_none_or(|entry| entry.has_ttl())) {
-                return Ok(Verdict::Passed);
-            }
-            let restart = run.operation(&operation.id).filter(|_| run.injection == Injection::Done);
-            if let Some(restart) = restart.filter(|it| it.after.iter().any(|data| has_ttl(data, key))) {
-                // This is the usual repair, so the code is as its author wants it.
-                if asks_for_ttl(&run, restart, key) {
-                    return Ok(Verdict::Remark(format!(
-                        "a crash in {} leaves a key without a TTL, which the next call for that key notices and mends.",
-                        blamed.function
-                    )));
-                }
-                // Calls come back to a counter or a collection. Nothing says so of a key that one call writes whole.
-                if self.builds_up(key, operation, restart) {
-                    harm = TTL_AT_NEXT_CALL;
-                }
-            }
-        }
-        let steps = vec![self.answered(self.request()), event(DIES), self.sent(self.neighbour())];
-        let wrong = vec![wrong(key.shown(), "without a TTL", "Without the crash", "set to expire")];
-        Ok(self.alarm(&harm, blamed, steps, wrong))
-    }
-
-    /// Whether the restart has added to what the dead process had written to the key.
-    fn builds_up(&self, key: &Key, once: &Operation, restart: &Operation) -> bool {
-        let data = restart.after.as_ref().zip(once.after.as_ref());
-        data.is_some_and(|(found, expected)| {
-            !self.noise.compare(found, expected, |other, _| other != key).is_empty()
-        })
-    }
-
-    fn crash_of(&self, operation: &Operation, is_executed: impl Fn(usize) -> bool) -> Fault {
+    pub(super) fn crash_of(&self, operation: &Operation, is_executed: impl Fn(usize) -> bool) -> Fault {
         Fault::Crash {
             operation: operation.id.clone(),
             replay: self.replay(operation, is_executed),
@@ -94,33 +61,57 @@ impl Trial<'_> {
         let last = self.point.request;
         let run = self.inject(self.crash_of(operation, |position| position <= last)).await?;
         let restart = Judged::of(run.operation(&operation.id))?;
-        let mut counters = id_counters(self.base, operation);
-        counters.extend(statistics(self.base, operation));
-        counters.extend(statistics(&run, restart.operation));
+        let strict = self.ignored(operation, &run, restart.operation);
         // The restart has finished the work, and has not repeated any.
-        if self.agrees(&run, self.base, &operation.id, &counters) {
+        if self.agrees(&run, self.base, &operation.id, &strict) {
             self.check_derived_values(&run, restart, recorded)?;
             return Ok(Verdict::Passed);
         }
         // The repair has undone the operation, or has completed it.
         let is_repaired = |expected: &Data| {
-            let compare = |data| self.noise.compare(data, expected, |key, _| counters.contains(key));
+            let compare = |data| self.noise.compare(data, expected, |key, _| strict.counters.contains(key));
             run.repaired.as_ref().is_some_and(|data| compare(data).is_empty())
         };
         if is_repaired(recorded.before) || is_repaired(recorded.after) {
             return Ok(Verdict::Passed);
         }
+        if let Some(failed_jobs) = self.key_of_failed_work(operation, &run) {
+            return Ok(Verdict::Remark(format!(
+                "after a crash in {}, the project does not finish the interrupted work, but records it as failed in {}.",
+                self.common_culprit(self.request(), self.neighbour()).function,
+                failed_jobs.shown()
+            )));
+        }
+
+        let transferred = self.keys_across_crash(operation, |earlier, later| {
+            moves_an_amount(earlier, later)
+                || moves_a_member(earlier, later)
+                || moves_a_member(later, earlier)
+        });
+        let lenient = Ignored {
+            expiring_except: Some(transferred),
+            ..self.ignored(operation, &run, restart.operation)
+        };
+        let mut differs_only_in_expiring_keys = self.agrees(&run, self.base, &operation.id, &lenient);
         // The time that passes and the repair change data too, so both references get them as well. Data that is *twice*
         // is what any client leaves that dies after its last write, so no code can avoid it.
         let mut differences = Vec::new();
         for is_replayed in [true, false] {
             let reference = self.inject(self.crash_of(operation, |_| is_replayed)).await?;
             let expected = Judged::of(reference.operation(&operation.id))?;
-            if self.agrees(&run, &reference, &operation.id, &counters) {
+            let agrees = |ignored| {
+                self.agrees(&run, &reference, &operation.id, ignored)
+                    && !(is_replayed && self.lacks_an_expiring_result(recorded, &run, ignored))
+            };
+            if agrees(&strict) {
                 self.check_derived_values(&run, restart, expected)?;
                 return Ok(Verdict::Passed);
             }
-            differences.push(self.lasting_difference(restart, expected, &counters));
+            differs_only_in_expiring_keys |= agrees(&lenient);
+            differences.push(self.difference_after_crash(restart, expected, &lenient));
+        }
+        if differs_only_in_expiring_keys {
+            return Err(Abort::NotJudged(ONLY_EXPIRING));
         }
         let [from_twice, from_once] = &differences[..] else { unreachable!("there are two references") };
         if self.has_counted_an_attempt(from_once, from_twice, operation) {
@@ -139,6 +130,81 @@ impl Trial<'_> {
         Ok(self.alarm(&PARTIAL, self.common_culprit(self.request(), self.neighbour()), steps, wrong))
     }
 
+    fn ignored(&self, once: &Operation, run: &Recording, restart: &Operation) -> Ignored {
+        let mut counters = id_counters(self.base, once);
+        counters.extend(statistics(self.base, once));
+        counters.extend(statistics(run, restart));
+        let disposable = leases(self.base, once).into_iter().chain(cache_fills(self.base, once));
+        let disposable = disposable.map(|key| self.noise.key_name(&key)).collect();
+        Ignored { counters, disposable, expiring_except: None }
+    }
+
+    fn is_ignored(&self, ignored: &Ignored, key: &Key, entry: &Entry) -> bool {
+        let name = self.noise.key_name(key);
+        let may_differ = ignored.disposable.contains(&name)
+            || has_cache_name(key)
+            || has_lock_name(&key.name)
+            || ignored.expiring_except.as_ref().is_some_and(|compared| !compared.contains(&name));
+        ignored.counters.contains(key) || entry.has_ttl() && may_differ
+    }
+
+    /// The changes that the operation makes before the crash, and those that the crash prevents.
+    fn changes_around_crash(&self, operation: &Operation) -> (Vec<&Change>, Vec<&Change>) {
+        let executed = operation.requests.partition_point(|position| *position <= self.point.request);
+        let changes_at =
+            |positions: &[usize]| positions.iter().flat_map(|it| &self.base.requests[*it].changes).collect();
+        (changes_at(&operation.requests[..executed]), changes_at(&operation.requests[executed..]))
+    }
+
+    /// The masked names of the keys of each two changes, one on either side of the crash, that belong together.
+    fn keys_across_crash(
+        &self,
+        operation: &Operation,
+        belong_together: impl Fn(&Change, &Change) -> bool,
+    ) -> BTreeSet<Vec<u8>> {
+        let (made, prevented) = self.changes_around_crash(operation);
+        let mut names = BTreeSet::new();
+        for earlier in made {
+            for later in prevented.iter().filter(|later| belong_together(earlier, later)) {
+                names.extend([&earlier.key, &later.key].map(|key| self.noise.key_name(key)));
+            }
+        }
+        names
+    }
+
+    /// Whether the crash has prevented a key with a TTL, and nothing has written it since. In *twice* that key may have
+    /// expired during the downtime, and a result that was never stored would look like one that is gone again.
+    fn lacks_an_expiring_result(&self, once: Judged<'_>, run: &Recording, ignored: &Ignored) -> bool {
+        let changes = run.requests.iter().flat_map(|request| &request.changes);
+        let written: BTreeSet<Vec<u8>> = changes.map(|change| self.noise.key_name(&change.key)).collect();
+        let (_, prevented) = self.changes_around_crash(once.operation);
+        prevented.iter().filter(|change| change.creates()).any(|Change { key, .. }| {
+            has_ttl(once.after, key)
+                && !self.is_ignored(ignored, key, &once.after[key])
+                && !written.contains(&self.noise.key_name(key))
+        })
+    }
+
+    /// The key in which the project has recorded the job of the dead process as failed, if it has done so. A queue that
+    /// runs each job at most once does that on purpose, and the job is neither lost nor hidden.
+    fn key_of_failed_work<'r>(&self, operation: &Operation, run: &'r Recording) -> Option<&'r Key> {
+        // A record of the failure does not bring back an amount that has left one account and not reached the other.
+        if !self.keys_across_crash(operation, moves_an_amount).is_empty() {
+            return None;
+        }
+        let (made, _) = self.changes_around_crash(operation);
+        let jobs: BTreeSet<_> = made.iter().flat_map(|change| change.added_members()).collect();
+        // Only code that has noticed the crash counts, and without one that code changes nothing.
+        let usual_writes = self.base.requests_of(operation).filter(|request| !request.changes.is_empty());
+        let usual: BTreeSet<&str> = usual_writes.map(|it| &*it.label.signature).collect();
+        let of_project = run.requests.iter().filter(|request| request.label.operation.is_some());
+        let mut recovery = of_project.filter(|request| !usual.contains(&*request.label.signature));
+        recovery.find_map(|request| {
+            let mut records = request.changes.iter().filter(|change| has_failure_name(&change.key));
+            records.find(|change| !change.added_members().is_disjoint(&jobs)).map(|change| &change.key)
+        })
+    }
+
     /// Whether the real work is as in one of the references, and a counter beside it as in the other. A counter that is as
     /// in neither has missed work that was done.
     fn has_counted_an_attempt(
@@ -149,14 +215,15 @@ impl Trial<'_> {
     ) -> bool {
         [(from_once, from_twice), (from_twice, from_once)].iter().any(|(one, other)| {
             let wrong_in_other = other.wrong_fields();
-            self.is_of_unread_counters(one, operation)
+            !one.is_empty()
+                && self.is_of_unread_counters(one, operation)
                 && one.wrong_fields().iter().all(|field| !wrong_in_other.contains(field))
         })
     }
 
     /// Whether the two runs have the same data after this operation, or after a later one. The rest of the test may be
     /// what repairs the damage, as a worker does that takes back the jobs of a dead one.
-    fn agrees(&self, run: &Recording, reference: &Recording, id: &str, counters: &BTreeSet<Key>) -> bool {
+    fn agrees(&self, run: &Recording, reference: &Recording, id: &str, ignored: &Ignored) -> bool {
         run.operations.iter().skip_while(|operation| operation.id != id).any(|operation| {
             let (Ok(found), Ok(expected)) =
                 (Judged::of(Some(operation)), Judged::of(reference.operation(&operation.id)))
@@ -165,23 +232,26 @@ impl Trial<'_> {
             };
             // An empty database agrees with any other, but a test that ends by clearing all has repaired nothing.
             let is_cleared = operation.id != id && found.after.is_empty();
-            !is_cleared && self.lasting_difference(found, expected, counters).is_empty()
+            !is_cleared && self.difference_after_crash(found, expected, ignored).is_empty()
         })
     }
 
-    /// Keys with a TTL go by themselves, and applications expect references to them to dangle. A gap in a counter of IDs
-    /// does no harm either, nor does a statistic that has counted the call which died.
-    fn lasting_difference(
+    /// A new key with a TTL that the dead process has left behind goes by itself, and applications expect references to
+    /// such keys to dangle.
+    fn difference_after_crash(
         &self,
         found: Judged<'_>,
         expected: Judged<'_>,
-        counters: &BTreeSet<Key>,
+        ignored: &Ignored,
     ) -> Difference {
-        let ignores = |key: &Key, entry: &Entry| entry.has_ttl() || counters.contains(key);
-        let mut difference = self.difference(found, expected, ignores);
+        let mut difference =
+            self.difference(found, expected, |key, entry| self.is_ignored(ignored, key, entry));
+        let operation = self.base.operation_of(self.point.request);
+        let is_new =
+            |key: &Key| operation.iter().flat_map(|it| &it.before).all(|data| !data.contains_key(key));
+        difference.excuse_surplus_keys(|key, entry| entry.has_ttl() && is_new(key));
         let mut references = BTreeSet::new();
-        let writes =
-            self.base.operation_of(self.point.request).into_iter().flat_map(|it| self.base.requests_of(it));
+        let writes = operation.into_iter().flat_map(|it| self.base.requests_of(it));
         let given_ttl = writes.flat_map(|it| &it.changes).filter(|change| change.leaves_ttl());
         for name in given_ttl.map(|change| masked(&change.key.name)) {
             // A short name such as `order1` is also data in its own right, so only a random ID counts without its prefix.
@@ -192,16 +262,4 @@ impl Trial<'_> {
         difference.excuse_surplus(&references);
         difference
     }
-}
-
-fn has_ttl(data: &Data, key: &Key) -> bool {
-    data.get(key).is_some_and(|entry| entry.has_ttl())
-}
-
-/// Whether the operation sets the TTL because it finds none: it asks for the TTL, or sends EXPIRE with NX.
-fn asks_for_ttl(run: &Recording, operation: &Operation, key: &Key) -> bool {
-    let commands = run.requests_of(operation).flat_map(|request| &request.commands);
-    commands.filter(|command| command.keys.contains(key)).any(|command| {
-        matches!(command.name, "ttl" | "pttl") || command.name.contains("expire") && command.has_option("NX")
-    })
 }

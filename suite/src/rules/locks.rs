@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use super::evidence::{Harm, event, wrong};
-use super::{Abort, DIVERGED, NOT_REACHED, Trial, Verdict};
+use super::{Abort, DIVERGED, NOT_REACHED, Trial, Verdict, hit_of};
 use crate::command::Access;
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity};
@@ -44,7 +44,7 @@ impl Trial<'_> {
         if matches!(run.injection, Injection::Diverged(_)) {
             return Ok(Verdict::Unsuitable(DIVERGED));
         }
-        let held = &run.requests[run.hit().ok_or(Abort::NotJudged(NOT_REACHED))?];
+        let held = &run.requests[hit_of(&run)?];
         // WATCH has failed the transaction, or the command has a condition of its own.
         if held.commands.iter().any(|command| command.reply == Some(Value::Null)) || held.has(Access::Script)
         {

@@ -4,6 +4,7 @@
 //! the operation without a fault. *Twice* is the data after a replay of it, and then the real operation. A test that fails
 //! under the fault is no finding, since correct code raises errors too.
 
+mod background;
 mod baseline;
 mod comparing;
 mod connections;
@@ -12,7 +13,9 @@ mod crashes;
 mod evidence;
 mod expiry;
 mod locks;
+mod missing_ttls;
 mod races;
+mod torn_reads;
 
 use std::sync::Arc;
 
@@ -156,6 +159,7 @@ impl<'a> Trial<'a> {
             Kind::Race | Kind::Pause => self.race_with_itself().await,
             Kind::RaceWithNext => self.race_with_next().await,
             Kind::RaceWithOther => self.race_with_other().await,
+            Kind::TornRead => self.torn_read().await,
             Kind::Expiry => self.expire_between().await,
             Kind::StaleFill => self.stale_fill().await,
             Kind::LockCheck => self.take_lock_meanwhile().await,
@@ -200,6 +204,11 @@ impl<'a> Trial<'a> {
     async fn inject(&mut self, fault: Fault) -> Result<Recording, Abort> {
         injected(self.attempt(fault).await?)
     }
+}
+
+/// The position of the request at which the fault of a run came.
+fn hit_of(run: &Recording) -> Result<usize, Abort> {
+    run.hit().ok_or(Abort::NotJudged(NOT_REACHED))
 }
 
 fn injected(run: Recording) -> Result<Recording, Abort> {

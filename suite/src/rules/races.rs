@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::comparing::Told;
+use super::comparing::{ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict, injected};
 use crate::compare::{Concealed, Difference};
@@ -19,6 +19,7 @@ use crate::recording::{Injection, Label, Operation, Recording, Request};
 const SERIAL: &str = "With one client after the other";
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
+const REMOVALS: [&str; 6] = ["del", "unlink", "srem", "zrem", "hdel", "lrem"];
 
 const LOST_UPDATE: Harm = Harm {
     rule: Rule::Race,
@@ -93,7 +94,7 @@ impl<'a> Call<'a> {
     }
 
     fn has_changes(self) -> bool {
-        self.requests().any(|request| !request.changes.is_empty())
+        self.run.has_changes(self.judged.operation)
     }
 }
 
@@ -115,9 +116,15 @@ impl Trial<'_> {
 
         let serial_run = self.run_serially(id, self.replay(once.operation, |_| true)).await?;
         let serial = Call::of(&serial_run, id)?;
-        let difference = self.race_difference(once, found, serial);
+        let (difference, is_doubtful) = self.race_difference(once, found, serial);
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
+            if !is_doubtful && only_reports_removed_keys(found, serial) {
+                return Ok(Verdict::Remark(format!(
+                    "two calls of {} at once both return the names of the keys that they remove. The data is right.",
+                    operation_name(self.request())
+                )));
+            }
             wrong_things.extend(self.wrong_result(once, found.judged.operation, serial.judged.operation));
         }
         if wrong_things.is_empty() {
@@ -131,7 +138,7 @@ impl Trial<'_> {
             if !self.returns_its_fill(once) {
                 self.check_masks(found.judged, serial.judged, stale, Concealed::Token)?;
             }
-            return Ok(Verdict::Passed);
+            return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
         }
 
         let other = format!("another client runs {} to its end", operation_name(self.request()));
@@ -188,12 +195,13 @@ impl Trial<'_> {
         keys.any(|key| locks.iter().any(|lock| lock.key == *key))
     }
 
-    async fn run_serially(&mut self, id: &str, first: Replay) -> Result<Recording, Abort> {
+    pub(super) async fn run_serially(&mut self, id: &str, first: Replay) -> Result<Recording, Abort> {
         self.inject(Fault::Around { operation: id.to_owned(), head: first, tail: Replay::default() }).await
     }
 
-    /// How the data after a race differs from that after a serial run, apart from what does no harm.
-    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> Difference {
+    /// How the data after a race differs from that after a serial run, apart from what does no harm. The flag says that an
+    /// overwritten key with a TTL differs too. Of two heartbeats either may be the last, but the key may hold a result.
+    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> (Difference, bool) {
         let calls = [
             (self.base, once.operation),
             (found.run, found.judged.operation),
@@ -201,10 +209,6 @@ impl Trial<'_> {
         ];
         let mut harmless = self.statistics_of(&calls);
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
-        // Of two heartbeats, either may be the last.
-        let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
-        let heartbeats = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
-        harmless.extend(heartbeats.map(|key| self.noise.key_name(key)));
         // Two clients that have both missed a cache rightly count two misses. And a client that has noticed the other and
         // has tried again rightly counts two attempts.
         let has_tried_again = found.run.hit().is_some()
@@ -214,7 +218,14 @@ impl Trial<'_> {
             let keys = calls.iter().flat_map(|(run, operation)| counters(run, operation));
             harmless.extend(keys.map(|change| self.noise.key_name(&change.key)));
         }
-        self.difference(found.judged, serial.judged, |key, _| harmless.contains(&self.noise.key_name(key)))
+        let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
+        let overwritten = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
+        let overwritten: BTreeSet<Vec<u8>> = overwritten.map(|key| self.noise.key_name(key)).collect();
+        let without = |names: &BTreeSet<Vec<u8>>| {
+            self.difference(found.judged, serial.judged, |key, _| names.contains(&self.noise.key_name(key)))
+        };
+        let is_doubtful = without(&harmless).wrong_names().any(|name| overwritten.contains(name));
+        (without(&(&harmless | &overwritten)), is_doubtful)
     }
 
     /// The second client is a call from anywhere in the suite that writes the same key.
@@ -261,7 +272,7 @@ impl Trial<'_> {
         }
 
         let (read, write) = around_hold(found, key)?;
-        let rival_write = &replay.requests[rival.write_position()];
+        let rival_write = &replay.requests[rival.write_position];
         let steps = vec![
             self.answered(read),
             event(format!(
@@ -311,12 +322,13 @@ impl Trial<'_> {
         if found.judged.operation.result().is_none() || !overwrites {
             return Ok(Verdict::Passed);
         }
-        let difference = self.race_difference(earlier, found, Call { run: self.base, judged: later });
+        let (difference, is_doubtful) =
+            self.race_difference(earlier, found, Call { run: self.base, judged: later });
         if difference.is_empty() {
             if !self.returns_its_fill(earlier) {
                 self.check_masks(found.judged, later, found.stale_writes(), Concealed::Token)?;
             }
-            return Ok(Verdict::Passed);
+            return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
         }
         let other = format!(
             "another client runs {} to its end, as the test did before",
@@ -408,6 +420,37 @@ impl Trial<'_> {
         };
         !is_flag && cache_fills(self.base, once.operation).iter().any(is_in_result)
     }
+}
+
+/// Whether the results of a clean-up differ only in the names of keys that it lists. Two clients that are both handed a
+/// value, a job or a "yes" have both won, but a name is of no use once its key is gone unread.
+fn only_reports_removed_keys(found: Call<'_>, serial: Call<'_>) -> bool {
+    let (Some(result), Some(serial_result)) =
+        (found.judged.operation.result(), serial.judged.operation.result())
+    else {
+        return false;
+    };
+    let commands = || found.requests().flat_map(Request::data_commands);
+    let only_removes = commands().all(|command| !command.may_write() || REMOVALS.contains(&command.name));
+    let quoted = |key: &Key| format!("'{}'", String::from_utf8_lossy(&key.name));
+    let keys: BTreeSet<&Key> = commands().flat_map(|command| &command.keys).collect();
+    let is_read =
+        |key: &Key| commands().any(|it| !it.may_write() && it.name != "exists" && it.keys.contains(key));
+    let lists_a_removed_key = keys.iter().any(|key| {
+        let name = quoted(key);
+        result.contains(&name)
+            && !serial_result.contains(&name)
+            && !found.judged.after.contains_key(key)
+            && !is_read(key)
+    });
+    // Python writes a `b` before a name that it has as bytes.
+    let without_names = |text: &str| {
+        let names = keys.iter().map(|key| quoted(key));
+        names.fold(text.to_owned(), |text, name| text.replace(&format!("b{name}"), "").replace(&name, ""))
+    };
+    only_removes
+        && lists_a_removed_key
+        && tokens(without_names(result).as_bytes()).eq(tokens(without_names(serial_result).as_bytes()))
 }
 
 /// The operation's first read of the key, and its first change of it after the hold.

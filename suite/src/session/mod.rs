@@ -72,8 +72,6 @@ pub(crate) enum Discovery {
     Runner {
         name: String,
         listing: Listing,
-        /// What the command does after this runner, if that could hide a failure.
-        sequel: Option<String>,
         /// How many commands were sent while the command started and loaded the tests.
         loading_commands: usize,
     },
@@ -115,15 +113,18 @@ impl Session {
         if !has_plugin? {
             return Ok(Discovery::Plain);
         }
+        // Only this world lists the tests. A script that is loaded meanwhile would make its runs differ from the others'.
+        let definitions = self.shared.definitions.borrow().clone();
         self.order(&json!({ "order": "list" }));
         let has_listed = self.await_runner(COMMAND_TIME_MAX).await?;
+        self.shared.definitions.replace(definitions);
         self.check_plugin()?;
         let name = self.shared.runner.borrow().as_ref().map(|runner| runner.name.clone()).unwrap_or_default();
         let Some(listing) = self.shared.listing.take().filter(|_| has_listed) else {
             return Err(self.command_failure("has ended before it listed its tests"));
         };
         let loading_commands = self.shared.commands_outside_of_runs.get();
-        Ok(Discovery::Runner { sequel: self.sequel(&name).await?, name, listing, loading_commands })
+        Ok(Discovery::Runner { name, listing, loading_commands })
     }
 
     fn check_plugin(&self) -> Result<(), Interruption> {
@@ -131,8 +132,9 @@ impl Session {
     }
 
     /// Lets the runner end as if its tests had passed. Only its tests get faults, so a second runner or a failure behind it
-    /// would otherwise go unnoticed.
-    async fn sequel(&mut self, runner: &str) -> Result<Option<String>, Interruption> {
+    /// would otherwise go unnoticed. Returns what the command then does, if that could hide a failure.
+    pub(crate) async fn sequel(&mut self, runner: &str) -> Result<Option<String>, Interruption> {
+        self.prepare_runner().await?;
         self.order(&json!({ "order": "quit" }));
         let has_second_runner = self.await_runner(HANGS_AFTER).await?;
         let failure = self.shared.stage.suite.exit_status().filter(|status| !status.success());

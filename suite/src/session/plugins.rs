@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = plugin_files![
     "squall_clients.cjs",
     "squall_instrumenter.cjs",
     "squall_isolation.cjs",
+    "squall_jasmine.cjs",
     "squall_jest.cjs",
     "squall_mocha.cjs",
     "squall_module_hooks.mjs",
@@ -81,6 +82,9 @@ pub(crate) struct Listing {
     pub(crate) tests: Vec<Test>,
     /// The files that could not be loaded, each with its error.
     pub(crate) errors: Vec<(String, String)>,
+    /// The files whose tests the plugin cannot run, each with the reason.
+    #[serde(default)]
+    pub(crate) left_out: Vec<(String, String)>,
     /// What the user should know, such as why each run is slow.
     #[serde(default)]
     pub(crate) notes: Vec<String>,

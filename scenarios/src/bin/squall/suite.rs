@@ -5,6 +5,7 @@
 use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -14,7 +15,7 @@ use squall_scenarios::suite_world::{SuiteRequest, SuiteWorlds};
 use squall_scenarios::{HaltKind, Scenario};
 use squall_sim::Span;
 use squall_suite::accepted::{Accepted, DEFAULT_FILE};
-use squall_suite::campaign::{self, Options, Phase, Progress};
+use squall_suite::campaign::{self, Options, Phase, Progress, Worlds};
 use squall_suite::finding::Selector;
 use squall_suite::outcome::{Outcome, Status};
 use squall_suite::report::{Report, shell_line};
@@ -118,7 +119,7 @@ pub fn run(arguments: &TestArguments) -> ExitCode {
 }
 
 fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
-    let worlds = arguments.worlds()?;
+    let worlds: Arc<dyn Worlds> = Arc::new(arguments.worlds()?);
     let accepted = read_accepted(&arguments.accepted)?;
     let to_accept = Some(&arguments.accepted).filter(|_| arguments.accept);
     for path in arguments.junit.iter().chain(&arguments.report).chain(to_accept) {
@@ -292,6 +293,7 @@ impl Bar {
         let bar = format!("[{}{}] {done}/{total}", "#".repeat(filled), " ".repeat(BAR_WIDTH - filled));
         let text = match phase {
             Phase::Starting => "starting the test command".to_owned(),
+            Phase::Ending => "ending the test command".to_owned(),
             Phase::Recording => format!("recording tests   {bar}"),
             Phase::Injecting => format!("injecting faults  {bar}, alarms: {alarms}"),
         };

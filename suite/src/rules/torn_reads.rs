@@ -1,0 +1,98 @@
+//! A writer runs between two reads of a call that writes nothing.
+//!
+//! The read is *torn* if its result is neither the one from before the writer nor the one from after it. A status query that
+//! looks for a job among the finished ones and then among the waiting ones finds it in neither.
+
+use super::evidence::{Harm, event, operation_name, wrong};
+use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict};
+use crate::fault::{Fault, Replay};
+use crate::finding::{Rule, Severity};
+use crate::recording::{Injection, Operation, Recording, Request};
+
+const TORN_READ: Harm = Harm {
+    rule: Rule::Race,
+    severity: Severity::Low,
+    title: "a write between two of its reads gives a result that was never true",
+    remedy: "Send the reads in one MULTI or script.",
+};
+
+impl Trial<'_> {
+    pub(super) async fn torn_read(&mut self) -> Result<Verdict, Abort> {
+        let Some(write) = self.point.partner else { return Ok(Verdict::Passed) };
+        let reader = self.once(self.point.request)?.operation;
+        let writer = Judged::of(self.base.operation_of(write))?.operation;
+        let replay = self.replay(writer, |_| true);
+        // If the test writes first, the reader has to begin with the data from before the writer.
+        let is_writer_first = write < self.point.request;
+        let hold = &self.request().label;
+        let race_with = |replay| Fault::Race {
+            hold: hold.clone(),
+            replay,
+            lease: None,
+            rewind_to: is_writer_first.then(|| writer.id.clone()),
+        };
+        let run = self.attempt(race_with(replay.clone())).await?;
+        match run.injection {
+            Injection::Done => {}
+            Injection::Diverged(_) => return Ok(Verdict::Unsuitable(DIVERGED)),
+            // With the earlier data, the reader has its answer before the second read.
+            Injection::NotReached if is_writer_first => return Ok(Verdict::Passed),
+            Injection::NotReached | Injection::RepairFailed => return Err(Abort::NotJudged(NOT_REACHED)),
+        }
+        let found = Judged::of(run.operation(&reader.id))?.operation;
+        // The result is that of the order which the test has.
+        if self.have_same_result(found, reader) {
+            return Ok(Verdict::Passed);
+        }
+        let opposite_run = if is_writer_first {
+            self.inject(race_with(Replay::default())).await?
+        } else {
+            self.run_serially(&reader.id, replay).await?
+        };
+        let opposite = Judged::of(opposite_run.operation(&reader.id))?.operation;
+        // The result is that of the opposite order.
+        if self.have_same_result(found, opposite) {
+            return Ok(Verdict::Passed);
+        }
+
+        let name = operation_name(self.request());
+        let write = &self.base.requests[write];
+        let overlooks = !finds_something(&run, found)
+            && finds_something(self.base, reader)
+            && finds_something(&opposite_run, opposite);
+        // The writer keeps something constant, such as the sum of two accounts.
+        let breaks_an_invariant = self.have_same_result(reader, opposite);
+        // An overview such as the lengths of two queues is rarely meant to be from one moment.
+        if found.result().is_some() && !overlooks && !breaks_an_invariant {
+            return Ok(Verdict::Remark(format!(
+                "{name} can return a mix of the data from before and after {}.",
+                operation_name(write)
+            )));
+        }
+        let as_in_run = |request: &Request| {
+            self.answered(run.requests.iter().find(|it| it.label == request.label).unwrap_or(request))
+        };
+        let steps = vec![
+            as_in_run(self.neighbour()),
+            event(format!("another client runs {} to its end:", operation_name(write))),
+            self.sent(write),
+            event("the first client goes on:"),
+            as_in_run(self.request()),
+        ];
+        let in_order = if is_writer_first { [opposite, reader] } else { [reader, opposite] };
+        let references = ["Before the other client", "After the other client"].into_iter().zip(in_order);
+        let wrong_results = references.map(|(reference, expected)| {
+            wrong(format!("the result of {name}"), result_text(found), reference, result_text(expected))
+        });
+        let culprit = self.common_culprit(self.neighbour(), self.request());
+        Ok(self.alarm(&TORN_READ, culprit, steps, wrong_results.collect()))
+    }
+}
+
+fn finds_something(run: &Recording, operation: &Operation) -> bool {
+    run.requests_of(operation).any(Request::found_something)
+}
+
+fn result_text(operation: &Operation) -> &str {
+    operation.result().unwrap_or("an error")
+}
