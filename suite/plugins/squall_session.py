@@ -16,6 +16,7 @@ import socket
 import sys
 import threading
 import time
+import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
@@ -161,6 +162,8 @@ def serve(
     TRACKER.install()
     # Otherwise each fork imports this again for its first connection.
     "localhost".encode("idna")
+    # The system's library mixes the process ID into `uuid1`, so two runs of one test would get different IDs.
+    vars(uuid)["_generate_time_safe"] = None
     # A fork would lose the threads that the project has started while it was imported.
     forks = threading.active_count() == 1
     if forks:

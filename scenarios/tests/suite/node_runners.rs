@@ -283,17 +283,22 @@ exports.remember = async (db) => {
   await db.set('code', 1);
   setTimeout(() => db.expire('code', 60), 10);
 };
+exports.count = async (db, user) => {
+  await db.incr('total');
+  if ((await db.incr(user)) === 1) await db.expire(user, 60);
+};
 ";
 const LATER_TEST: &str = r"it('unlocks', async () => (await app.acquire(db))());
+it('overlaps', () => Promise.all([app.count(db, 'ada'), db.incr('total')]));
 it('expires', () => app.remember(db).then(() => new Promise((resolve) => setTimeout(resolve, 100))));
 ";
 
 #[test]
-fn an_unlock_in_a_closure_and_a_ttl_that_a_timer_sets_are_judged() {
+fn an_unlock_in_a_closure_and_a_ttl_in_a_timer_or_in_a_disturbed_call_are_judged() {
     if has(PACKAGES) {
         let rules = ["--only", "foreign-unlock", "--only", "missing-ttl"];
         let result = result(mocha_project(LATER, LATER_TEST), &rules, MOCHA);
-        assert_findings(&result, &["foreign-unlock:giveBack", "missing-ttl:remember"]);
+        assert_findings(&result, &["foreign-unlock:giveBack", "missing-ttl:count", "missing-ttl:remember"]);
     }
 }
 

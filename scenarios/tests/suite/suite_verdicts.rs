@@ -41,19 +41,22 @@ raw = redis.Redis.from_url('redis://localhost')
 def tagged(item):
     cart = json.loads(db.get('tagged') or '{"items": []}')
     db.set('tagged', json.dumps({'items': cart['items'] + [item], 'tag': secrets.token_urlsafe(8)}))
+def keyed(key):
+    db.set(key, int(db.get(key) or 0) + 5)
 def pickled(item):
     stored = raw.get('pickled')
     items = pickle.loads(zlib.decompress(stored))['items'] if stored else []
     raw.set('pickled', zlib.compress(pickle.dumps({'items': items + [item], 'at': datetime.datetime.now()})))
 "#;
-    let tests = "import random\n\
+    let tests = "import random, uuid\n\
                  def test_tagged():\n    app.tagged('book')\n\
                  def test_pickled():\n    app.pickled('book')\n\
+                 def test_keyed():\n    app.keyed(str(uuid.uuid1()))\n\
                  def test_large():\n    app.db.set('large', 1_800_000_000)\n    app.large()\n\
                  def test_drawn():\n    app.drawn(random.randint(1, 10**6))\n";
     let app = [app, &lost_update("large"), &lost_update("drawn")].concat();
     let result = result(project(&app, tests), &["--only", "race"], "pytest");
-    assert_eq!(ids(&result), ["race:drawn", "race:large", "race:pickled", "race:tagged"]);
+    assert_eq!(ids(&result), ["race:drawn", "race:keyed", "race:large", "race:pickled", "race:tagged"]);
     assert_eq!(first_wrong(&result, "race:large"), ["large", "1800000005", "1800000010"]);
     assert_eq!(first_wrong(&result, "race:pickled"), ["pickled[items]", "[book]", "[book, book]"]);
 }

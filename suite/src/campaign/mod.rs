@@ -42,6 +42,8 @@ pub struct Options {
     pub sources: Vec<String>,
     /// If a smaller share of the source lines or of the tests is judged, the run is inconclusive.
     pub min_judged_percent: u8,
+    /// The command is a test runner and no script around one, so nothing can follow the runner.
+    pub is_bare_runner: bool,
     /// Set by ^C.
     pub interrupted: Arc<AtomicBool>,
 }
@@ -124,7 +126,8 @@ impl Campaign<'_> {
     fn run(mut self) -> Outcome {
         self.work_off_or_give_up(Phase::Starting, vec![Job::Discover]);
         // The sequel ends the runner. As the last job it spares a second start, but a budget might leave no time for it.
-        let mut sequel = Vec::from_iter(self.tally.outcome.runner.clone().map(Job::Sequel));
+        let wrapped_runner = self.tally.outcome.runner.clone().filter(|_| !self.options.is_bare_runner);
+        let mut sequel = Vec::from_iter(wrapped_runner.map(Job::Sequel));
         if self.options.budget.is_some() {
             self.work_off_or_give_up(Phase::Starting, std::mem::take(&mut sequel));
         }

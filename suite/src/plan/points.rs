@@ -147,10 +147,11 @@ impl Point {
 pub(crate) fn points(recording: &Recording) -> Vec<Point> {
     let mut points = Vec::new();
     for (number, operation) in recording.operations.iter().enumerate() {
+        // The operation's own changes show a missing TTL, whatever other threads do meanwhile.
+        let ttl_points = missing_ttl_points(recording, &operation.requests);
+        points.extend(ttl_points.iter().cloned());
         if recording.obstacle(operation).is_none() {
-            let ttl_points = missing_ttl_points(recording, &operation.requests);
             points.extend(crash_points(recording, operation, &ttl_points));
-            points.extend(ttl_points);
             points.extend(race_points(recording, number));
             points.extend(expiry_points(recording, operation));
             points.extend(connection_points(recording, &operation.requests));

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::sites::lines_and_names;
+use crate::command::Access;
 use crate::data::{Change, Data, Entry, Key};
 use crate::fault::Replay;
 use crate::mask::family;
@@ -157,6 +158,8 @@ impl Writer {
     pub(crate) fn replay_on(&self, key: &Key) -> Replay {
         let mut requests = self.requests.clone();
         for request in &mut requests {
+            // The reply to a PUBLISH counts the subscribers of the writer's own test.
+            request.commands.retain(|command| command.access != Access::Publish);
             if request.database == self.key.database {
                 request.database = key.database;
             }

@@ -14,7 +14,7 @@ use super::shared::Shared;
 use crate::command::{Access, leaves};
 use crate::data::{Change, Data, Key, changes};
 use crate::fault::Fault;
-use crate::recording::{Delivery, End, Label, Operation, Recording, Request, TestStatus, Unseen};
+use crate::recording::{Delivery, End, Injection, Label, Operation, Recording, Request, TestStatus, Unseen};
 
 /// The limits of a recording. Beyond them its test goes on, but is no longer judged.
 const REQUESTS_MAX: usize = 20_000;
@@ -302,6 +302,17 @@ impl Run {
             operation.ended = Some(self.world().now());
             operation.after = after;
             operation.end = end;
+            // Reading the data costs time. Only a crash and an error in the background can be mended by later work.
+            let is_background =
+                || recording.hit().is_some_and(|hit| recording.requests[hit].origin.background);
+            let is_settled =
+                |fault: &Fault| fault.operation() == Some(id) && !matches!(fault, Fault::Crash { .. });
+            if self.fault.as_ref().is_some_and(is_settled)
+                && recording.injection == Injection::Done
+                && !is_background()
+            {
+                self.is_watching.set(false);
+            }
         }
         self.world().sleep_until(arrived + END_TIME).await;
     }

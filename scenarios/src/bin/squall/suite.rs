@@ -195,6 +195,7 @@ impl TestArguments {
             tests: self.tests.clone(),
             sources: self.sources.clone(),
             min_judged_percent: self.min_judged,
+            is_bare_runner: is_bare_runner(&self.command),
             ..Options::default()
         };
         // The first ^C reports what has been found so far, and the second ends the program at once.
@@ -255,6 +256,18 @@ impl TestArguments {
         }
         Ok(())
     }
+}
+
+/// A line for the shell is one word with spaces, and so matches none of these.
+fn is_bare_runner(command: &[String]) -> bool {
+    let words: Vec<&str> = command.iter().map(|word| word.trim_start_matches("node_modules/.bin/")).collect();
+    matches!(
+        words[..],
+        ["pytest" | "jest" | "mocha" | "vitest", ..]
+            | ["npx", "jest" | "mocha" | "vitest", ..]
+            | ["python" | "python3", "-m", "pytest" | "unittest", ..]
+            | ["node", "--test", ..]
+    )
 }
 
 fn read_scenario(name: &str) -> Result<Scenario, String> {
