@@ -80,6 +80,22 @@ impl Command {
         self.words.iter().skip(1).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
     }
 
+    /// Whether it looks at a value and leaves that as it is. GETEX counts, although it writes the TTL.
+    pub(crate) fn reads(&self) -> bool {
+        self.access == Access::Read || matches!(self.name, "getex" | "hgetex")
+    }
+
+    /// Whether it is a KEYS or SCAN that may list this key. The pattern counts up to its first wildcard.
+    pub(crate) fn may_list(&self, key: &Key) -> bool {
+        let pattern = match self.name {
+            "keys" => self.words.get(1),
+            "scan" => self.words.iter().skip_while(|word| !word.eq_ignore_ascii_case(b"MATCH")).nth(1),
+            _ => return false,
+        };
+        let prefix = pattern.and_then(|pattern| pattern.split(|byte| b"*?[\\".contains(byte)).next());
+        prefix.is_none_or(|prefix| key.name.starts_with(prefix))
+    }
+
     pub(crate) fn may_write(&self) -> bool {
         matches!(self.access, Access::Write | Access::Script)
     }

@@ -32,6 +32,7 @@ const STATISTICS_WORDS: [&str; 17] = [
     "failures",
     "duplicates",
 ];
+const VIEW_WORDS: [&str; 6] = ["view", "views", "visits", "clicks", "downloads", "impressions"];
 const FAILURE_WORDS: [&str; 8] =
     ["error", "errors", "failed", "failure", "failures", "dead", "deadletter", "dlq"];
 /// Two amounts with fractions count as equal if they differ by less than this.
@@ -129,7 +130,7 @@ pub(crate) fn id_counters(recording: &Recording, operation: &Operation) -> BTree
 /// The changes with which the operation counts something up by one, without reading that key.
 pub(crate) fn counters<'a>(recording: &'a Recording, operation: &'a Operation) -> Vec<&'a Change> {
     let reads = recording.requests_of(operation).flat_map(|request| &request.commands);
-    let read: BTreeSet<&Key> = reads.filter(|it| it.access == Access::Read).flat_map(|it| &it.keys).collect();
+    let read: BTreeSet<&Key> = reads.filter(|it| it.reads()).flat_map(|it| &it.keys).collect();
     let changes = || recording.requests_of(operation).flat_map(|request| &request.changes);
     // Giving a counter its TTL changes no element.
     let only_counts = |change: &Change| !change.deletes() && changed_fields(change).all(|(_, counts)| counts);
@@ -165,6 +166,11 @@ pub(crate) fn statistics(recording: &Recording, operation: &Operation) -> Vec<Ke
     };
     let counters = counters(recording, operation).into_iter().filter(is_statistic);
     beside_other_work(recording, operation, counters.map(|change| change.key.clone()).collect())
+}
+
+/// Whether the command has the server count how often something has been looked at.
+pub(crate) fn counts_a_view(command: &Command) -> bool {
+    command.name.contains("incr") && command.words.iter().any(|word| has_word(word, &VIEW_WORDS))
 }
 
 /// The counters that the operation keeps beside its real work, and that nothing in the test reads.
@@ -246,8 +252,9 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
         // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban.
         let mut commands = recording.requests_of(operation).flat_map(|request| &request.commands);
-        let wants_value =
-            commands.any(|it| it.access != Access::Write && it.name != "exists" && it.keys.contains(key));
+        let wants_value = commands.any(|it| {
+            (it.reads() || it.access != Access::Write) && it.name != "exists" && it.keys.contains(key)
+        });
         has_cache_name(key) || wants_value && !overwrites && (expires || is_invalidated)
     };
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()

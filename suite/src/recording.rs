@@ -272,7 +272,7 @@ impl Request {
     /// The keys that it only looks at. A script that has changed nothing counts as a read.
     pub(crate) fn keys_read(&self) -> impl Iterator<Item = &Key> {
         let reads = |command: &&Command| {
-            command.access == Access::Read || command.access == Access::Script && self.changes.is_empty()
+            command.reads() || command.access == Access::Script && self.changes.is_empty()
         };
         self.commands.iter().filter(reads).flat_map(|command| &command.keys)
     }

@@ -541,6 +541,43 @@ def test_tag(name):
 }
 
 #[test]
+fn a_race_is_found_after_any_kind_of_read_and_gaps_and_views_are_none() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import uuid
+def add():
+    db.set('sum', int(db.getex('sum', ex=60) or 0) + 5, ex=60)
+def book():
+    if not db.keys('seat:*'):
+        db.set(f'seat:{uuid.uuid4()}', 'ada')
+def redeem():
+    assert db.exists('coupon')
+    db.delete('coupon')
+def remove():
+    assert db.exists('coupon')
+    db.delete('coupon')
+def register():
+    if not db.hexists('users', 'ada'):
+        db.hsetnx('users', 'ada', db.incr('next_id'))
+def show():
+    post = db.hgetall('post')
+    db.hincrby('post', 'views')
+    return post
+"#;
+    let tests = r#"
+import pytest
+@pytest.mark.parametrize('name', ['add', 'book', 'redeem', 'remove', 'register', 'show'])
+def test_call(name):
+    app.db.pipeline().set('coupon', 1).hset('post', 'views', 3).execute()
+    getattr(app, name)()
+"#;
+    let result = result(project(app, tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), ["race:add", "race:book", "race:redeem"], "{result:#}");
+}
+
+#[test]
 fn an_error_that_an_event_or_a_queue_carries_is_not_silent() {
     if !has(PYTEST) {
         return;

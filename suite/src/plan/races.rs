@@ -41,6 +41,7 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
         let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));
         points.extend(leases.map(|lease| Point::between(Kind::Pause, hold, cycle.read).on(&lease.key)));
     }
+    points.extend(creation_after_listing(recording, operation));
     for lock in transients.iter().filter(|lock| !claims(&recording.requests[lock.created], &lock.key)) {
         let checks = cycles.iter().filter(|cycle| *cycle.key == lock.key && cycle.write == lock.created);
         points.extend(
@@ -92,6 +93,25 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
         last_read.extend(request.keys_read().map(|key| (key, position)));
     }
     cycles
+}
+
+/// The operation lists keys by a pattern and then creates such a key, as one does to limit their number.
+fn creation_after_listing(recording: &Recording, operation: &Operation) -> Option<Point> {
+    let mut last_listing: Option<usize> = None;
+    for &position in &operation.requests {
+        let request = &recording.requests[position];
+        if let Some(read) = last_listing {
+            let is_listed = |key: &Key| recording.requests[read].commands.iter().any(|it| it.may_list(key));
+            if request.changes.iter().any(|change| change.creates() && is_listed(&change.key)) {
+                let hold = first_write_after(recording, operation, read)?;
+                return Some(Point { partner: Some(position), ..Point::between(Kind::Race, hold, read) });
+            }
+        }
+        if request.commands.iter().any(|command| matches!(command.name, "keys" | "scan")) {
+            last_listing = Some(position);
+        }
+    }
+    None
 }
 
 fn first_write_after(recording: &Recording, operation: &Operation, read: usize) -> Option<usize> {

@@ -12,6 +12,7 @@ mod consumers;
 mod crashes;
 mod evidence;
 mod expiry;
+mod harmless_results;
 mod locks;
 mod missing_ttls;
 mod races;

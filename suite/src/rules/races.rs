@@ -13,13 +13,12 @@ use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::{one_line, tokens};
-use crate::patterns::{cache_fills, counters, leases, overwritten_keys, transients};
+use crate::patterns::{cache_fills, counters, id_counters, leases, overwritten_keys, transients};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
 const SERIAL: &str = "With one client after the other";
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
-const REMOVALS: [&str; 6] = ["del", "unlink", "srem", "zrem", "hdel", "lrem"];
 
 const LOST_UPDATE: Harm = Harm {
     rule: Rule::Race,
@@ -33,6 +32,8 @@ const BOTH_PASS: Harm = Harm {
     title: "two clients at once both pass a check",
     remedy: ATOMIC,
 };
+const SAME_RESULT: Harm =
+    Harm { title: "two clients at once get a result that only the first should get", ..BOTH_PASS };
 const OVERWRITES: Harm = Harm {
     rule: Rule::Race,
     severity: Severity::Medium,
@@ -54,9 +55,9 @@ const STALE_CACHE: Harm = Harm {
 
 /// A run, and in it the operation that is being judged.
 #[derive(Clone, Copy)]
-struct Call<'a> {
+pub(super) struct Call<'a> {
     run: &'a Recording,
-    judged: Judged<'a>,
+    pub(super) judged: Judged<'a>,
 }
 
 impl<'a> Call<'a> {
@@ -64,7 +65,7 @@ impl<'a> Call<'a> {
         Ok(Call { run, judged: Judged::of(run.operation(id))? })
     }
 
-    fn requests(self) -> impl Iterator<Item = &'a Request> {
+    pub(super) fn requests(self) -> impl Iterator<Item = &'a Request> {
         self.run.requests_of(self.judged.operation)
     }
 
@@ -119,11 +120,8 @@ impl Trial<'_> {
         let (difference, is_doubtful) = self.race_difference(once, found, serial);
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
-            if !is_doubtful && only_reports_removed_keys(found, serial) {
-                return Ok(Verdict::Remark(format!(
-                    "two calls of {} at once both return the names of the keys that they remove. The data is right.",
-                    operation_name(self.request())
-                )));
+            if !is_doubtful && let Some(remark) = self.harmless_result(once, found, serial) {
+                return Ok(Verdict::Remark(remark));
             }
             wrong_things.extend(self.wrong_result(once, found.judged.operation, serial.judged.operation));
         }
@@ -146,6 +144,7 @@ impl Trial<'_> {
             Some(lease) => {
                 (AFTER_LEASE, format!("the process pauses, its lease on {} ends, and {other}", lease.shown()))
             }
+            None if serial.has_changes() && difference.is_empty() => (SAME_RESULT, other),
             None if serial.has_changes() => (LOST_UPDATE, other),
             None => (BOTH_PASS, other),
         };
@@ -209,6 +208,10 @@ impl Trial<'_> {
         ];
         let mut harmless = self.statistics_of(&calls);
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
+        // The loser of a race may have drawn an ID in vain. A counter that the operation reads may be a limit instead.
+        let is_read = |key: &Key| found.requests().flat_map(Request::keys_read).any(|read| read == key);
+        let drawn = id_counters(self.base, once.operation);
+        harmless.extend(drawn.iter().filter(|key| !is_read(key)).map(|key| self.noise.key_name(key)));
         // Two clients that have both missed a cache rightly count two misses. And a client that has noticed the other and
         // has tried again rightly counts two attempts.
         let has_tried_again = found.run.hit().is_some()
@@ -380,11 +383,7 @@ impl Trial<'_> {
 
     /// The data may be right although both clients were told that they have won.
     fn wrong_result(&self, once: Judged<'_>, found: &Operation, serial: &Operation) -> Option<WrongData> {
-        // Two clients that delete the same thing, and get nothing for it, have both got what they wanted.
-        let is_gone = |key: &Key| once.before.contains_key(key) && !once.after.contains_key(key);
-        let only_deletes =
-            matches!(found.result(), Some("None" | "undefined")) && self.neighbour().keys_read().any(is_gone);
-        if only_deletes || self.have_same_result(found, serial) || self.returns_its_fill(once) {
+        if self.have_same_result(found, serial) || self.returns_its_fill(once) {
             return None;
         }
         let [found, serial] = [found, serial].map(|operation| operation.result().unwrap_or("an error"));
@@ -420,37 +419,6 @@ impl Trial<'_> {
         };
         !is_flag && cache_fills(self.base, once.operation).iter().any(is_in_result)
     }
-}
-
-/// Whether the results of a clean-up differ only in the names of keys that it lists. Two clients that are both handed a
-/// value, a job or a "yes" have both won, but a name is of no use once its key is gone unread.
-fn only_reports_removed_keys(found: Call<'_>, serial: Call<'_>) -> bool {
-    let (Some(result), Some(serial_result)) =
-        (found.judged.operation.result(), serial.judged.operation.result())
-    else {
-        return false;
-    };
-    let commands = || found.requests().flat_map(Request::data_commands);
-    let only_removes = commands().all(|command| !command.may_write() || REMOVALS.contains(&command.name));
-    let quoted = |key: &Key| format!("'{}'", String::from_utf8_lossy(&key.name));
-    let keys: BTreeSet<&Key> = commands().flat_map(|command| &command.keys).collect();
-    let is_read =
-        |key: &Key| commands().any(|it| !it.may_write() && it.name != "exists" && it.keys.contains(key));
-    let lists_a_removed_key = keys.iter().any(|key| {
-        let name = quoted(key);
-        result.contains(&name)
-            && !serial_result.contains(&name)
-            && !found.judged.after.contains_key(key)
-            && !is_read(key)
-    });
-    // Python writes a `b` before a name that it has as bytes.
-    let without_names = |text: &str| {
-        let names = keys.iter().map(|key| quoted(key));
-        names.fold(text.to_owned(), |text, name| text.replace(&format!("b{name}"), "").replace(&name, ""))
-    };
-    only_removes
-        && lists_a_removed_key
-        && tokens(without_names(result).as_bytes()).eq(tokens(without_names(serial_result).as_bytes()))
 }
 
 /// The operation's first read of the key, and its first change of it after the hold.
