@@ -97,12 +97,16 @@ class Mocha {
     const test = run.chosen;
     if (!test) return;
     watchBody(run, test);
+    // Some suites end the process in their last hook, in place of closing their clients.
+    const { exit } = process;
+    process.exit = (code) => (run.outcome && !code ? undefined : exit.call(process, code));
     await new Promise((resolve) => {
       const runner = mocha.run(resolve);
       runner.on('pass', (it) => it === test && run.finish('passed'));
       runner.on('pending', (it) => it === test && run.finish('skipped'));
       runner.on('fail', (it, error) => (it === test || it.type !== 'test') && run.fail(error));
     });
+    process.exit = exit;
     // Mocha has this since version 7.2.
     mocha.dispose?.();
   }

@@ -374,7 +374,8 @@ class Tracker {
     const [context, open] = this.current();
     const origin = { frames: context.chain.length > 0 ? this.sources.frames(context.chain) : [] };
     const calls = context.chain.length > 0 ? [] : this.sources.stack();
-    const caller = calls.find((it) => it.role === 'project') ?? calls.find((it) => it.role === 'test');
+    // The innermost one counts, since a callback of the test has the project's function above it.
+    const caller = calls.find((it) => it.role === 'project' || it.role === 'test');
     const shown = caller ?? calls.find((it) => !CLIENT_PACKAGE.test(it.file));
     if (shown) origin.caller = this.sources.frameOf(shown);
 

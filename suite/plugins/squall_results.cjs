@@ -131,6 +131,8 @@ class Effects {
       const isCollection = Array.isArray(object) || types.isMap(object) || types.isSet(object);
       return isCollection ? [[subject, object]] : attributesOf(object).map(([name, it]) => [`${subject}.${name}`, it]);
     });
+    // This is how a script tells its caller. A bare number would be taken for a statistic.
+    named.push(['process', { exitCode: process.exitCode }]);
     return new Map(named.map(([name, value]) => [name, describe(value)]));
   }
 

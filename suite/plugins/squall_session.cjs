@@ -218,6 +218,7 @@ class Session {
     const order = { take: 0, redirects: true, ...details };
     const run = new Run(this, order);
     this.run = run;
+    process.exitCode = undefined;
     this.entropy.reseed(`loading ${order.take}`);
     this.tracker.reset(order, () => {
       this.control.ask('begin');

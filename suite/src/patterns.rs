@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_resp::Value;
 
-use crate::command::{Access, Command};
+use crate::command::{Access, Command, leaves};
 use crate::data::{Change, Key, Shape, has_ttl};
 use crate::mask::tokens;
 use crate::recording::{Operation, Recording, Request};
@@ -81,6 +81,28 @@ pub(crate) fn claims(request: &Request, key: &Key) -> bool {
             || command.name == "set" && command.has_option("NX")
             || command.access == Access::Script && has_lock_name(&key.name)
     })
+}
+
+/// Whether the request at this position asks for a member that an earlier operation has popped, as the holder of a
+/// semaphore does before it gives its token back.
+pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
+    let check = &recording.requests[position];
+    let is_of_other_call =
+        |it: &&Request| it.label.operation.is_some() && it.label.operation != check.label.operation;
+    let earlier =
+        recording.requests[..position].iter().filter(is_of_other_call).flat_map(Request::data_commands);
+    let pops = earlier.filter(|command| command.name.contains("pop") || command.name.ends_with("lmove"));
+    let popped: BTreeSet<_> = pops.flat_map(|command| &command.reply).flat_map(leaves).collect();
+    // A check that finds nothing looks for a duplicate, which a second worker may well have popped.
+    let finds_member = |command: &&Command| match command.name {
+        "lpos" => command.reply != Some(Value::Null),
+        "sismember" | "hexists" => command.found_something(),
+        _ => false,
+    };
+    check
+        .data_commands()
+        .filter(finds_member)
+        .any(|it| it.words.get(2).is_some_and(|member| popped.contains(member)))
 }
 
 pub(crate) fn transients(recording: &Recording, operation: &Operation) -> Vec<Transient> {

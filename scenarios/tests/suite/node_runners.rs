@@ -226,11 +226,14 @@ exports.Vault = class Vault {
   #error;
   async save(db) { await db.set('f', 1).catch((error) => (this.#error = error)); }
 };
+exports.main = (db) => db.set('g', 1).catch(() => (process.exitCode = 1)).then(() => {});
 ";
 const REPORTS_TEST: &str = r"for (const method of ['answer', 'tell', 'announce', 'keep', 'hide']) {
   it(method, () => new app.Store(db, () => {}).on('error', Boolean)[method]());
 }
 it('keeps the error private', () => new app.Vault().save(db));
+it('sets the exit code', () => app.main(db));
+after(() => process.exit(0));
 ";
 
 #[test]

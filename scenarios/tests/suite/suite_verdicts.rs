@@ -565,16 +565,40 @@ def show():
     post = db.hgetall('post')
     db.hincrby('post', 'views')
     return post
+def count():
+    db.set('count', int(db.eval("return redis.call('GET', 'count')", 0) or 0) + 5)
+def guard(accept, refuse):
+    if db.exists('nonce'):
+        return refuse()
+    db.set('nonce', 1)
+    accept()
+def take():
+    return db.lmove('free', 'held')
+def give_back(token):
+    if db.lpos('held', token) is not None:
+        db.pipeline().lrem('held', 1, token).rpush('free', token).execute()
 "#;
     let tests = r#"
 import pytest
-@pytest.mark.parametrize('name', ['add', 'book', 'redeem', 'remove', 'register', 'show'])
+def accept(): pass
+def refuse(): pass
+def test_guard():
+    app.guard(accept, refuse)
+def test_token():
+    app.db.rpush('free', 't1')
+    app.give_back(app.take())
+@pytest.mark.parametrize('name', ['add', 'book', 'count', 'redeem', 'remove', 'register', 'show'])
 def test_call(name):
     app.db.pipeline().set('coupon', 1).hset('post', 'views', 3).execute()
     getattr(app, name)()
 "#;
     let result = result(project(app, tests), &["--only", "race"], "pytest");
-    assert_eq!(ids(&result), ["race:add", "race:book", "race:redeem"], "{result:#}");
+    assert_eq!(
+        ids(&result),
+        ["race:add", "race:count", "race:book", "race:guard", "race:redeem"],
+        "{result:#}"
+    );
+    assert_eq!(not_judged(&result, "handed only to this client").len(), 1, "{result:#}");
 }
 
 #[test]

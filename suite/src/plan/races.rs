@@ -41,6 +41,7 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
         let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));
         points.extend(leases.map(|lease| Point::between(Kind::Pause, hold, cycle.read).on(&lease.key)));
     }
+    points.extend(write_after_keyless_script(recording, operation));
     points.extend(creation_after_listing(recording, operation));
     for lock in transients.iter().filter(|lock| !claims(&recording.requests[lock.created], &lock.key)) {
         let checks = cycles.iter().filter(|cycle| *cycle.key == lock.key && cycle.write == lock.created);
@@ -112,6 +113,16 @@ fn creation_after_listing(recording: &Recording, operation: &Operation) -> Optio
         }
     }
     None
+}
+
+/// A script that declares no keys and changes nothing may have read whatever the operation writes next.
+fn write_after_keyless_script(recording: &Recording, operation: &Operation) -> Option<Point> {
+    let read = operation.requests.iter().copied().find(|position| {
+        let request = &recording.requests[*position];
+        request.has(Access::Script) && request.changes.is_empty() && request.keys().next().is_none()
+    })?;
+    let write = first_write_after(recording, operation, read)?;
+    Some(Point { partner: Some(write), ..Point::between(Kind::Race, write, read) })
 }
 
 fn first_write_after(recording: &Recording, operation: &Operation, read: usize) -> Option<usize> {

@@ -13,10 +13,17 @@ use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::{one_line, tokens};
-use crate::patterns::{cache_fills, counters, id_counters, leases, overwritten_keys, transients};
+use crate::patterns::{
+    cache_fills, checks_own_token, counters, has_cache_name, id_counters, leases, overwritten_keys,
+    transients,
+};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
 const SERIAL: &str = "With one client after the other";
+const OWN_TOKEN: &str =
+    "the call has a token that Redis has handed only to this client, so no other may make the same call";
+const UNCLEAR_EFFECT: &str =
+    "a race changes only a callback or an attribute, and it is unclear whether that does harm";
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
 
@@ -126,6 +133,9 @@ impl Trial<'_> {
             wrong_things.extend(self.wrong_result(once, found.judged.operation, serial.judged.operation));
         }
         if wrong_things.is_empty() {
+            wrong_things.extend(self.wrong_effect(once, found, serial)?);
+        }
+        if wrong_things.is_empty() {
             // An interrupted replay has had its recorded replies, so it has not noticed the other client.
             let stale = if write.is_some() {
                 self.point.raced_key(self.base).into_iter().collect()
@@ -139,6 +149,9 @@ impl Trial<'_> {
             return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
         }
 
+        if checks_own_token(self.base, self.point.neighbour) {
+            return Err(Abort::NotJudged(OWN_TOKEN));
+        }
         let other = format!("another client runs {} to its end", operation_name(self.request()));
         let (harm, interruption) = match &self.point.key {
             Some(lease) => {
@@ -388,6 +401,35 @@ impl Trial<'_> {
         }
         let [found, serial] = [found, serial].map(|operation| operation.result().unwrap_or("an error"));
         Some(wrong("the second client's result".to_owned(), found, SERIAL, serial))
+    }
+
+    /// Middleware returns nothing. It lets a request pass by one callback, and refuses it by another.
+    fn wrong_effect(
+        &self,
+        once: Judged<'_>,
+        found: Call<'_>,
+        serial: Call<'_>,
+    ) -> Result<Option<WrongData>, Abort> {
+        // Two clients that miss a cache both call its loader. And a second client that writes has not been refused.
+        let fills_a_cache =
+            self.returns_its_fill(once) || cache_fills(self.base, once.operation).iter().any(has_cache_name);
+        if fills_a_cache || serial.has_changes() {
+            return Ok(None);
+        }
+        let found = found.judged.operation;
+        let serial = serial.judged.operation;
+        let effects = |operation: &Operation| {
+            let effects = operation.answer().into_iter().flat_map(|answer| &answer.effects);
+            effects.map(|(name, text)| format!("{name} {text}")).collect::<Vec<_>>().join(", ")
+        };
+        match (self.was_told(serial, found), self.was_told(found, serial)) {
+            (Told::Yes, Told::Yes) => {
+                let place = "what the second client is told".to_owned();
+                Ok(Some(wrong(place, &effects(found), SERIAL, &effects(serial))))
+            }
+            (Told::Yes, _) | (_, Told::Yes) => Err(Abort::NotJudged(UNCLEAR_EFFECT)),
+            _ => Ok(None),
+        }
     }
 
     /// The operation has noticed the other client, and has told its caller that it did nothing.
