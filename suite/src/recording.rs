@@ -272,7 +272,7 @@ impl Request {
     /// The keys that it only looks at. A script that has changed nothing counts as a read.
     pub(crate) fn keys_read(&self) -> impl Iterator<Item = &Key> {
         let reads = |command: &&Command| {
-            command.access == Access::Read || command.access == Access::Script && self.changes.is_empty()
+            command.reads() || command.access == Access::Script && self.changes.is_empty()
         };
         self.commands.iter().filter(reads).flat_map(|command| &command.keys)
     }
@@ -338,6 +338,16 @@ impl Recording {
 
     pub(crate) fn requests_of<'a>(&'a self, operation: &'a Operation) -> impl Iterator<Item = &'a Request> {
         operation.requests.iter().map(|position| &self.requests[*position])
+    }
+
+    /// The requests that follow the last one of the operation while the body of the test runs.
+    pub(crate) fn requests_after(&self, operation: &Operation) -> impl Iterator<Item = &Request> {
+        let first = operation.requests.last().map_or(0, |last| last + 1);
+        self.requests[first..].iter().filter(|request| request.is_during_body)
+    }
+
+    pub(crate) fn has_changes(&self, operation: &Operation) -> bool {
+        self.requests_of(operation).any(|request| !request.changes.is_empty())
     }
 
     /// The position of the request at which the fault came.

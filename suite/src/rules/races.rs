@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::comparing::Told;
+use super::comparing::{ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict, injected};
 use crate::compare::{Concealed, Difference};
@@ -13,10 +13,17 @@ use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::{one_line, tokens};
-use crate::patterns::{cache_fills, counters, leases, overwritten_keys, transients};
+use crate::patterns::{
+    cache_fills, checks_own_token, counters, has_cache_name, id_counters, leases, overwritten_keys,
+    transients,
+};
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
 const SERIAL: &str = "With one client after the other";
+const OWN_TOKEN: &str =
+    "the call has a token that Redis has handed only to this client, so no other may make the same call";
+const UNCLEAR_EFFECT: &str =
+    "a race changes only a callback or an attribute, and it is unclear whether that does harm";
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
 
@@ -32,6 +39,8 @@ const BOTH_PASS: Harm = Harm {
     title: "two clients at once both pass a check",
     remedy: ATOMIC,
 };
+const SAME_RESULT: Harm =
+    Harm { title: "two clients at once get a result that only the first should get", ..BOTH_PASS };
 const OVERWRITES: Harm = Harm {
     rule: Rule::Race,
     severity: Severity::Medium,
@@ -53,9 +62,9 @@ const STALE_CACHE: Harm = Harm {
 
 /// A run, and in it the operation that is being judged.
 #[derive(Clone, Copy)]
-struct Call<'a> {
+pub(super) struct Call<'a> {
     run: &'a Recording,
-    judged: Judged<'a>,
+    pub(super) judged: Judged<'a>,
 }
 
 impl<'a> Call<'a> {
@@ -63,7 +72,7 @@ impl<'a> Call<'a> {
         Ok(Call { run, judged: Judged::of(run.operation(id))? })
     }
 
-    fn requests(self) -> impl Iterator<Item = &'a Request> {
+    pub(super) fn requests(self) -> impl Iterator<Item = &'a Request> {
         self.run.requests_of(self.judged.operation)
     }
 
@@ -93,7 +102,7 @@ impl<'a> Call<'a> {
     }
 
     fn has_changes(self) -> bool {
-        self.requests().any(|request| !request.changes.is_empty())
+        self.run.has_changes(self.judged.operation)
     }
 }
 
@@ -115,10 +124,16 @@ impl Trial<'_> {
 
         let serial_run = self.run_serially(id, self.replay(once.operation, |_| true)).await?;
         let serial = Call::of(&serial_run, id)?;
-        let difference = self.race_difference(once, found, serial);
+        let (difference, is_doubtful) = self.race_difference(once, found, serial);
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
+            if !is_doubtful && let Some(remark) = self.harmless_result(once, found, serial) {
+                return Ok(Verdict::Remark(remark));
+            }
             wrong_things.extend(self.wrong_result(once, found.judged.operation, serial.judged.operation));
+        }
+        if wrong_things.is_empty() {
+            wrong_things.extend(self.wrong_effect(once, found, serial)?);
         }
         if wrong_things.is_empty() {
             // An interrupted replay has had its recorded replies, so it has not noticed the other client.
@@ -131,14 +146,18 @@ impl Trial<'_> {
             if !self.returns_its_fill(once) {
                 self.check_masks(found.judged, serial.judged, stale, Concealed::Token)?;
             }
-            return Ok(Verdict::Passed);
+            return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
         }
 
+        if checks_own_token(self.base, self.point.neighbour) {
+            return Err(Abort::NotJudged(OWN_TOKEN));
+        }
         let other = format!("another client runs {} to its end", operation_name(self.request()));
         let (harm, interruption) = match &self.point.key {
             Some(lease) => {
                 (AFTER_LEASE, format!("the process pauses, its lease on {} ends, and {other}", lease.shown()))
             }
+            None if serial.has_changes() && difference.is_empty() => (SAME_RESULT, other),
             None if serial.has_changes() => (LOST_UPDATE, other),
             None => (BOTH_PASS, other),
         };
@@ -188,12 +207,13 @@ impl Trial<'_> {
         keys.any(|key| locks.iter().any(|lock| lock.key == *key))
     }
 
-    async fn run_serially(&mut self, id: &str, first: Replay) -> Result<Recording, Abort> {
+    pub(super) async fn run_serially(&mut self, id: &str, first: Replay) -> Result<Recording, Abort> {
         self.inject(Fault::Around { operation: id.to_owned(), head: first, tail: Replay::default() }).await
     }
 
-    /// How the data after a race differs from that after a serial run, apart from what does no harm.
-    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> Difference {
+    /// How the data after a race differs from that after a serial run, apart from what does no harm. The flag says that an
+    /// overwritten key with a TTL differs too. Of two heartbeats either may be the last, but the key may hold a result.
+    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> (Difference, bool) {
         let calls = [
             (self.base, once.operation),
             (found.run, found.judged.operation),
@@ -201,10 +221,10 @@ impl Trial<'_> {
         ];
         let mut harmless = self.statistics_of(&calls);
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
-        // Of two heartbeats, either may be the last.
-        let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
-        let heartbeats = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
-        harmless.extend(heartbeats.map(|key| self.noise.key_name(key)));
+        // The loser of a race may have drawn an ID in vain. A counter that the operation reads may be a limit instead.
+        let is_read = |key: &Key| found.requests().flat_map(Request::keys_read).any(|read| read == key);
+        let drawn = id_counters(self.base, once.operation);
+        harmless.extend(drawn.iter().filter(|key| !is_read(key)).map(|key| self.noise.key_name(key)));
         // Two clients that have both missed a cache rightly count two misses. And a client that has noticed the other and
         // has tried again rightly counts two attempts.
         let has_tried_again = found.run.hit().is_some()
@@ -214,7 +234,14 @@ impl Trial<'_> {
             let keys = calls.iter().flat_map(|(run, operation)| counters(run, operation));
             harmless.extend(keys.map(|change| self.noise.key_name(&change.key)));
         }
-        self.difference(found.judged, serial.judged, |key, _| harmless.contains(&self.noise.key_name(key)))
+        let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
+        let overwritten = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
+        let overwritten: BTreeSet<Vec<u8>> = overwritten.map(|key| self.noise.key_name(key)).collect();
+        let without = |names: &BTreeSet<Vec<u8>>| {
+            self.difference(found.judged, serial.judged, |key, _| names.contains(&self.noise.key_name(key)))
+        };
+        let is_doubtful = without(&harmless).wrong_names().any(|name| overwritten.contains(name));
+        (without(&(&harmless | &overwritten)), is_doubtful)
     }
 
     /// The second client is a call from anywhere in the suite that writes the same key.
@@ -261,7 +288,7 @@ impl Trial<'_> {
         }
 
         let (read, write) = around_hold(found, key)?;
-        let rival_write = &replay.requests[rival.write_position()];
+        let rival_write = &replay.requests[rival.write_position];
         let steps = vec![
             self.answered(read),
             event(format!(
@@ -311,12 +338,13 @@ impl Trial<'_> {
         if found.judged.operation.result().is_none() || !overwrites {
             return Ok(Verdict::Passed);
         }
-        let difference = self.race_difference(earlier, found, Call { run: self.base, judged: later });
+        let (difference, is_doubtful) =
+            self.race_difference(earlier, found, Call { run: self.base, judged: later });
         if difference.is_empty() {
             if !self.returns_its_fill(earlier) {
                 self.check_masks(found.judged, later, found.stale_writes(), Concealed::Token)?;
             }
-            return Ok(Verdict::Passed);
+            return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
         }
         let other = format!(
             "another client runs {} to its end, as the test did before",
@@ -368,15 +396,40 @@ impl Trial<'_> {
 
     /// The data may be right although both clients were told that they have won.
     fn wrong_result(&self, once: Judged<'_>, found: &Operation, serial: &Operation) -> Option<WrongData> {
-        // Two clients that delete the same thing, and get nothing for it, have both got what they wanted.
-        let is_gone = |key: &Key| once.before.contains_key(key) && !once.after.contains_key(key);
-        let only_deletes =
-            matches!(found.result(), Some("None" | "undefined")) && self.neighbour().keys_read().any(is_gone);
-        if only_deletes || self.have_same_result(found, serial) || self.returns_its_fill(once) {
+        if self.have_same_result(found, serial) || self.returns_its_fill(once) {
             return None;
         }
         let [found, serial] = [found, serial].map(|operation| operation.result().unwrap_or("an error"));
         Some(wrong("the second client's result".to_owned(), found, SERIAL, serial))
+    }
+
+    /// Middleware returns nothing. It lets a request pass by one callback, and refuses it by another.
+    fn wrong_effect(
+        &self,
+        once: Judged<'_>,
+        found: Call<'_>,
+        serial: Call<'_>,
+    ) -> Result<Option<WrongData>, Abort> {
+        // Two clients that miss a cache both call its loader. And a second client that writes has not been refused.
+        let fills_a_cache =
+            self.returns_its_fill(once) || cache_fills(self.base, once.operation).iter().any(has_cache_name);
+        if fills_a_cache || serial.has_changes() {
+            return Ok(None);
+        }
+        let found = found.judged.operation;
+        let serial = serial.judged.operation;
+        let effects = |operation: &Operation| {
+            let effects = operation.answer().into_iter().flat_map(|answer| &answer.effects);
+            effects.map(|(name, text)| format!("{name} {text}")).collect::<Vec<_>>().join(", ")
+        };
+        match (self.was_told(serial, found), self.was_told(found, serial)) {
+            (Told::Yes, Told::Yes) => {
+                let place = "what the second client is told".to_owned();
+                Ok(Some(wrong(place, &effects(found), SERIAL, &effects(serial))))
+            }
+            (Told::Yes, _) | (_, Told::Yes) => Err(Abort::NotJudged(UNCLEAR_EFFECT)),
+            _ => Ok(None),
+        }
     }
 
     /// The operation has noticed the other client, and has told its caller that it did nothing.

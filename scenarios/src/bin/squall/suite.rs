@@ -5,6 +5,7 @@
 use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -14,7 +15,7 @@ use squall_scenarios::suite_world::{SuiteRequest, SuiteWorlds};
 use squall_scenarios::{HaltKind, Scenario};
 use squall_sim::Span;
 use squall_suite::accepted::{Accepted, DEFAULT_FILE};
-use squall_suite::campaign::{self, Options, Phase, Progress};
+use squall_suite::campaign::{self, Options, Phase, Progress, Worlds};
 use squall_suite::finding::Selector;
 use squall_suite::outcome::{Outcome, Status};
 use squall_suite::report::{Report, shell_line};
@@ -118,7 +119,7 @@ pub fn run(arguments: &TestArguments) -> ExitCode {
 }
 
 fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
-    let worlds = arguments.worlds()?;
+    let worlds: Arc<dyn Worlds> = Arc::new(arguments.worlds()?);
     let accepted = read_accepted(&arguments.accepted)?;
     let to_accept = Some(&arguments.accepted).filter(|_| arguments.accept);
     for path in arguments.junit.iter().chain(&arguments.report).chain(to_accept) {
@@ -194,6 +195,7 @@ impl TestArguments {
             tests: self.tests.clone(),
             sources: self.sources.clone(),
             min_judged_percent: self.min_judged,
+            is_bare_runner: is_bare_runner(&self.command),
             ..Options::default()
         };
         // The first ^C reports what has been found so far, and the second ends the program at once.
@@ -256,6 +258,18 @@ impl TestArguments {
     }
 }
 
+/// A line for the shell is one word with spaces, and so matches none of these.
+fn is_bare_runner(command: &[String]) -> bool {
+    let words: Vec<&str> = command.iter().map(|word| word.trim_start_matches("node_modules/.bin/")).collect();
+    matches!(
+        words[..],
+        ["pytest" | "jest" | "mocha" | "vitest", ..]
+            | ["npx", "jest" | "mocha" | "vitest", ..]
+            | ["python" | "python3", "-m", "pytest" | "unittest", ..]
+            | ["node", "--test", ..]
+    )
+}
+
 fn read_scenario(name: &str) -> Result<Scenario, String> {
     let source = crate::find_one(name).map_err(|error| error.to_string())?;
     let scenario = source.file().ok_or_else(|| format!("{name}: --scenario needs a file"))?.scenario.clone();
@@ -292,6 +306,7 @@ impl Bar {
         let bar = format!("[{}{}] {done}/{total}", "#".repeat(filled), " ".repeat(BAR_WIDTH - filled));
         let text = match phase {
             Phase::Starting => "starting the test command".to_owned(),
+            Phase::Ending => "ending the test command".to_owned(),
             Phase::Recording => format!("recording tests   {bar}"),
             Phase::Injecting => format!("injecting faults  {bar}, alarms: {alarms}"),
         };
