@@ -193,11 +193,11 @@ fn of_reworded_retries() -> Vec<Calibration> {
 /// Each of twenty payments reads a balance and writes a higher one. The reply to the tenth write is lost.
 fn of_recomputed_retries() -> Vec<Calibration> {
     let payment = |at: u64, order: u64, balance: u64| {
-        let read = format!("{} a GET balance", at - 20);
+        let read = format!("{} a GET balance", at - 50);
         format!("{read}; {at} a MULTI; {at} a SADD paid {order}; {at} a SET balance {balance}; {at} a EXEC")
     };
     let after = |next_order: u64| {
-        let earlier = (1..=10).map(|order| payment(10 + 100 * order, order, 5 * order));
+        let earlier = (1..=10).map(|order| payment(25 + 100 * order, order, 5 * order));
         let later = (12..=20).map(|order| payment(600 + 100 * order, order, 5 * order));
         let steps = earlier.chain(["1500 a close".to_owned(), payment(1_700, next_order, 55)]).chain(later);
         deaf().program(&steps.collect::<Vec<_>>().join("; "))
