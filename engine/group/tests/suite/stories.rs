@@ -3,6 +3,7 @@
 use squall_clock::Nanos;
 use squall_group::{Envelope, Group, GroupEvent, GroupOptions, Kept, LogEnd, Message, Service};
 
+use crate::server::Entry;
 use crate::world::{MILLISECOND, Persistence, SECOND, World};
 
 fn begun(members: usize, persistence: Persistence) -> World {
@@ -264,4 +265,25 @@ fn a_member_that_has_lost_data_refuses_a_handover() {
     }
     let heir = world.servers[heir].group.as_ref().unwrap();
     assert_eq!((heir.is_short(), heir.term(), heir.primary()), (true, term, leader.primary()));
+}
+
+#[test]
+fn members_that_have_not_synced_yet_wait_for_a_founder_with_data() {
+    for persistence in [Persistence::Always, Persistence::Nothing] {
+        let mut world = World::new(7, 3, persistence);
+        let restored = Entry::Write(u64::MAX);
+        world.crash(1, false, SECOND);
+        world.servers[1].push(restored.clone());
+        world.servers[1].synced = 1;
+        world.save(1);
+        while world.log.iter().filter(|line| line.contains("belongs to the new group")).count() < 2 {
+            assert!(world.time < 3 * SECOND, "{}", world.state());
+            world.run_until(world.time + MILLISECOND / 10);
+        }
+        world.crash(1, false, 2 * SECOND);
+        world.run_until(world.time + SECOND);
+        assert_eq!(world.primary(), None, "{}", world.state());
+        world.run_until(world.time + 3 * SECOND);
+        assert_eq!(world.committed.first().map(|(_, entry)| entry), Some(&restored), "{}", world.state());
+    }
 }

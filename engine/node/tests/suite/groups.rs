@@ -471,8 +471,7 @@ fn members_that_have_not_synced_yet_do_not_replace_the_data_of_the_founder() {
             mesh.restart(B, &settings);
         }
         mesh.run(seconds(5));
-        let leader = primary(&mut mesh);
-        assert_eq!(mesh.text(leader, &["SET", "later", "1"]), "OK");
-        assert_eq!(mesh.text(leader, &["GET", "k"]), "restored", "{}", logs(&mesh));
+        assert_eq!(mesh.text(B, &["SET", "later", "1"]), "OK", "{}", logs(&mesh));
+        assert_eq!(mesh.text(B, &["GET", "k"]), "restored", "{}", logs(&mesh));
     }
 }
