@@ -27,6 +27,8 @@ pub(crate) struct Group {
     pub dataset: Option<String>,
     /// The latest restore of the primary. Data from before it must not lead again.
     pub restore_stamp: Option<String>,
+    /// Former primaries that have not been seen in sync since they were replaced.
+    pub replaced_primaries: Vec<Address>,
     /// The latest datasets that primaries have had in place of that one. Replicas have to give these up, and no others.
     pub interim_datasets: Vec<String>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
@@ -62,6 +64,7 @@ impl Group {
             config_epoch: config.config_epoch,
             dataset: config.dataset,
             restore_stamp: config.restore_stamp,
+            replaced_primaries: config.replaced_primaries,
             interim_datasets: Vec::new(),
             vote_epoch: config.vote_epoch,
             voted_for: None,
@@ -127,6 +130,10 @@ impl Group {
         // A failover of this sentinel that another one has overtaken may have told clients of its own choice.
         let told = if self.primary == *address { &self.current_primary().address } else { &self.primary };
         let old = told.clone();
+        if self.primary().reported == Role::Primary && !self.settings.is_redis_compatible {
+            self.replaced_primaries.push(self.primary.clone());
+        }
+        self.replaced_primaries.retain(|replaced| replaced != address);
         self.primary = address.clone();
         let now = core.now;
         self.servers
@@ -169,6 +176,7 @@ impl Group {
         self.opinions.clear();
         self.dataset = None;
         self.restore_stamp = None;
+        self.replaced_primaries.clear();
         self.objectively_down_since = None;
         self.failover = None;
         self.tried_at = None;

@@ -2,7 +2,7 @@
 //! or a former primary that the command lines of the others still name. Its replicas refuse to follow it, and say so in
 //! INFO. The sentinels then see to it that one of those leads.
 
-use squall_base::LogLevel;
+use squall_base::{Address, LogLevel};
 
 use crate::core::Core;
 use crate::group::Group;
@@ -27,6 +27,30 @@ impl Group {
                 && self.has_fresh_data(core, replica)
         };
         primary.reported == Role::Primary && self.primary_has_just_started() && self.replicas().any(can_lead)
+    }
+
+    /// Whether promoting this server would take back the failover that has replaced it:
+    ///
+    /// 1. A fails. B is promoted, takes writes, and fails too.
+    /// 2. A returns, and is promoted although it has never followed B.
+    /// 3. B returns and is made a replica, so all writes since the first failover are lost.
+    pub fn has_missed_failover(&self, core: &Core, server: &Server) -> bool {
+        // It is no use waiting for a successor that is back without its role or without its data.
+        let has_stepped_down =
+            self.primary().reported == Role::Replica && !self.is_silent(core, &self.primary);
+        let has_lost_data = self.primary_has_other_dataset() || server.info.refuses_dataset;
+        self.replaced_primaries.contains(&server.address) && !has_stepped_down && !has_lost_data
+    }
+
+    /// A former primary is an ordinary replica once a report shows that it has synced.
+    pub fn note_sync_of_replaced_primary(&mut self, core: &mut Core, address: &Address) {
+        let server = &self.servers[address];
+        let has_synced =
+            server.info.is_linked || server.info.replication_id == self.primary().info.replication_id;
+        if server.reported == Role::Replica && has_synced && self.replaced_primaries.contains(address) {
+            self.replaced_primaries.retain(|replaced| replaced != address);
+            core.changed();
+        }
     }
 
     /// Whether another server is known to have later writes. Offsets cannot tell, once the histories have parted.

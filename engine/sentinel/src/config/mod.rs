@@ -13,6 +13,7 @@
 //! sentinel known-sentinel <group> <host> <port> <id>
 //! # known-dataset <group> <id>                          a comment, since Redis refuses unknown directives
 //! # known-restore <group> <stamp>
+//! # replaced-primary <group> <host:port>
 //! ```
 //!
 //! `parse` reads it, `write` brings its lines up to date.
@@ -31,6 +32,7 @@ pub(crate) use write::rewritten;
 
 const KNOWN_DATASET: &str = "# known-dataset ";
 const KNOWN_RESTORE: &str = "# known-restore ";
+const REPLACED_PRIMARY: &str = "# replaced-primary ";
 
 pub(crate) fn is_restore_stamp(text: &str) -> bool {
     text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -56,6 +58,7 @@ pub(crate) struct GroupConfig {
     pub vote_epoch: u64,
     pub dataset: Option<String>,
     pub restore_stamp: Option<String>,
+    pub replaced_primaries: Vec<Address>,
     pub replicas: Vec<Address>,
     /// Ids and addresses.
     pub sentinels: Vec<(String, Address)>,
@@ -72,6 +75,7 @@ impl GroupConfig {
             vote_epoch: 0,
             dataset: None,
             restore_stamp: None,
+            replaced_primaries: Vec::new(),
             replicas: Vec::new(),
             sentinels: Vec::new(),
         }

@@ -4,8 +4,8 @@ use squall_base::Address;
 use squall_resp::split_line;
 
 use super::{
-    ConfigError, GroupConfig, KNOWN_DATASET, KNOWN_RESTORE, SentinelConfig, SetError, Settings,
-    is_restore_stamp, is_sentinel_line,
+    ConfigError, GroupConfig, KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, SentinelConfig, SetError,
+    Settings, is_restore_stamp, is_sentinel_line,
 };
 
 impl SentinelConfig {
@@ -48,6 +48,13 @@ impl SentinelConfig {
         {
             if let Some(group) = config.groups.iter_mut().find(|group| group.name == name) {
                 group.restore_stamp = is_restore_stamp(stamp).then(|| stamp.to_owned());
+            }
+        }
+        for (name, address) in
+            text.lines().filter_map(|line| line.strip_prefix(REPLACED_PRIMARY)?.split_once(' '))
+        {
+            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name) {
+                group.replaced_primaries.extend(address.parse::<Address>().ok());
             }
         }
         (config, errors)

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::parse::words;
-use super::{KNOWN_DATASET, KNOWN_RESTORE, is_sentinel_line};
+use super::{KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, is_sentinel_line};
 use crate::core::Core;
 use crate::group::Groups;
 use crate::peer::Peers;
@@ -27,7 +27,10 @@ pub(crate) fn rewritten(old: &[u8], core: &Core, groups: &Groups, peers: &Peers)
     let body = old.strip_suffix(b"\n").unwrap_or(old);
     for line in body.split(|byte| *byte == b'\n').filter(|_| !old.is_empty()) {
         has_heading |= line == HEADING.as_bytes();
-        if line.starts_with(KNOWN_DATASET.as_bytes()) || line.starts_with(KNOWN_RESTORE.as_bytes()) {
+        if [KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY]
+            .iter()
+            .any(|note| line.starts_with(note.as_bytes()))
+        {
             continue;
         }
         if !is_sentinel_line(line) {
@@ -51,6 +54,9 @@ pub(crate) fn rewritten(old: &[u8], core: &Core, groups: &Groups, peers: &Peers)
         push(&mut out, format!("{KNOWN_DATASET}{name} {dataset}").as_bytes());
     }
     for group in groups.values() {
+        for address in &group.replaced_primaries {
+            push(&mut out, format!("{REPLACED_PRIMARY}{} {address}", group.name).as_bytes());
+        }
         if let Some(stamp) = &group.restore_stamp {
             push(&mut out, format!("{KNOWN_RESTORE}{} {stamp}", group.name).as_bytes());
         }

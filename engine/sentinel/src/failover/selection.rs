@@ -47,6 +47,8 @@ impl Group {
         for address in stale {
             let reason = if self.predates_restore(&self.servers[&address]) {
                 "its data is from before the primary's restore"
+            } else if self.has_missed_failover(core, &self.servers[&address]) {
+                "it has not synced since it was replaced as the primary, so writes would be lost"
             } else {
                 "it had lost the primary's stream before the primary failed, so writes would be lost"
             };
@@ -77,7 +79,7 @@ impl Group {
     }
 
     pub(crate) fn has_fresh_data(&self, core: &Core, replica: &Server) -> bool {
-        if self.predates_restore(replica) {
+        if self.predates_restore(replica) || self.has_missed_failover(core, replica) {
             return false;
         }
         let primary = self.primary();

@@ -210,3 +210,26 @@ fn both_servers_rewrite_their_configuration_after_a_coordinated_failover() {
     world.run_while(20, |world| world.primaries() != ["10.0.0.2"; 3]);
     assert!(world.servers.values().all(|server| server.has_rewritten_config));
 }
+
+#[test]
+fn a_former_primary_does_not_replace_its_successor_before_it_has_followed_it() {
+    for sentinels_restart in [false, true] {
+        let mut world = World::new(3, 1);
+        world.run_for(15);
+        world.kill_server("10.0.0.1");
+        world.run_while(20, |world| world.primaries() != ["10.0.0.2"; 3]);
+        world.run_for(3);
+        world.kill_server("10.0.0.2");
+        for index in (0..3).filter(|_| sentinels_restart) {
+            world.kill(index);
+            world.start(index);
+        }
+        world.restart_server("10.0.0.1");
+        world.run_for(60);
+        assert_eq!(world.primaries(), ["10.0.0.2"; 3]);
+        world.restart_server("10.0.0.2");
+        world.run_for(60);
+        world.kill_server("10.0.0.2");
+        world.run_while(60, |world| world.primaries() != ["10.0.0.1"; 3]);
+    }
+}
