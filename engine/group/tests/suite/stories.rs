@@ -276,7 +276,8 @@ fn members_that_have_not_synced_yet_wait_for_a_founder_with_data() {
         world.servers[1].push(restored.clone());
         world.servers[1].synced = 1;
         world.save(1);
-        while world.log.iter().filter(|line| line.contains("belongs to the new group")).count() < 2 {
+        // The first member to join welcomes the other one, so the founder can fail before either has synced.
+        while !world.log.iter().any(|line| line.contains("belongs to the new group")) {
             assert!(world.time < 3 * SECOND, "{}", world.state());
             world.run_until(world.time + MILLISECOND / 10);
         }
