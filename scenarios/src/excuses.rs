@@ -29,6 +29,7 @@ pub enum Excuse {
     UnevenData,
     AbandonedWrite,
     StalledHandover,
+    RepeatedDemotion,
     StandbyConsumer,
     RottenStore,
     UnconfirmedBackup,
@@ -86,6 +87,10 @@ impl Excuse {
             Excuse::StalledHandover => {
                 ("stalled-handover", "planned failovers that the operator had to finish with a promotion")
             }
+            Excuse::RepeatedDemotion => (
+                "repeated-demotion",
+                "demotions that a node with another dataset needed again after a restart",
+            ),
             Excuse::StandbyConsumer => (
                 "standby-consumer",
                 "consumers and loops that stopped while another program took their place",

@@ -28,8 +28,8 @@ use crate::run::sentinel_process::sentinel_disagreement;
 
 /// A primary holds writes back for at most this time while its successor catches up.
 const HAND_OVER_TIMEOUT_MS: &str = "5000";
-/// A planned failover that is not over after this time has timed out, or is stuck.
-const HAND_OVER_OVERDUE: Nanos = Nanos::from_secs(6);
+/// If a step is not over after this time, the operator looks whether a server asks for help.
+const OVERDUE_AFTER: Nanos = Nanos::from_secs(6);
 
 /// Executes orders, with everything that they need besides sending commands.
 pub(crate) struct Operator<H: TestbedHost> {
@@ -194,7 +194,7 @@ impl<H: TestbedHost> Operator<H> {
         while self.host.now().mono < self.deadline {
             if let Some(primary) = self.primary_of(&replica).await {
                 let is_overdue =
-                    self.host.now().mono > began + HAND_OVER_OVERDUE && !self.scenario.elects_primaries();
+                    self.host.now().mono > began + OVERDUE_AFTER && !self.scenario.elects_primaries();
                 // A crash in the middle of FAILOVER can leave two replicas of each other. Neither takes writes, and
                 // the manual tells the operator to promote the successor.
                 if is_overdue && self.primary_of(&primary).await.as_ref() == Some(&replica) {
@@ -255,20 +255,47 @@ impl<H: TestbedHost> Operator<H> {
         send_until_accepted(&self.host, node, &[words], self.host.now().mono + Nanos(1)).await;
     }
 
-    /// Only asks, so that nodes which have forgotten their roles get no help.
+    /// Waits until the nodes agree. One that has forgotten its role gets no help.
     async fn settle(&self) -> bool {
         let mut nodes = NodeClient::for_all(&self.host, &self.scenario, TIMEOUT);
         let since = self.host.now().mono;
+        let mut has_repeated_demotions = false;
         while self.host.now().mono < self.deadline {
             let states = query_roles(&mut nodes).await;
             if disagreement(&self.scenario, &states).is_none()
+                && have_histories_of_primaries(&states)
                 && sentinel_disagreement(&self.host, &self.scenario, &states).await.is_none()
             {
                 return true;
             }
+            if !has_repeated_demotions && self.host.now().mono > since + OVERDUE_AFTER {
+                has_repeated_demotions = true;
+                for (node, _) in &states {
+                    self.repeat_demotion(node).await;
+                }
+            }
             self.host.sleep_until(next_poll(since, self.host.now().mono)).await;
         }
         false
+    }
+
+    /// REPLICAOF lets a node take another dataset only until it restarts. If it has not synced by then, it asks for the
+    /// command again. Returns `None` if the node is not in that state.
+    async fn repeat_demotion(&self, node: &str) -> Option<()> {
+        let primary = self.primary_of(node).await?;
+        let demotion = Order::Demote { node: node.to_owned(), of: primary.clone() };
+        self.scenario.operator.iter().find(|step| step.get_ref().order == demotion)?;
+        let own_info = self.replication_info(node).await?;
+        let primary_info = self.replication_info(&primary).await?;
+        // A node that refuses another history of its own dataset has taken a decision back, which has to fail the run.
+        if !own_info.contains("master_dataset_refused:1")
+            || dataset_id(&own_info)? == dataset_id(&primary_info)?
+        {
+            return None;
+        }
+        self.invariants.excuses.borrow_mut().grant(Excuse::RepeatedDemotion, 1);
+        self.send_once(node, &["REPLICAOF", primary.as_str(), "6379"]).await;
+        Some(())
     }
 
     /// Each attempt goes to the machine that has the role at that time.
@@ -404,4 +431,15 @@ impl<H: TestbedHost> Operator<H> {
         }
         false
     }
+}
+
+/// Whether each node has the replication ID of a primary. After its primary has lost power and returned, a replica still
+/// reports its dead link as up for a while, but has the ID of the former process.
+fn have_histories_of_primaries(states: &[(String, NodeState)]) -> bool {
+    let is_led = |replid: &str| states.iter().any(|(_, state)| state.is_primary && state.replid == replid);
+    states.iter().all(|(_, state)| is_led(&state.replid))
+}
+
+fn dataset_id(info: &str) -> Option<&str> {
+    info.lines().find_map(|line| line.strip_prefix("dataset_id:"))
 }

@@ -4,7 +4,7 @@
 //!
 //! No restart may take a decision back. So every seed expects that no write is lost unless the operator has given it
 //! up, and that all orders finish, among them those that wait for the chosen primary. The other swarms cannot expect
-//! that: their faults lose writes by design, and their operator sets all roles again at the end.
+//! that: their faults lose writes by design, and the operator of `swarm` sets all roles again at the end.
 
 mod runbook;
 mod setup;
