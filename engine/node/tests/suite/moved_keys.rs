@@ -123,7 +123,8 @@ fn keys_stay_at_the_source_while_the_disk_of_the_target_is_full() {
     assert!(status.contains("cannot write the keys to its disk: No space left"), "{status}");
     mesh.call(A, &["CLUSTER", "CANCELSLOTMIGRATIONS"]);
     mesh.run(seconds(1));
-    open_slot(&mut mesh, &ids);
+    assert!(mesh.text(B, &["CLUSTER", "SETSLOT", SLOT, "IMPORTING", &ids[A]]).starts_with("MISCONF"));
+    assert_eq!(mesh.text(A, &["CLUSTER", "SETSLOT", SLOT, "MIGRATING", &ids[B]]), "OK");
     assert!(mesh.text(A, &["MIGRATE", "10.0.0.1", &port(B), "b", "0", "5000"]).starts_with("IOERR"));
     assert_eq!(mesh.text(A, &["GET", "b"]), "saved");
 }
@@ -193,4 +194,18 @@ fn a_replica_that_is_promoted_with_an_old_snapshot_deletes_the_keys_that_have_mo
     mesh.run(seconds(10));
     assert_eq!(mesh.text(C, &["DBSIZE"]), "0");
     assert_eq!(files(&mesh, C, "foreign-keys-").len(), 1);
+}
+
+#[test]
+fn a_target_with_a_full_disk_says_so_when_a_slot_is_opened() {
+    for persistence in [SNAPSHOTS, LOG] {
+        let (mut mesh, [a, _]) = cluster(persistence);
+        mesh.servers[B].disk.is_full = true;
+        for _ in 0..2 {
+            mesh.send(B, &["CLUSTER", "SETSLOT", SLOT, "IMPORTING", &a]);
+            mesh.run(seconds(10));
+            let reply = format!("{:?}", mesh.reply(B));
+            assert!(reply.contains("MISCONF") && reply.contains("No space left"), "{persistence:?}: {reply}");
+        }
+    }
 }
