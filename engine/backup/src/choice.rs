@@ -214,8 +214,12 @@ impl Ancestry {
     fn of(catalog: &Catalog, timeline: Option<u32>) -> Result<Ancestry> {
         let Some(number) = timeline else { return Ok(Ancestry(None)) };
         let standings = catalog.standings();
-        let find =
-            |number| standings.iter().map(|it| &it.timeline).find(|timeline| timeline.number == number);
+        // The backups of a replica may not know where their timeline has branched off.
+        let find = |number| {
+            let timelines =
+                standings.iter().map(|it| &it.timeline).filter(|timeline| timeline.number == number);
+            timelines.min_by_key(|timeline| timeline.branch.is_none())
+        };
         let missing =
             || BackupError::NotThere(format!("no backup is on timeline {number}. --list-backups shows them"));
         let mut branch = find(number).ok_or_else(missing)?.branch.as_ref();

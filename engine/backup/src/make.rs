@@ -14,7 +14,7 @@ use crate::origin::Origin;
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::{FileOf, OpenFile, Source, SourceFiles};
-use crate::standing::{Branch, Change, Standing, Timeline};
+use crate::standing::{Branch, Change, Standing, Timeline, restore_time_in};
 use crate::summary::Summary;
 use crate::target::Target;
 use crate::upload::Uploader;
@@ -144,8 +144,15 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             backup.datasets.extend(copied.datasets);
         }
         backup.standing = Standing::of(source, &shards, &backup, branch.as_ref());
-        backup.standing.timeline =
-            backup.standing.timeline_among(&self.catalog.standings(), branch, is_other_dataset);
+        let latest_id = backup.standing.ids().next().or(shards[0].header.id_without_offset.as_ref());
+        let restored_at = latest_id.map_or(0, |id| restore_time_in(id));
+        backup.standing.timeline = backup.standing.timeline_among(
+            &self.catalog.standings(),
+            branch,
+            is_other_dataset,
+            restored_at,
+            backup.made,
+        );
         if source.begins_timeline {
             backup.standing.timeline = self.next_timeline(&backup);
         }
@@ -188,8 +195,9 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             shared_until: backup.made,
             began: backup.made,
             inherited_ids: given_up.filter(|id| own.ids().next() != Some(id)).cloned().collect(),
+            inherited_offset: None,
         };
-        Timeline::after(&self.catalog.standings(), Some(branch))
+        Timeline::after(&self.catalog.standings(), Some(branch), backup.made)
     }
 
     /// When the server's files have changed last, for the backup with this sequence number.

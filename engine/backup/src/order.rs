@@ -5,7 +5,8 @@
 //!
 //! - A **history** is the run of writes under one replication id. Offsets order the states of one history, and say nothing
 //!   about two: a primary that is cut off may write far more than its successor.
-//! - A history **replaces** another one if a server has left the other one for it, or if it has seen more promotions.
+//! - A history **replaces** another one if a server has left the other one for it, or if it has seen a later restore or
+//!   more promotions.
 //! - A backup **leads** if it had the newest state when it was made.
 //! - A **head** is a backup that no other one is known to succeed. If there are several, their order is unknown. One of
 //!   them has to count as the newest, but that is a guess, so retention keeps them all.
@@ -192,11 +193,13 @@ fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
 /// Whether there is evidence that the history of `one` has replaced that of `other`.
 fn replaces(one: &Standing, other: &Standing) -> bool {
     let has_left = other.ids().next().is_some_and(|id| one.earlier_ids.contains(id));
-    // The count also orders a successor and an old primary that has restarted under a new id. It says nothing against a
-    // restored server, whose data may be from before a failover on purpose.
-    let counts = one.promotions().zip(other.promotions());
-    let has_more_promotions = counts.is_some_and(|(own, others)| own > others) && !other.has_begun_timeline();
-    has_left || has_more_promotions
+    // The rank also orders a successor and an old primary that has restarted under a new id. It says nothing against a
+    // restored server whose files do not show the restore, since its data may be from before a failover on purpose.
+    let Some((own_rank, other_rank)) = one.rank().zip(other.rank()) else { return has_left };
+    let (restored_at, _) = other_rank;
+    let hides_restore =
+        other.has_begun_timeline() && (restored_at == 0 || restored_at < other.timeline.restored_at);
+    has_left || (own_rank > other_rank && !hides_restore)
 }
 
 /// Whether both backups seem to be of one server without replicas, whose machine has another name now. A container may get

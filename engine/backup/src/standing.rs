@@ -3,7 +3,8 @@
 //! A restore goes back in a dataset's history, and the restored server goes on differently. As in PostgreSQL, that begins
 //! a new timeline, which remembers where it has left its parent. The restore leaves a [`Branch`] in the directory, and the
 //! first backup of that directory gives the timeline its number. Replicas have no such file. They are on the timeline of the
-//! backups that have their replication id.
+//! backups that have their replication id. Outside groups and clusters, that id also has the time of the restore. So a replica
+//! can begin the timeline if it is backed up first.
 //!
 //! `order` compares standings to find the newest state.
 
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_net::Disk;
 use squall_node::check::SILENCE_SECONDS_MAX;
-use squall_node::promotions_of;
+use squall_node::rank_of_history;
 
 use crate::error::Result;
 use crate::index::{Backup, Dataset};
@@ -22,6 +23,8 @@ use crate::source::{Source, SourceFiles, read_small_file};
 pub const BRANCH_FILE: &str = "restored-from";
 /// The number of replaced replication ids that a backup remembers.
 const EARLIER_IDS_MAX: usize = 16;
+/// The timeline of a restore that a later one has overtaken before its first backup.
+const OVERTAKEN_TIMELINE: u32 = 0;
 
 /// Empty in the backups of earlier releases.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -71,8 +74,11 @@ pub struct ShardPosition {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Timeline {
     pub number: u32,
-    /// None for the first timeline of a dataset.
+    /// None for the first timeline of a dataset, and for one that a replica of the restored server has begun.
     pub branch: Option<Branch>,
+    /// The time of the latest restore up to this timeline, as replication ids have it. Zero if none is known.
+    #[serde(default)]
+    pub restored_at: u64,
     /// The numbers of earlier timelines, by the ids of the restores that have begun them. They outlast their backups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_restores: BTreeMap<String, u32>,
@@ -89,6 +95,9 @@ pub struct Branch {
     pub began: u64,
     /// The replication ids of the restored backup. A server that still has one of them is not on the new timeline.
     pub inherited_ids: Vec<String>,
+    /// The offset at the end of the restored backup, under the first of these ids.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_offset: Option<u64>,
 }
 
 impl ShardPosition {
@@ -108,7 +117,10 @@ impl Change {
 impl Timeline {
     fn latest(backups: &[&Standing]) -> Timeline {
         let timelines = backups.iter().map(|backup| &backup.timeline);
-        timelines.max_by_key(|timeline| timeline.number).cloned().unwrap_or_default()
+        timelines
+            .max_by_key(|timeline| (timeline.number, timeline.branch.is_some()))
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// The timeline with this number, of which no backup may be left.
@@ -118,10 +130,44 @@ impl Timeline {
     }
 
     /// The timeline that comes after all those of these backups.
-    pub(crate) fn after(backups: &[&Standing], branch: Option<Branch>) -> Timeline {
+    pub(crate) fn after(backups: &[&Standing], branch: Option<Branch>, restored_at: u64) -> Timeline {
         let latest = Timeline::latest(backups);
         let parent = branch.as_ref().map_or(0, |branch| branch.parent);
-        Timeline { number: latest.number.max(parent) + 1, branch, earlier_restores: latest.restores() }
+        let number = latest.number.max(parent) + 1;
+        Timeline {
+            number,
+            branch,
+            restored_at: restored_at.max(latest.restored_at),
+            earlier_restores: latest.restores(),
+        }
+    }
+
+    /// The first timeline that has seen the restore of this time.
+    fn of_restore_at(backups: &[&Standing], restored_at: u64) -> Option<Timeline> {
+        let timelines = backups.iter().map(|backup| &backup.timeline);
+        let alike = timelines.filter(|timeline| restored_at > 0 && timeline.restored_at == restored_at);
+        alike.min_by_key(|timeline| (timeline.number, timeline.branch.is_none())).cloned()
+    }
+
+    /// The timeline of a restored directory that is backed up for the first time. Its server may be dead by now, so it must
+    /// come neither after its promoted replica nor after a later restore.
+    fn of_branch(backups: &[&Standing], branch: Branch, now: u64) -> Timeline {
+        let restored_at = branch.restored_at();
+        let of_replica = Timeline::of_restore_at(backups, restored_at);
+        if let Some(timeline) = of_replica.filter(|it| it.branch.is_none() && it.number > branch.parent) {
+            return Timeline { branch: Some(branch), ..timeline };
+        }
+        // A time in the future comes from a wrong clock. And a restore is later than the timeline that it was taken from.
+        let latest = Timeline::latest(backups);
+        if latest.number > branch.parent && restored_at < latest.restored_at && latest.restored_at <= now {
+            return Timeline {
+                number: OVERTAKEN_TIMELINE,
+                branch: Some(branch),
+                restored_at,
+                ..Timeline::default()
+            };
+        }
+        Timeline::after(backups, Some(branch), restored_at)
     }
 
     fn restores(&self) -> BTreeMap<String, u32> {
@@ -133,11 +179,22 @@ impl Timeline {
 
 impl Default for Timeline {
     fn default() -> Timeline {
-        Timeline { number: 1, branch: None, earlier_restores: BTreeMap::new() }
+        Timeline { number: 1, branch: None, restored_at: 0, earlier_restores: BTreeMap::new() }
     }
 }
 
 impl Branch {
+    /// Whether a server at this position has gone on in the restored history. Only a replica does, since a primary starts
+    /// under a new id.
+    fn is_continued_at(&self, id: &String, offset: u64) -> bool {
+        self.inherited_ids.first() == Some(id) && self.inherited_offset.is_some_and(|end| offset > end)
+    }
+
+    /// The time that the restored server puts into its replication ids. It is later than that of the restored data.
+    fn restored_at(&self) -> u64 {
+        self.inherited_ids.iter().map(|id| restore_time_in(id) + 1).fold(self.began, u64::max)
+    }
+
     pub(crate) async fn read(disk: &impl Disk, source: &Source) -> Result<Option<Branch>> {
         let text = read_small_file(disk, &source.path_of(BRANCH_FILE)).await?;
         Ok(text.and_then(|text| serde_json::from_slice(&text).ok()))
@@ -164,7 +221,10 @@ impl Standing {
         // that it has left.
         let is_own =
             |id: &String| shards.len() == 1 && branch.is_none_or(|branch| !branch.inherited_ids.contains(id));
-        let position = position.filter(|(id, _)| is_own(id));
+        // A replica that was rebuilt from a backup keeps its primary's id, by which that primary joins the new timeline.
+        // Otherwise all later backups of the primary would be passed over.
+        let position = position
+            .filter(|(id, offset)| is_own(id) || branch.is_some_and(|it| it.is_continued_at(id, *offset)));
         earlier_ids.retain(|id| is_own(id) && position.as_ref().is_none_or(|(current, _)| current != id));
         earlier_ids.dedup();
         // The server and this process read the same clock, so it does not matter whether that is right.
@@ -189,10 +249,10 @@ impl Standing {
         self.position.iter().map(|(id, _)| id).chain(self.earlier_ids.iter().rev())
     }
 
-    /// The number of promotions that its history has seen. None for the ids of groups, clusters and Redis.
-    pub(crate) fn promotions(&self) -> Option<u32> {
+    /// The latest restore and the promotions that its history has seen. None for the ids of groups, clusters and Redis.
+    pub(crate) fn rank(&self) -> Option<(u64, u32)> {
         // A server that has been promoted names its id in all its files.
-        self.ids().next().map_or(Some(0), |id| promotions_of(id))
+        self.ids().next().map_or(Some((0, 0)), |id| rank_of_history(id))
     }
 
     /// Whether its directory was filled by the restore that has begun its timeline.
@@ -218,21 +278,32 @@ impl Standing {
     }
 
     /// The timeline of a new backup with this standing. `others` are those of the target's backups, in order.
+    /// `restored_at` is the time of a restore in its latest replication id, or zero.
     pub(crate) fn timeline_among(
         &self,
         others: &[&Standing],
         branch: Option<Branch>,
         is_other_dataset: bool,
+        restored_at: u64,
+        now: u64,
     ) -> Timeline {
         let latest = Timeline::latest(others);
         // A restore begins only one timeline. Otherwise the directory of a restored server that is long dead would begin
         // another one, and provide the newest state, as soon as retention had removed its backups.
         let begun = self.restore.as_ref().and_then(|id| latest.restores().remove(id));
-        if branch.is_some() && begun.is_none() && others.iter().all(|other| other.restore != self.restore) {
-            return Timeline::after(others, branch);
+        let is_first_backup = begun.is_none() && others.iter().all(|other| other.restore != self.restore);
+        let has_restored_history = branch.as_ref().is_some_and(|branch| branch.restored_at() == restored_at);
+        // The timelines of release 0.3.0 have the time only in their branches.
+        let known_until = latest.branch.iter().map(|branch| branch.began).fold(latest.restored_at, u64::max);
+        if let Some(branch) = branch.filter(|_| is_first_backup) {
+            if is_other_dataset {
+                let restored_at = branch.restored_at();
+                return Timeline::after(others, Some(branch), restored_at);
+            }
+            return Timeline::of_branch(others, branch, now);
         }
-        if is_other_dataset {
-            return Timeline::after(others, None);
+        if is_other_dataset || restored_at > known_until {
+            return Timeline::after(others, None, restored_at);
         }
         let is_same_directory = |other: &&&Standing| {
             other.restore == self.restore && (self.restore.is_some() || other.server == self.server)
@@ -241,16 +312,24 @@ impl Standing {
             others.iter().filter(is_same_directory).map(|other| &other.timeline).max_by_key(|it| it.number);
         let own = own.cloned().or_else(|| begun.map(|number| Timeline::numbered(others, number)));
         let by_history = self.ids().find_map(|id| timeline_of_history(others, id));
+        // A server is at least on the timeline of the restore that its replication id names.
+        let of_restore = Timeline::of_restore_at(others, restored_at);
+        let by_history = by_history.into_iter().chain(of_restore).max_by_key(|timeline| timeline.number);
         match (own, by_history) {
             // A directory never returns to an earlier timeline. Its replicas may still be there, until this backup is made.
             (Some(own), Some(by_history)) if own.number > by_history.number => own,
             (_, Some(by_history)) => by_history,
-            (Some(own), None) if self.ids().next().is_none() => own,
+            (Some(own), None) if self.ids().next().is_none() || has_restored_history => own,
             // A server with an unknown history may have been synchronised from anywhere. On a timeline that has been left,
             // its backups would be passed over for good.
             (_, None) => latest,
         }
     }
+}
+
+/// The time of the latest restore in the history with this replication id, or zero.
+pub(crate) fn restore_time_in(id: &str) -> u64 {
+    rank_of_history(id).map_or(0, |(restored_at, _)| restored_at)
 }
 
 /// The timeline on which a replication id is known.

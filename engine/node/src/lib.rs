@@ -109,7 +109,7 @@ pub use persistence::check;
 pub use probes::{Probe, Probes};
 #[doc(hidden)]
 pub use replication::decisions_file;
-pub use replication::{ReplicationStatus, promotions_of};
+pub use replication::{ReplicationStatus, rank_of_history};
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
 pub use squall_commands::rounds::{Borrower, Loan, Repayment};

@@ -104,8 +104,13 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
             continue;
         }
         backup.standing.written = backup.made;
-        backup.standing.timeline =
-            backup.standing.timeline_among(&catalog.standings(), None, is_other_dataset.get());
+        backup.standing.timeline = backup.standing.timeline_among(
+            &catalog.standings(),
+            None,
+            is_other_dataset.get(),
+            0,
+            backup.made,
+        );
         if let Some(name) = uploader.publish(&backup, catalog.next_sequence()).await? {
             uploader.lease.release(repository).await;
             select(Box::pin(tell_nodes(dialer)), Box::pin(host.sleep_until(host.now().mono + TELLING_MAX)))

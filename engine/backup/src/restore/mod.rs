@@ -301,6 +301,7 @@ async fn carry_out<H: Host, T: Target>(
         shared_until,
         began: host.now().unix_seconds(),
         inherited_ids: backup.standing.ids().cloned().collect(),
+        inherited_offset: backup.standing.position.as_ref().map(|(_, offset)| *offset),
     };
     write_whole(disk, &format!("{directory}/{BRANCH_FILE}"), json(&branch)).await?;
     if let Some(sharding) = &backup.sharding {

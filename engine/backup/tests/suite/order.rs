@@ -191,3 +191,45 @@ fn the_timeline_of_a_rehearsal_is_abandoned_for_good() {
         assert_eq!(last_restored_write(&machine).await, 4);
     });
 }
+
+#[test]
+fn a_restored_server_that_has_died_before_its_first_backup_displaces_nothing() {
+    on_machine(async |machine| {
+        let replica = Server::start(&machine, "replica");
+        replica.write(&id_after_promotions("a", 0), 100);
+        replica.cron().await;
+        machine.restore("abandoned", None).await.unwrap();
+        machine.wait(60);
+        machine.restore("restored", None).await.unwrap();
+        let restored_at = machine.unix_seconds.get();
+        let id = |digit: &str, promotions: u32| {
+            format!("{}{restored_at:08x}5c0a11d{promotions:06x}2", digit.repeat(18))
+        };
+        let abandoned = Server { machine: &machine, name: "abandoned" };
+        let restored = Server { machine: &machine, name: "restored" };
+        restored.write(&id("b", 0), 9_000);
+        replica.write(&id("c", 1), 101);
+        for _ in 0..2 {
+            assert_eq!(replica.cron().await, None);
+            assert_eq!(restored.cron().await, Some(Reason::ReplacedHistory));
+            assert_eq!(abandoned.cron().await, Some(Reason::EarlierTimeline));
+            assert_eq!(last_restored_write(&machine).await, 101);
+        }
+    });
+}
+
+#[test]
+fn a_replica_that_was_rebuilt_from_a_backup_does_not_displace_its_primary() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        primary.write(&id("a"), 100);
+        primary.cron().await;
+        machine.restore("replica", None).await.unwrap();
+        let replica = Server { machine: &machine, name: "replica" };
+        replica.write(&id("a"), 200);
+        replica.cron().await;
+        primary.write(&id("a"), 300);
+        assert_eq!(primary.cron().await, None);
+        assert_eq!(replica.cron().await, Some(Reason::FewerWrites));
+    });
+}

@@ -115,9 +115,11 @@ pub(super) fn history_of_file(aux: &Aux) -> Option<ReplId> {
     ReplId::parse(id.as_bytes())
 }
 
-/// The number of promotions that the history with this replication id has seen, if the id tells it.
-pub fn promotions_of(id: &str) -> Option<u32> {
-    Some(Generation::of(ReplId::parse(id.as_bytes())?)?.promotions)
+/// The time of the latest restore and the number of promotions in the history with this replication id, if
+/// the id tells them. A history with a greater pair outranks one with a smaller pair.
+pub fn rank_of_history(id: &str) -> Option<(u64, u32)> {
+    let generation = Generation::of(ReplId::parse(id.as_bytes())?)?;
+    Some((u64::from(generation.restored_at), generation.promotions))
 }
 
 /// Whether operators or sentinels choose this server's primary.

@@ -88,7 +88,7 @@ use crate::cluster::{AssignedPrimary, AssignedRole};
 use crate::effect::{DiskDone, Effects};
 use crate::persistence::Persistence;
 use crate::probes::Probe;
-pub use generation::promotions_of;
+pub use generation::rank_of_history;
 pub use status::ReplicationStatus;
 pub(crate) use status::info_of_synchronisations;
 
