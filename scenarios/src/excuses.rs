@@ -30,6 +30,7 @@ pub enum Excuse {
     StandbyConsumer,
     RottenStore,
     ArchivedObject,
+    ReplacedPrimary,
     UnconfirmedBackup,
     OvertakenBackup,
 }
@@ -88,6 +89,9 @@ impl Excuse {
             }
             Excuse::ArchivedObject => {
                 ("archived-object", "backups that can be restored only after objects are retrieved")
+            }
+            Excuse::ReplacedPrimary => {
+                ("replaced-primary", "backups that are passed over because a promotion gave up their writes")
             }
             Excuse::UnconfirmedBackup => {
                 ("unconfirmed-backup", "damaged backups that had never reported success")

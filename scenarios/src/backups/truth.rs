@@ -79,6 +79,16 @@ impl Recorded {
         older != newer && succeeded_at.is_some_and(|at| last_held <= at)
     }
 
+    /// Whether the node of a backup had been promoted with exactly this data when the backup ended, and had been a primary
+    /// ever since.
+    pub(super) fn was_promoted_with(&self, moment: &Moment, digest: Digest) -> bool {
+        let Some(name) = &moment.node else { return false };
+        let begun: Vec<&HeldState> =
+            terms(&self.nodes[name]).map(|term| &term[0]).filter(|first| first.at <= moment.ended).collect();
+        let [.., before, last] = begun[..] else { return false };
+        before.start == last.start && last.is_primary && last.digest == digest
+    }
+
     /// Whether the last primary that held `older` by the time `held_by` had a replica that was promoted, and then wrote
     /// `newer`. A former primary that starts again as a primary begins another term, which that promotion has not ended.
     pub(super) fn was_replaced(&self, older: Digest, held_by: Mono, newer: Digest) -> bool {

@@ -203,6 +203,10 @@ impl Checker<'_> {
             let summary = listed.iter().find(|listed| listed.name == name)?.content.as_ref().ok()?;
             Some(summary.standing.timeline.number)
         };
+        let mut of_newest = journal.successes.iter().filter(|success| success.made.name == newest.backup);
+        let just_promoted = of_newest.find(|success| {
+            self.backups.history.0.borrow().was_promoted_with(&success.moment, newest.digest)
+        });
         for Success { made, .. } in journal.successes.iter().filter(|success| store.has(&success.made.name)) {
             let Some(digest) = self.by_name.get(&made.name) else { continue };
             let is_outdated = match timeline_of(&made.name).cmp(&timeline_of(&newest.backup)) {
@@ -212,7 +216,18 @@ impl Checker<'_> {
                 }
                 std::cmp::Ordering::Greater => true,
             };
-            if is_outdated {
+            // A replica that was promoted and has not written yet still has a state of its former primary. That primary's
+            // later writes follow from this state, but the promotion has given them up.
+            let is_given_up = timeline_of(&made.name) == timeline_of(&newest.backup)
+                && just_promoted.and_then(|success| success.moment.node.as_ref()).is_some_and(|node| {
+                    self.backups.history.0.borrow().nodes[node]
+                        .states
+                        .iter()
+                        .all(|state| state.digest != *digest)
+                });
+            if is_outdated && is_given_up {
+                self.verdict.excuses.grant(Excuse::ReplacedPrimary, 1);
+            } else if is_outdated {
                 return self.violation(format!(
                     "the newest state is that of a stale backup: {} hides {}",
                     newest.backup, made.name
