@@ -174,7 +174,7 @@ impl Course {
         }
         let is_replicated = self.setup == Setup::Replicas;
         let is_cluster = self.setup == Setup::Cluster;
-        let parts: [(f64, Part); 23] = [
+        let parts: [(f64, Part); 24] = [
             (if is_cluster || !self.has_log { 0.0 } else { 0.35 }, Course::followers),
             (if is_cluster { 0.0 } else { 0.25 }, Course::race_with_retention),
             (if is_replicated { 0.35 } else { 0.0 }, Course::stale_replica),
@@ -201,6 +201,7 @@ impl Course {
             (0.1, Course::write_once_store),
             (0.1, Course::read_only_store),
             (0.12, Course::full_store),
+            (if is_cluster || !self.has_log { 0.0 } else { 0.05 }, Course::store_full_of_garbage),
         ];
         for (probability, part) in parts {
             if chance(&mut self.rng, probability) {
@@ -480,6 +481,22 @@ impl Course {
         self.back_up(at + 100, &node);
         self.job(at + 500, BackupJob::Prune { keep: "1".to_owned(), stalls_at: None });
         self.back_up(at + 1_000, &node);
+    }
+
+    /// A retention is killed after it has removed the old indexes, and then the store fills up. So the operator's pruning
+    /// cannot make room by removing an index. This happens early, before other jobs have added theirs.
+    fn store_full_of_garbage(&mut self) {
+        // Each write is so much larger than the log before it that the next backup replaces the last piece.
+        for (at, bytes) in [(100, 300), (300, 900)] {
+            self.job(at, plain_backup("a", None));
+            self.order(at + 100, "a", &["SET", "filler", &"x".repeat(bytes)]);
+        }
+        let keep = Some("1".to_owned());
+        let killed_at = Some(StoreRequest::IndexRemoval);
+        self.job(500, BackupJob::BackUp { node: "a".to_owned(), keep, killed_at, stalls_at: None });
+        // The announcement of one piece fits into this room, but not that of two.
+        self.job(700, BackupJob::FullStore { room: Some(Size(150)), lasting: Span::from_millis(300) });
+        self.job(710, BackupJob::Prune { keep: "1".to_owned(), stalls_at: None });
     }
 
     /// A restarted process takes the role of its configuration, so the operator sets all roles again in the end.
