@@ -183,11 +183,21 @@ fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let other = &earlier.standing;
     match (replaces(own, other), replaces(other, own)) {
         (true, false) => None,
+        (false, true) if has_outlived_restart(own, other) => Some(Reason::UnknownOrder),
         (false, true) => Some(Reason::ReplacedHistory),
         _ if is_renamed(later, earlier) => None,
         // Either nothing links the histories, or servers have gone both ways, as after a promotion that was taken back.
         _ => Some(Reason::UnknownOrder),
     }
+}
+
+/// Whether the history of `own` goes on, although the server of `other` has left it without a promotion. A replica does so
+/// when it restarts with the configuration of a primary. Its backup must not hide those of the real primary for good.
+fn has_outlived_restart(own: &Standing, other: &Standing) -> bool {
+    let has_same_rank = own.rank().is_some() && own.rank() == other.rank();
+    let changes = own.last_change.zip(other.last_change);
+    let has_changed_since = changes.is_some_and(|(own, other)| other.precedes(own));
+    has_same_rank && (own.is_live_primary || has_changed_since)
 }
 
 /// Whether there is evidence that the history of `one` has replaced that of `other`.

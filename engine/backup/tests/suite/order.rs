@@ -233,3 +233,20 @@ fn a_replica_that_was_rebuilt_from_a_backup_does_not_displace_its_primary() {
         assert_eq!(replica.cron().await, Some(Reason::FewerWrites));
     });
 }
+
+#[test]
+fn a_replica_that_restarts_as_a_primary_does_not_hide_the_primary_that_goes_on() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        let restarted = Server::start(&machine, "restarted");
+        restarted.write(&id_after_promotions("a", 1), 100);
+        restarted.write(&id_after_promotions("b", 1), 101);
+        restarted.cron().await;
+        // Without times in the log, it takes two backups to show that a server still takes writes.
+        for offset in [200, 300] {
+            primary.write(&id_after_promotions("a", 1), offset);
+            primary.cron().await;
+        }
+        assert_eq!(last_restored_write(&machine).await, 300);
+    });
+}
