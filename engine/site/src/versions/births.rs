@@ -13,7 +13,7 @@
 //!   expiry, the removal of the last element and the next birth each remove those that their author had seen.
 //! - A prolongation is **outdated** while the key has births, and its author had seen none of them. The key
 //!   that this author had has then ended, and the name belongs to a **successor**. An outdated time is not
-//!   shown, and cancels no expiry.
+//!   shown, and cancels no expiry of the successor.
 //!
 //! The rule looks at the birth and not at the delete, because a delete leaves no tombstone. For the same
 //! reason an outdated time is kept: a site that deletes the successor too forgets its birth, and could not

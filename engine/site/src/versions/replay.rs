@@ -248,7 +248,10 @@ impl History {
                 _ => author.version.unix_ms,
             },
         };
-        // The prolongation of a deleted key must not bring back its expired successor.
+        // The prolongation of a deleted key must not bring back its expired successor. But an expiry whose
+        // author knew of no successor is one of the old key, and that key's times cancel it as usual.
+        let no_births = Births::default();
+        let births = if births.are_unknown_to(author.knew) { &no_births } else { births };
         let in_force = || times.iter().filter(|time| time.cancels(expiry) && !births.outdate(time));
         if let Some(by) = in_force().map(|time| time.by).min() {
             return Some(Cancellation {
