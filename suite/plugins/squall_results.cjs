@@ -14,6 +14,8 @@ const MACHINERY_CLASS =
   /^(Redis|Commander|Cluster|RedisClient\w*|RedisCluster|RedisSentinel|_?RedisMock|Stream|Server|Console|\w*Logger|Pino|Timeout|\w*Pool|Promise)$/;
 const MACHINERY_ATTRIBUTE = /^(_?log|_?logger|_events|_eventsCount|_maxListeners)$/;
 const CATCH_INTO_PRIVATE_FIELD = /catch\b[^}]{0,200}this\.#(?!log)/;
+// What the instrumenter puts before the body of each function, such as that of a promise's `catch`.
+const WRAPPER = /\(globalThis\.__squall\?\?.*?__squall\?\.scope\(\)\)=>/g;
 
 const isObject = (value) => typeof value === 'object' && value !== null;
 const ownValue = (object, name) => Object.getOwnPropertyDescriptor(object, name)?.value;
@@ -138,7 +140,8 @@ class Effects {
 
   /** Whether the receiver or an argument may keep an error in a private field, which nothing here can read. */
   mayHideError() {
-    const catchesIntoField = (it) => CATCH_INTO_PRIVATE_FIELD.test(Function.prototype.toString.call(it));
+    const codeOf = (it) => Function.prototype.toString.call(it).replace(WRAPPER, '');
+    const catchesIntoField = (it) => CATCH_INTO_PRIVATE_FIELD.test(codeOf(it));
     return this.subjects.some(([, it]) => isObject(it) && !isMachinery(it) && classesOf(it).some(catchesIntoField));
   }
 
