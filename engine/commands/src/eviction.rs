@@ -9,7 +9,7 @@ use squall_dataset::removal::Removal;
 use squall_site::Key;
 
 use crate::config::EvictionPolicy;
-use crate::{Engine, Role, Writer};
+use crate::{Engine, Hold, Role, Writer};
 
 /// Keys evicted for one command. If that is not enough, the command is executed anyway and `evict_step`
 /// continues.
@@ -80,6 +80,12 @@ impl Engine {
     fn try_to_evict(&mut self, budget: usize) -> EvictionOutcome {
         // While another site is away, expired keys stay. They go first, with any policy.
         if self.site.is_some() && self.may_change(Writer::Eviction).is_ok() {
+            // Deleting such a key only moves its value into the versions, which under backpressure are full already.
+            // The writes that need the room are waiting too. A cache goes on, since merged writes need room there.
+            let keeps_all_keys = self.config.maxmemory_policy == EvictionPolicy::NoEviction;
+            if keeps_all_keys && self.is_held(Hold::Backpressure) && self.is_over_maxmemory() {
+                return EvictionOutcome::InProgress;
+            }
             let mut rounds = 0;
             while self.is_over_maxmemory() && self.own_site().evict_expired() {
                 self.deliver_notifications();
