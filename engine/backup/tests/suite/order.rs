@@ -250,3 +250,28 @@ fn a_replica_that_restarts_as_a_primary_does_not_hide_the_primary_that_goes_on()
         assert_eq!(last_restored_write(&machine).await, 300);
     });
 }
+
+#[test]
+fn the_last_backup_of_a_timeline_stays_until_the_restored_server_has_written_after_it() {
+    on_machine(async |machine| {
+        let successor = Server::start(&machine, "successor");
+        successor.write(&id("a"), 100);
+        successor.cron().await;
+        machine.restore("restored", None).await.unwrap();
+        let restored = Server { machine: &machine, name: "restored" };
+        restored.write(&id("b"), 200);
+        successor.write(&id("c"), 300);
+        let last = successor.back_up(false).await.name;
+        let is_kept = async || {
+            let listed = squall_backup::list(&machine.repository(machine.target())).await.unwrap();
+            listed.iter().any(|backup| backup.name == last)
+        };
+        for _ in 0..3 {
+            restored.cron().await;
+            assert!(is_kept().await);
+        }
+        restored.write(&id("b"), 400);
+        restored.cron().await;
+        assert!(!is_kept().await);
+    });
+}
