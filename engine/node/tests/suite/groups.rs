@@ -471,6 +471,8 @@ fn members_that_have_not_synced_yet_do_not_replace_the_data_of_the_founder() {
             mesh.restart(B, &settings);
         }
         mesh.run(seconds(5));
+        // The founder has closed its clients when it lost its majority.
+        mesh.another_client(B);
         assert_eq!(mesh.text(B, &["SET", "later", "1"]), "OK", "{}", logs(&mesh));
         assert_eq!(mesh.text(B, &["GET", "k"]), "restored", "{}", logs(&mesh));
     }

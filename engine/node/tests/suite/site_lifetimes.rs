@@ -126,10 +126,21 @@ fn ask_all<'a>(mesh: &mut Mesh, at: usize, of_keys: impl Iterator<Item = &'a str
         if next.is_empty() {
             return last_replies;
         }
-        for chunk in next.chunks(200) {
+        // Scripts may not call SITES.
+        let (direct, scripted): (Vec<_>, Vec<_>) =
+            next.into_iter().partition(|(_, it)| it.starts_with("SITES"));
+        for (key, command) in direct {
+            last_replies[key] = say(mesh, at, &command);
+        }
+        for chunk in scripted.chunks(200) {
             let mut words = vec!["EVAL", SCRIPT, "0"];
             words.extend(chunk.iter().map(|(_, command)| command.as_str()));
-            let Value::Array(replies) = mesh.call(at, &words) else { panic!("the script has failed") };
+            // A script that has used up its slice goes on only when time passes.
+            let reply = mesh.try_call(at, &words).or_else(|| {
+                mesh.run(Nanos::from_millis(10));
+                mesh.reply(at)
+            });
+            let Some(Value::Array(replies)) = reply else { panic!("the script has answered {reply:?}") };
             for ((key, _), reply) in chunk.iter().zip(&replies) {
                 last_replies[*key] = flat(reply);
             }
@@ -332,6 +343,7 @@ fn a_new_value_of_a_living_string_keeps_a_concurrent_time_and_a_new_key_does_not
         ("SET @ new EX 1000", LONG),
         ("SET @ new KEEPTTL", LONG),
         ("SETEX @ 1000 new", LONG),
+        ("SET @ new EX 1000; SITES REWRITE @", LONG),
         ("GETSET @ new; EXPIRE @ 1000", LONG),
         ("GETDEL @; SETEX @ 1000 new", SHORT),
         ("DEL @; SET @ first; SET @ new EX 1000", SHORT),
