@@ -55,6 +55,12 @@ impl Births {
         Births(vec![Birth { batch, missed_by: VersionVector::default(), period }])
     }
 
+    /// Whether these births equal [`Births::only`] of the same arguments.
+    pub fn are_only(&self, batch: BatchId, period: u64) -> bool {
+        let [birth] = &self.0[..] else { return false };
+        birth.batch == batch && birth.period == period && birth.missed_by == VersionVector::default()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -54,6 +54,9 @@ const HAS_ORIGINS: u64 = 1 << 13;
 const HAS_GENERATIONS: u64 = 1 << 14;
 /// A flag in the stored number of times: the births follow.
 const HAS_BIRTHS: u64 = 1 << 15;
+/// A flag in the stored number of times: the batch of the first time is the only birth, as at every new key.
+/// That spares a packed row 16 bytes.
+const IS_BORN_WITH_TIME: u64 = 1 << 16;
 /// The cost of taking an element out of the store and putting it back, in the units of
 /// [`super::Versions::ordering_steps`].
 pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
@@ -324,7 +327,13 @@ impl KeyVersions {
         let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
         let origins_flag = if has_origins { HAS_ORIGINS } else { 0 };
         let generations_flag = if self.generations.is_some() { HAS_GENERATIONS } else { 0 };
-        let births_flag = if self.births.is_empty() { 0 } else { HAS_BIRTHS };
+        let births_flag = match self.times.first() {
+            _ if self.births.is_empty() => 0,
+            Some(Time { by, .. }) if self.births.are_only((by.writer, by.number), self.times_period) => {
+                IS_BORN_WITH_TIME
+            }
+            _ => HAS_BIRTHS,
+        };
         out.number(self.times.len() as u64 + origins_flag + generations_flag + births_flag);
         for time in &self.times {
             time.by.write(out);
@@ -339,7 +348,7 @@ impl KeyVersions {
         if let Some(generations) = &self.generations {
             generations.write(out);
         }
-        if !self.births.is_empty() {
+        if births_flag == HAS_BIRTHS {
             self.births.write(out);
         }
     }
@@ -358,7 +367,7 @@ impl KeyVersions {
         };
         let elements = from.list(element)?;
         let count = from.number()?;
-        let times = (0..count & !(HAS_ORIGINS | HAS_GENERATIONS | HAS_BIRTHS))
+        let times = (0..count & !(HAS_ORIGINS | HAS_GENERATIONS | HAS_BIRTHS | IS_BORN_WITH_TIME))
             .map(|_| Time::read(from))
             .collect::<Option<_>>()?;
         let mut versions =
@@ -375,6 +384,9 @@ impl KeyVersions {
         }
         if count & HAS_BIRTHS != 0 {
             versions.births = Births::read(from)?;
+        } else if count & IS_BORN_WITH_TIME != 0 {
+            let by = versions.times.first()?.by;
+            versions.births = Births::only((by.writer, by.number), versions.times_period);
         }
         Some(versions)
     }

@@ -360,7 +360,7 @@ impl Versions {
             sweep: Sweep::default(),
             hasher: FixedState::with_seed(seed),
             period: 1,
-            packs_from: 256,
+            packs_from: 192,
             conflicts: 0,
         }
     }
@@ -493,9 +493,9 @@ impl Versions {
             // Only a history has a use for the mark.
             Change::IfMissing { .. } => {}
             change @ Change::Set { .. }
-                if let Some(string) = StringRow::after(self.find(key), change, version, period) =>
+                if let Some(form) = StringRow::after(self.find(key), change, version, period) =>
             {
-                self.insert(key, Form::Set(string))
+                self.insert(key, form)
             }
             // A delete needs no tombstone. With causal delivery, no write that it has removed can arrive
             // again.
@@ -539,9 +539,9 @@ impl Versions {
         match effect.change {
             Change::Flush => self.flush(key.db, author, store),
             // The most common effect, a SET that meets no concurrent write, needs no general form.
-            Change::Set { bytes, expires, .. } if let Some(string) = row_without_conflict() => {
+            Change::Set { bytes, expires, .. } if let Some(form) = row_without_conflict() => {
                 store.set_string(key, bytes, expires);
-                self.insert(key, Form::Set(string));
+                self.insert(key, form);
             }
             Change::WithinSite(_) => {}
             Change::IfMissing { .. } if !self.follows_expiries(key) => {}
@@ -778,7 +778,7 @@ impl Versions {
                 None => Form::of(Arc::new(versions), self.keys.len() >= self.packs_from),
             }
         } else {
-            Form::Set(StringRow::read(from, stored_form)?)
+            StringRow::read(from, stored_form)?
         };
         self.insert(key, form);
         Some(())
