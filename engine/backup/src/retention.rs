@@ -123,7 +123,8 @@ async fn old_backups<H: Host, T: Target>(
     };
     // Any of the heads may have the only copy of the newest writes.
     let rivals = order.newest().map(|newest| rivals_on_earlier_timelines(&good, newest)).unwrap_or_default();
-    let protected = keep.of(&order.leading).iter().chain(&order.heads).chain(&rivals);
+    let replaced = order.newest().and_then(|newest| replaced_history_in_use(&good, newest));
+    let protected = keep.of(&order.leading).iter().chain(&order.heads).chain(&rivals).chain(&replaced);
     let protected: BTreeSet<&IndexName> = protected.map(|(name, _)| *name).collect();
     // An index that cannot be read could change which backups lead.
     for (name, summary) in catalog.entries.range(*first_recent..) {
@@ -158,6 +159,25 @@ fn rivals_on_earlier_timelines<'a>(backups: &[Entry<'a>], (_, newest): Entry<'a>
     rivals
         .retain(|(_, head)| head.standing.last_change.is_some_and(|change| !change.precedes(latest_change)));
     rivals
+}
+
+/// The last changed backup of another server and history, until the newest state is seen to change after it. A promotion
+/// does not prove that clients have moved:
+///
+/// 1. A replica is promoted by mistake, and dies. Its primary goes on taking writes.
+/// 2. The cron job beside the dead server would rotate the primary's backups out.
+fn replaced_history_in_use<'a>(backups: &[Entry<'a>], (_, newest): Entry<'a>) -> Option<Entry<'a>> {
+    let newest = &newest.standing;
+    let latest_change = newest.last_change?;
+    let may_be_in_use = |(_, summary): &Entry<'a>| {
+        let other = &summary.standing;
+        other.timeline.number == newest.timeline.number
+            && other.server != newest.server
+            && other.ids().next() != newest.ids().next()
+            && other.last_change.is_some_and(|change| !change.precedes(latest_change))
+    };
+    let candidates = backups.iter().copied().filter(may_be_in_use);
+    candidates.max_by_key(|(_, summary)| summary.standing.last_change.map(|change| change.before))
 }
 
 impl FromStr for Keep {

@@ -275,3 +275,19 @@ fn the_last_backup_of_a_timeline_stays_until_the_restored_server_has_written_aft
         assert!(!is_kept().await);
     });
 }
+
+#[test]
+fn a_promoted_replica_that_has_died_does_not_remove_the_last_backup_of_its_primary() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        let promoted = Server::start(&machine, "promoted");
+        promoted.write(&id_after_promotions("b", 1), 101);
+        promoted.cron().await;
+        primary.write(&id_after_promotions("a", 0), 500);
+        let last = primary.back_up(false).await.name;
+        promoted.cron().await;
+        promoted.cron().await;
+        let listed = squall_backup::list(&machine.repository(machine.target())).await.unwrap();
+        assert!(listed.iter().any(|backup| backup.name == last));
+    });
+}
