@@ -326,3 +326,9 @@ fn the_note_of_a_restore_under_an_earlier_release_does_not_make_a_crash_a_restor
     mesh.run(seconds(3));
     assert_eq!(mesh.text(B, &["GET", "later"]), "1");
 }
+
+#[test]
+fn an_edit_that_followed_a_promotion_does_not_undo_a_later_demotion() {
+    let disk = after(OF_A, MemoryDisk::default(), &["REPLICAOF NO ONE", "REPLICAOF primary 7000"]);
+    assert_eq!(primary_at_start(&[], &disk), primary_at_start(OF_A, &MemoryDisk::default()));
+}

@@ -120,6 +120,11 @@ impl Decisions {
     }
 
     fn set_role(&mut self, role: &ReplicaOf) {
+        // After a promotion, a tidy operator removes `replicaof` from the configuration. If the server then hands its
+        // role back, the next start must not take that old edit for a new decision, and be a second primary.
+        if role.is_none() && !self.configured.contains(role) {
+            self.configured.push(None);
+        }
         let outdated = self.configured.iter().filter(|configured| self.remembers_role && *configured != role);
         self.record.overrides = outdated.cloned().collect();
         self.record.role = role.clone().filter(|_| !self.record.overrides.is_empty());
