@@ -178,6 +178,9 @@ fn a_shard_that_has_restarted_without_its_data_is_refused() {
     nodes[1].await_exit();
     let options = ["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string(), "--save", ""];
     nodes[1] = Server::start_in(&nodes[1].directory(), Program::Squall, &options);
+    eventually("the node has read its configuration", || {
+        !matches!(nodes[1].client().ask(&["CLUSTER", "INFO"]), Value::Error(_))
+    });
     await_cluster(&nodes);
     let (status, said) = squall(&backup, nodes[1].port());
     assert!(status == 2 && said.contains("a restart without its data"), "{said}");
