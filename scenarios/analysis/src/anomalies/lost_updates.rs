@@ -53,20 +53,20 @@ impl Update<'_, '_> {
 
 /// For each place and each process, the updates in the order in which they were sent.
 pub(super) fn series_of_updates<'c, 'a>(calls: &'c Calls<'a>) -> Vec<Vec<Update<'c, 'a>>> {
-    let mut series = Vec::new();
-    for uses in uses_by_place(calls).values() {
-        let by_process = grouped(uses, |it| process_of(calls, it.call));
-        series.extend(by_process.values().map(|own| updates(own)));
-    }
-    series
+    uses_by_place(calls).values().flat_map(|uses| updates_by_process(calls, uses)).collect()
+}
+
+/// The same for the uses of one place.
+fn updates_by_process<'c, 'a>(calls: &Calls<'_>, uses: &[Use<'c, 'a>]) -> Vec<Vec<Update<'c, 'a>>> {
+    let by_process = grouped(uses, |it| process_of(calls, it.call));
+    by_process.values().map(|own| updates(own)).collect()
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     name_updates_by_scripts(calls, findings);
     let mut lost = Vec::new();
     for uses in uses_by_place(calls).values() {
-        let by_process = grouped(uses, |it| process_of(calls, it.call));
-        let updates: Vec<Update<'_, '_>> = by_process.values().flat_map(|own| updates(own)).collect();
+        let updates: Vec<Update<'_, '_>> = updates_by_process(calls, uses).into_iter().flatten().collect();
         findings.tallies.count(Question::Updates, true, updates.len());
         // The writes that depend on the value before them, in the order of their execution.
         let increments =
@@ -206,11 +206,9 @@ fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
     }
     // A process that writes only after a miss fills a cache, and one that mostly reads has other reasons for
     // its reads. Neither must be accused of overwriting an update.
-    let hits = updates.iter().filter(|update| update.read.value.is_some()).count();
-    let reads_to_write = hits * 2 >= writes && unused_reads.len() <= updates.len();
-    let amounts = updates.iter().filter_map(|update| {
-        Some((number(update.write.value.as_ref())? - number(update.read.value.as_ref())?).to_bits())
-    });
+    let hits = updates.iter().filter(|update| update.read.value.is_some());
+    let reads_to_write = hits.clone().count() * 2 >= writes && unused_reads.len() <= updates.len();
+    let amounts = hits.filter_map(Update::amount).map(f64::to_bits);
     let same_amounts = grouped(amounts, |amount| *amount).values().map(Vec::len).max().unwrap_or(0);
     let prompt = updates.iter().filter(|update| update.is_prompt).count();
     if reads_to_write && same_amounts.max(prompt) * 2 > updates.len() { updates } else { Vec::new() }
