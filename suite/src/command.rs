@@ -116,7 +116,11 @@ impl Command {
         matches!(&self.reply, Some(Value::Error(error)) if error.starts_with("NOSCRIPT"))
     }
 
-    /// Its name, where EVAL and EVALSHA count as one for the same reason.
+    pub(crate) fn met_wrong_type(&self) -> bool {
+        matches!(&self.reply, Some(Value::Error(error)) if error.starts_with("WRONGTYPE"))
+    }
+
+    /// Its name. EVAL and EVALSHA count as one, since a client sends the first only if the script is missing.
     pub(crate) fn stable_name(&self) -> &'static str {
         if self.name == "evalsha" { "eval" } else { self.name }
     }

@@ -48,6 +48,8 @@ pub(crate) struct Replay {
     pub(crate) requests: Vec<Request>,
     /// An invalidation goes on in the same way whether or not the entry was there.
     pub(crate) ignores_deletions: bool,
+    /// The call comes from other data, so its writes report other counts, such as the length of a list after RPUSH.
+    pub(crate) ignores_counts: bool,
     /// The keys that only count for statistics. The code does not look at their replies.
     pub(crate) statistics: Vec<Key>,
 }

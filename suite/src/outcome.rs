@@ -6,6 +6,9 @@ use squall_guest::HaltKind;
 
 use crate::finding::{Finding, Rule};
 
+/// The unit of the omissions that count faults without a verdict.
+pub(crate) const FAULTS: &str = "fault";
+
 /// The reasons for which whole parts of a suite are left out.
 pub(crate) const OUT_OF_TIME: &str = "the run was stopped before them";
 pub(crate) const TEST_TOO_LARGE: &str =
@@ -112,9 +115,9 @@ impl Outcome {
         self.findings.iter().filter(|finding| !finding.is_accepted)
     }
 
-    /// Whether some of the project's code has not been judged.
+    /// Whether some of the project's code, or some fault in it, has not been judged.
     pub fn is_partial(&self) -> bool {
-        self.coverage.shortfall(100).is_some()
+        self.coverage.shortfall(100).is_some() || self.omissions.iter().any(|it| it.unit == FAULTS)
     }
 
     /// A finding stands even if other tests could not be judged.

@@ -282,6 +282,15 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
 }
 
+/// The keys that only serve the operation's real work: its locks, statistics, counters of IDs, and entries of a cache.
+pub(crate) fn auxiliary_keys(recording: &Recording, operation: &Operation) -> BTreeSet<Key> {
+    let mut keys = id_counters(recording, operation);
+    keys.extend(transients(recording, operation).into_iter().map(|lock| lock.key));
+    keys.extend(statistics(recording, operation));
+    keys.extend(cache_fills(recording, operation));
+    keys
+}
+
 /// Whether a number falls in one of two keys by as much as a number rises in the other.
 pub(crate) fn moves_an_amount(one: &Change, other: &Change) -> bool {
     let other_increases = increases(other);

@@ -290,6 +290,13 @@ impl Request {
         sets.flat_map(|command| &command.keys).filter(|key| self.change_of(key).is_none())
     }
 
+    /// The keys that its commands set out to write, whether or not that has changed them.
+    pub(crate) fn keys_written(&self) -> impl Iterator<Item = &Key> {
+        let writes =
+            self.commands.iter().filter(|command| command.access == Access::Write && !command.reads());
+        writes.flat_map(|command| &command.keys).chain(self.changes.iter().map(|change| &change.key))
+    }
+
     /// Whether a script was missing, so that the request has done nothing and will be sent again.
     pub(crate) fn is_void(&self) -> bool {
         self.data_commands().next().is_some() && self.data_commands().all(Command::lacked_script)

@@ -602,6 +602,64 @@ def test_call(name):
 }
 
 #[test]
+fn a_check_goes_stale_also_where_the_checked_key_stays_as_it_was() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+def join(room, user):
+    db.pipeline().sadd(room, user).sadd('rooms', room).execute()
+def leave(room, user):
+    db.srem(room, user)
+    if not db.scard(room):
+        db.delete(room)
+def drop_if_empty(room):
+    def attempt(pipe):
+        if not pipe.scard(room):
+            pipe.multi()
+            pipe.delete(room).srem('rooms', room)
+    db.transaction(attempt, room)
+def close():
+    db.pipeline().set('closed', 1).delete('guests').execute()
+def book(guest):
+    if not db.exists('closed'):
+        db.sadd('guests', guest)
+def book_and_confirm(guest):
+    if not db.exists('closed'):
+        db.sadd('guests', guest)
+        if db.exists('closed'):
+            db.srem('guests', guest)
+def note_state():
+    db.rpush('states', db.exists('closed'))
+def high_score(score):
+    if score > int(db.hget('best', 'ada') or 0):
+        db.hset('best', 'ada', score)
+def last_score(score):
+    if score != int(db.hget('last', 'ada') or 0):
+        db.hset('last', 'ada', score)
+def push(event):
+    db.rpush('events', event)
+def archive():
+    events = db.lrange('events', 0, -1)
+    if events:
+        db.pipeline().sadd('archive', *events).delete('events').execute()
+"#;
+    let tests = r#"
+def test_leave():
+    app.join('hall', 'ada'); app.leave('hall', 'ada'); app.drop_if_empty('hall'); app.join('hall', 'bob')
+def test_book():
+    app.book('ada'); app.book_and_confirm('bob'); app.note_state(); app.close()
+def test_scores():
+    app.high_score(10); app.high_score(20); app.last_score(10); app.last_score(20)
+def test_archive():
+    app.push('one'); app.archive(); app.push('two')
+"#;
+    let result = result(project(app, tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), ["race:archive", "race:book", "race:high_score", "race:leave"], "{result:#}");
+    assert_eq!(first_wrong(&result, "race:high_score"), ["best[ada]", "10", "20"]);
+}
+
+#[test]
 fn an_error_that_an_event_or_a_queue_carries_is_not_silent() {
     if !has(PYTEST) {
         return;

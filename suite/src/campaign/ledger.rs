@@ -8,14 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::finding::Selector;
-use crate::outcome::{Omission, TEST_TOO_LARGE};
+use crate::outcome::{FAULTS, Omission, TEST_TOO_LARGE};
 use crate::patterns::statistics;
 use crate::plan::Sites;
 use crate::recording::{Frame, Operation, Origin, Recording, Request, Sender};
 
 /// What an omission counts.
 pub(super) const TESTS: &str = "test";
-pub(super) const FAULTS: &str = "fault";
 pub(super) const COMMANDS: &str = "command";
 const OPERATIONS: &str = "operation";
 const FILES: &str = "file";

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Options;
-use super::ledger::{FAULTS, Ledger, Place, TESTS};
+use super::ledger::{Ledger, Place, TESTS};
 use crate::finding::{Cause, Finding, Rule, Selector};
-use crate::outcome::{Coverage, FailedTest, OUT_OF_TIME, Outcome, TEST_TOO_LARGE, port_hint};
+use crate::outcome::{Coverage, FAULTS, FailedTest, OUT_OF_TIME, Outcome, TEST_TOO_LARGE, port_hint};
 use crate::plan::{Candidate, Sites};
 use crate::recording::{Recording, TestStatus};
 use crate::rules::Verdict;

@@ -174,24 +174,27 @@ impl Worker {
         Ok(())
     }
 
-    /// Tries the candidates until one can be judged.
+    /// Tries the candidates until one can be judged. Rivals differ in what they write, so those are tried until one does harm.
     async fn judge_target(
         &self,
         session: &mut Session,
         target: &Target,
         sites: &Sites,
     ) -> Result<Report, Interruption> {
-        let best = &target.candidates[0];
-        let verdict = self.judge_candidate(session, best, sites).await?;
-        if matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
-            for candidate in &target.candidates[1..] {
-                let verdict = self.judge_candidate(session, candidate, sites).await?;
-                if !matches!(verdict, Verdict::NotJudged(_) | Verdict::Unsuitable(_)) {
-                    return Ok(Report::Judged(candidate.clone(), verdict));
-                }
+        let mut reported = &target.candidates[0];
+        let mut verdict = self.judge_candidate(session, reported, sites).await?;
+        for candidate in &target.candidates[1..] {
+            let has_further_rival = candidate.point.rival.is_some() && matches!(verdict, Verdict::Passed);
+            if verdict.is_judged() && !has_further_rival {
+                break;
+            }
+            let next_verdict = self.judge_candidate(session, candidate, sites).await?;
+            if next_verdict.is_judged() {
+                reported = candidate;
+                verdict = next_verdict;
             }
         }
-        Ok(Report::Judged(best.clone(), verdict))
+        Ok(Report::Judged(reported.clone(), verdict))
     }
 
     /// Only the tests that get faults are recorded a second time.

@@ -161,10 +161,12 @@ impl Plan {
         for ((call, kind, _), target) in std::mem::take(&mut self.targets) {
             for candidate in target.candidates {
                 let place = place(&candidate, |request, depth| self.sites.identity(request, depth));
-                if kind == Kind::Race && call == Call::Any {
+                if matches!(kind, Kind::Race | Kind::StaleCheck) && call == Call::Any {
                     self.add_rivals(&candidate, &place, &mut merged);
                 }
-                merged.entry((call, kind, place)).or_default().offer(candidate);
+                if kind != Kind::StaleCheck {
+                    merged.entry((call, kind, place)).or_default().offer(candidate);
+                }
             }
         }
         let mut faults_of_line: BTreeMap<String, usize> = BTreeMap::new();
@@ -209,8 +211,8 @@ impl Plan {
         }
         let rivals = self.writers.rivals(recording, operation, &recording.requests[write], key);
         for (line, writers) in rivals.into_iter().take(RIVAL_LINES_MAX) {
-            let target =
-                targets.entry((Call::Any, Kind::RaceWithOther, format!("{place}\n{line}"))).or_default();
+            let kind = point.kind.against_a_rival();
+            let target = targets.entry((Call::Any, kind, format!("{place}\n{line}"))).or_default();
             let room = CANDIDATES_MAX.saturating_sub(target.candidates.len());
             let candidates =
                 writers.iter().map(|rival| Candidate { point: point.against(rival), ..race.clone() });

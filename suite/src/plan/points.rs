@@ -39,6 +39,9 @@ pub(crate) enum Kind {
     RaceWithNext,
     /// As `Race`, but the second client is another call of the suite that writes the key.
     RaceWithOther,
+    /// The neighbour reads the key, and the operation then writes without changing that: it deletes the key that it has found
+    /// empty, or writes another one. Only another call can make the check wrong, so the point needs a rival.
+    StaleCheck,
     /// The operation only reads, and the partner's operation runs between the neighbour and the request.
     TornRead,
     /// The neighbour finds a lock free, and a second client takes it before the request does.
@@ -78,6 +81,7 @@ impl Kind {
             | Kind::Pause
             | Kind::RaceWithNext
             | Kind::RaceWithOther
+            | Kind::StaleCheck
             | Kind::TornRead
             | Kind::LockCheck
             | Kind::Expiry
@@ -88,6 +92,10 @@ impl Kind {
         }
     }
 
+    pub(super) fn against_a_rival(self) -> Kind {
+        if self == Kind::Race { Kind::RaceWithOther } else { self }
+    }
+
     /// The name of its fault in the summary.
     pub(crate) fn fault_name(self) -> &'static str {
         match self {
@@ -95,6 +103,7 @@ impl Kind {
             Kind::Race
             | Kind::RaceWithNext
             | Kind::RaceWithOther
+            | Kind::StaleCheck
             | Kind::TornRead
             | Kind::LockCheck
             | Kind::StaleFill => "second client",
@@ -117,20 +126,24 @@ impl Point {
 
     /// The same race, but against another call of the suite.
     pub(super) fn against(&self, rival: &Arc<Writer>) -> Point {
-        Point { kind: Kind::RaceWithOther, rival: Some(Arc::clone(rival)), ..self.clone() }
+        Point { kind: self.kind.against_a_rival(), rival: Some(Arc::clone(rival)), ..self.clone() }
     }
 
-    /// In a race of one operation: the key that it reads and then writes.
+    /// In a race of one operation: the key that it reads and then acts on.
     pub(crate) fn raced_key<'a>(&self, recording: &'a Recording) -> Option<&'a Key> {
+        let mut keys_read = recording.requests[self.neighbour].keys_read();
+        if self.kind == Kind::StaleCheck {
+            return keys_read.find(|key| self.key.as_ref() == Some(key));
+        }
         let write = &recording.requests[self.partner?];
         let is_written =
             |key: &&Key| write.change_of(key).is_some() || write.keys_rewritten().any(|it| it == *key);
-        recording.requests[self.neighbour].keys_read().find(is_written)
+        keys_read.find(is_written)
     }
 
     /// The same point in another recording of the test.
     pub(crate) fn find_again(&self, own: &Recording, other: &Recording) -> Option<Point> {
-        let kind = if self.rival.is_some() { Kind::Race } else { self.kind };
+        let kind = if self.kind == Kind::RaceWithOther { Kind::Race } else { self.kind };
         let point = points(other).into_iter().find(|point| {
             point.kind == kind
                 && other.requests[point.request].label == own.requests[self.request].label

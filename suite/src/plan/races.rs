@@ -6,7 +6,7 @@ use super::points::{Kind, Point};
 use crate::command::{Access, Command};
 use crate::data::{Key, changes, has_ttl};
 use crate::mask::is_generated;
-use crate::patterns::{claims, transients, writes_after_a_miss};
+use crate::patterns::{auxiliary_keys, claims, has_cache_name, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
 
 /// So many later operations are looked at for one that takes part.
@@ -23,12 +23,12 @@ struct Cycle<'a> {
 pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     let operation = &recording.operations[number];
     let mut cycles = cycles(recording, operation);
+    let mut points = stale_checks(recording, operation, &cycles);
     // A worker has been handed the job whose ID is in the key's name, so no second worker makes the same call.
     if recording.requests_of(operation).any(|request| request.origin.background) {
         cycles.retain(|cycle| !is_generated(&cycle.key.name));
     }
     let transients = transients(recording, operation);
-    let mut points = Vec::new();
     for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
         // The earliest moment is the best, since the second client then finds the data as it was recorded.
         let hold =
@@ -94,6 +94,28 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
         last_read.extend(request.keys_read().map(|key| (key, position)));
     }
     cycles
+}
+
+/// The reads that are part of no cycle, each with the next write of the operation.
+fn stale_checks(recording: &Recording, operation: &Operation, cycles: &[Cycle<'_>]) -> Vec<Point> {
+    let auxiliary = auxiliary_keys(recording, operation);
+    // It does no harm to delete an entry that another client has just cached.
+    let matters = |key: &Key| !auxiliary.contains(key) && !has_cache_name(key);
+    let keys_of_cycles: BTreeSet<&Key> = cycles.iter().map(|cycle| cycle.key).collect();
+    let mut checks: Vec<(usize, &Key)> = Vec::new();
+    let mut points = Vec::new();
+    for &position in &operation.requests {
+        let request = &recording.requests[position];
+        if request.keys_written().any(matters) {
+            for (read, key) in checks.drain(..) {
+                let point = Point::between(Kind::StaleCheck, position, read).on(key);
+                points.push(Point { partner: Some(position), ..point });
+            }
+        }
+        let checked = request.keys_read().find(|key| matters(key) && !keys_of_cycles.contains(key));
+        checks.extend(checked.map(|key| (position, key)));
+    }
+    points
 }
 
 /// The operation lists keys by a pattern and then creates such a key, as one does to limit their number.

@@ -3,7 +3,7 @@
 //! Two calls with the same arguments often do no harm together, as when both add the same item to a stored set. The call
 //! with another item, or the one that deletes the set, is usually in another test.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::sites::lines_and_names;
@@ -112,11 +112,22 @@ impl Writers {
             before: value_in(&operation.before, key),
             after: value_in(&operation.after, key),
         };
+        let written: BTreeSet<&Key> =
+            recording.requests_of(operation).flat_map(Request::keys_written).collect();
+        // If the writer uses nothing that the operation writes, the outcome is as if it had come afterwards.
+        let conflicts = |writer: &&Arc<Writer>| {
+            written.contains(key)
+                || writer.requests.iter().flat_map(Request::keys).any(|used| written.contains(used))
+        };
         let mut rivals: BTreeMap<&str, Vec<Arc<Writer>>> = BTreeMap::new();
         for ((line, family, _), writers) in &self.0 {
             // Tests often give their keys different names. The same line writes the same kind of key all the same.
-            if *line == own_line || *family == own_family {
-                for writer in writers.iter().filter(|writer| writer.fits(recording, operation, change)) {
+            if *line == own_line && written.contains(key) || *family == own_family {
+                for writer in writers
+                    .iter()
+                    .filter(conflicts)
+                    .filter(|writer| writer.fits(recording, operation, change))
+                {
                     rivals.entry(line).or_default().push(Arc::clone(writer));
                 }
             }
@@ -169,7 +180,12 @@ impl Writer {
                 }
             }
         }
-        Replay { requests, ignores_deletions: false, statistics: self.statistics.clone() }
+        Replay {
+            requests,
+            ignores_deletions: false,
+            ignores_counts: true,
+            statistics: self.statistics.clone(),
+        }
     }
 }
 

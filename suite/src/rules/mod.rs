@@ -16,6 +16,7 @@ mod harmless_results;
 mod locks;
 mod missing_ttls;
 mod races;
+mod rivals;
 mod torn_reads;
 
 use std::sync::Arc;
@@ -45,7 +46,7 @@ pub(crate) enum Verdict {
     /// With the reason.
     NotJudged(&'static str),
     /// The second client, which is another call than the first, cannot run at this point. That is reported with its reason,
-    /// but casts no doubt on the source line, where the call has raced with itself.
+    /// and makes a pass partial. The source line still counts as judged by its other faults.
     Unsuitable(&'static str),
 }
 
@@ -108,6 +109,12 @@ pub(crate) async fn judge(
     })
 }
 
+impl Verdict {
+    pub(crate) fn is_judged(&self) -> bool {
+        !matches!(self, Verdict::NotJudged(_) | Verdict::Unsuitable(_))
+    }
+}
+
 impl<'a> Judged<'a> {
     fn of(operation: Option<&'a Operation>) -> Result<Judged<'a>, Abort> {
         match operation {
@@ -159,7 +166,7 @@ impl<'a> Trial<'a> {
             Kind::Crash => self.crash().await,
             Kind::Race | Kind::Pause => self.race_with_itself().await,
             Kind::RaceWithNext => self.race_with_next().await,
-            Kind::RaceWithOther => self.race_with_other().await,
+            Kind::RaceWithOther | Kind::StaleCheck => self.race_with_other().await,
             Kind::TornRead => self.torn_read().await,
             Kind::Expiry => self.expire_between().await,
             Kind::StaleFill => self.stale_fill().await,
@@ -193,7 +200,7 @@ impl<'a> Trial<'a> {
     fn replay(&self, operation: &Operation, filter: impl Fn(usize) -> bool) -> Replay {
         let positions = operation.requests.iter().filter(|position| filter(**position));
         let requests = positions.map(|position| self.base.requests[*position].clone()).collect();
-        Replay { requests, ignores_deletions: false, statistics: statistics(self.base, operation) }
+        Replay { requests, statistics: statistics(self.base, operation), ..Replay::default() }
     }
 
     /// Runs the test with a fault, whatever becomes of that.

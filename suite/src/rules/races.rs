@@ -12,14 +12,14 @@ use crate::compare::{Concealed, Difference};
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
-use crate::mask::{one_line, tokens};
+use crate::mask::tokens;
 use crate::patterns::{
     cache_fills, checks_own_token, counters, has_cache_name, id_counters, leases, overwritten_keys,
     transients,
 };
 use crate::recording::{Injection, Label, Operation, Recording, Request};
 
-const SERIAL: &str = "With one client after the other";
+pub(super) const SERIAL: &str = "With one client after the other";
 const OWN_TOKEN: &str =
     "the call has a token that Redis has handed only to this client, so no other may make the same call";
 const UNCLEAR_EFFECT: &str =
@@ -27,7 +27,7 @@ const UNCLEAR_EFFECT: &str =
 const ATOMIC: &str = "Let the server do it in one step: an atomic command such as INCRBY or SET NX, a script, or WATCH \
                       with MULTI.";
 
-const LOST_UPDATE: Harm = Harm {
+pub(super) const LOST_UPDATE: Harm = Harm {
     rule: Rule::Race,
     severity: Severity::High,
     title: "two clients at once lose an update",
@@ -41,7 +41,7 @@ const BOTH_PASS: Harm = Harm {
 };
 const SAME_RESULT: Harm =
     Harm { title: "two clients at once get a result that only the first should get", ..BOTH_PASS };
-const OVERWRITES: Harm = Harm {
+pub(super) const OVERWRITES: Harm = Harm {
     rule: Rule::Race,
     severity: Severity::Medium,
     title: "it acts on a value that another client has changed meanwhile",
@@ -68,7 +68,7 @@ pub(super) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    fn of(run: &'a Recording, id: &str) -> Result<Call<'a>, Abort> {
+    pub(super) fn of(run: &'a Recording, id: &str) -> Result<Call<'a>, Abort> {
         Ok(Call { run, judged: Judged::of(run.operation(id))? })
     }
 
@@ -101,7 +101,23 @@ impl<'a> Call<'a> {
         written
     }
 
-    fn has_changes(self) -> bool {
+    /// The keys that it changes after the hold and before it reads `key` again, each with the request.
+    pub(super) fn writes_before_rereading(self, key: &Key) -> Vec<(&'a Request, &'a Key)> {
+        let mut writes = Vec::new();
+        for request in self.after_hold() {
+            writes.extend(request.changes.iter().map(|change| (request, &change.key)));
+            if request.keys_read().any(|read| read == key) {
+                break;
+            }
+        }
+        writes
+    }
+
+    pub(super) fn first_read_of(self, key: &Key) -> Option<&'a Request> {
+        self.requests().find(|request| request.keys_read().any(|read| read == key))
+    }
+
+    pub(super) fn has_changes(self) -> bool {
         self.run.has_changes(self.judged.operation)
     }
 }
@@ -200,7 +216,7 @@ impl Trial<'_> {
     }
 
     /// Whether the replay has stopped at a lock that the real operation holds.
-    fn is_locked_out(&self, once: Judged<'_>, run: &Recording, replay: &Replay) -> bool {
+    pub(super) fn is_locked_out(&self, once: Judged<'_>, run: &Recording, replay: &Replay) -> bool {
         let Injection::Diverged(position) = run.injection else { return false };
         let locks = transients(self.base, once.operation);
         let mut keys = replay.requests.get(position).into_iter().flat_map(Request::keys);
@@ -244,67 +260,6 @@ impl Trial<'_> {
         (without(&(&harmless | &overwritten)), is_doubtful)
     }
 
-    /// The second client is a call from anywhere in the suite that writes the same key.
-    pub(super) async fn race_with_other(&mut self) -> Result<Verdict, Abort> {
-        let (Some(rival), Some(key)) = (&self.point.rival, self.point.raced_key(self.base)) else {
-            return Ok(Verdict::Passed);
-        };
-        let once = self.once(self.point.request)?;
-        let id = &once.operation.id;
-        let replay = rival.replay_on(key);
-        let hold = self.request().label.clone();
-        let run =
-            self.attempt(Fault::Race { hold, replay: replay.clone(), lease: None, rewind_to: None }).await?;
-        if self.is_locked_out(once, &run, &replay) {
-            return Ok(Verdict::Passed);
-        }
-        if matches!(run.injection, Injection::Diverged(_)) {
-            return Ok(Verdict::Unsuitable(DIVERGED));
-        }
-        let run = injected(run)?;
-        let found = Call::of(&run, id)?;
-        // Unless it writes what it has read before the other client came, it has simply come second.
-        if found.judged.operation.result().is_none() || !found.stale_writes().contains(key) {
-            return Ok(Verdict::Passed);
-        }
-
-        // Only this key is compared. The rival comes from another test, whose other keys mean nothing here.
-        let is_other = |other: &Key, _: &Entry| other != key;
-        let second_run = self.run_serially(id, replay.clone()).await?;
-        let as_second = Call::of(&second_run, id)?;
-        let difference = self.difference(found.judged, as_second.judged, is_other);
-        if difference.is_empty() {
-            self.check_masks(found.judged, as_second.judged, [key], Concealed::Token)?;
-            return Ok(Verdict::Passed);
-        }
-        // If the rival gets other replies after the operation, the race cannot stand for that order either.
-        let in_opposite_order =
-            Fault::Around { operation: id.clone(), head: Replay::default(), tail: replay.clone() };
-        let first_run = self.attempt(in_opposite_order).await?;
-        if first_run.injection == Injection::Done
-            && self.difference(found.judged, Call::of(&first_run, id)?.judged, is_other).is_empty()
-        {
-            return Ok(Verdict::Passed);
-        }
-
-        let (read, write) = around_hold(found, key)?;
-        let rival_write = &replay.requests[rival.write_position];
-        let steps = vec![
-            self.answered(read),
-            event(format!(
-                "another client runs {} to its end, as in {}:",
-                operation_name(rival_write),
-                one_line(&rival.test, 200)
-            )),
-            self.sent(rival_write),
-            event("the first client goes on:"),
-            self.sent(write),
-        ];
-        let is_same_line = rival_write.label.signature == write.label.signature;
-        let harm = if is_same_line && as_second.has_changes() { LOST_UPDATE } else { OVERWRITES };
-        Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
-    }
-
     /// The later operation begins before the earlier one. Only the earlier one can be replayed, since only it was recorded
     /// with the data that both then find.
     pub(super) async fn race_with_next(&mut self) -> Result<Verdict, Abort> {
@@ -322,7 +277,7 @@ impl Trial<'_> {
         };
         let replay = self.replay(earlier.operation, |_| true);
         let rewind_to = Some(earlier.operation.id.clone());
-        let run = self.attempt(Fault::Race { hold, replay, lease: None, rewind_to }).await?;
+        let run = self.attempt(Fault::Race { hold: hold.clone(), replay, lease: None, rewind_to }).await?;
         let has_lock = !transients(self.base, earlier.operation).is_empty();
         // The later call writes nothing before the earlier one, or a lock keeps the two apart.
         if run.injection == Injection::NotReached || has_lock && run.injection != Injection::Done {
@@ -341,10 +296,20 @@ impl Trial<'_> {
         let (difference, is_doubtful) =
             self.race_difference(earlier, found, Call { run: self.base, judged: later });
         if difference.is_empty() {
-            if !self.returns_its_fill(earlier) {
+            let fills_a_cache = self.returns_its_fill(earlier);
+            if !fills_a_cache {
                 self.check_masks(found.judged, later, found.stale_writes(), Concealed::Token)?;
             }
-            return if is_doubtful { Err(Abort::NotJudged(ONLY_OVERWRITTEN)) } else { Ok(Verdict::Passed) };
+            if is_doubtful {
+                return Err(Abort::NotJudged(ONLY_OVERWRITTEN));
+            }
+            // Another function may rely on finishing second, and of two fills of a cache either is right.
+            let is_same_function =
+                self.base.requests[later_read].label.signature == self.neighbour().label.signature;
+            if !is_same_function || fills_a_cache {
+                return Ok(Verdict::Passed);
+            }
+            return self.let_next_overtake(later, hold, key).await;
         }
         let other = format!(
             "another client runs {} to its end, as the test did before",
@@ -465,7 +430,7 @@ impl Trial<'_> {
 
 /// The operation's first read of the key, and its first change of it after the hold.
 fn around_hold<'a>(call: Call<'a>, key: &Key) -> Result<(&'a Request, &'a Request), Abort> {
-    let read = call.requests().find(|request| request.keys_read().any(|read| read == key));
+    let read = call.first_read_of(key);
     let write = call.after_hold().find(|request| request.change_of(key).is_some());
     read.zip(write).ok_or(Abort::NotJudged(NOT_REACHED))
 }

@@ -54,10 +54,12 @@ impl Replayer {
             };
             let recorded: Vec<Command> = request.commands.iter().filter(is_needed).cloned().collect();
             let replayed = self.send(request, &recorded).await.ok_or(position)?;
+            let is_last = position + 1 == replay.requests.len();
             for (recorded, replayed) in recorded.iter().zip(&replayed) {
                 let is_ignored = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink")
                     || recorded.name.contains("incr")
                         && recorded.keys.iter().any(|key| replay.statistics.contains(key))
+                    || replay.ignores_counts && is_unused_count(replayed, is_last)
                     || notes_a_time(recorded);
                 if !is_ignored && !self.accept_reply(recorded, replayed) {
                     return Err(position);
@@ -107,4 +109,12 @@ impl Replayer {
 /// The reply to such an HSET says whether the field is new, which nobody asks about a time of last use.
 fn notes_a_time(command: &Command) -> bool {
     command.name == "hset" && command.words.len() == 4 && is_time(&command.words[3])
+}
+
+/// Whether the reply is the count of a write, and has decided none of the requests that are replayed. That is certain in
+/// the last request. Before that it is assumed only of the length of a list and the number of new fields, since code does
+/// ask whether SADD has added its member, or which number INCR has reached.
+fn is_unused_count(command: &Command, is_in_last_request: bool) -> bool {
+    let is_count = command.access == Access::Write && matches!(command.reply, Some(Value::Integer(_)));
+    is_count && (is_in_last_request || matches!(command.name, "lpush" | "rpush" | "hset"))
 }
