@@ -28,7 +28,7 @@ use squall_base::allocation::{box_bytes, btree_bytes};
 
 use super::births::Births;
 use super::contests::Contests;
-use super::edits::{EDIT_BYTES, Edits, Stored};
+use super::edits::{EDIT_BYTES, Stored};
 use super::element::{Element, Value};
 use super::fields::Fields;
 use super::generations::{Event, Generations};
@@ -39,24 +39,12 @@ use super::places::Mark;
 use super::survivors::Survivors;
 use super::times::{BEGUN, Time};
 use super::{Author, Unordered};
-use crate::codec::{Put, Reader};
 use crate::effect::{Change, Kind, Merging, Step};
 use crate::store::{Content, Key, Store};
 use crate::version_vector::{Version, VersionVector};
 
 /// The most elements in a packed row. Each write unpacks the row, which would take too long with more.
 const PLAIN_ELEMENTS_MAX: usize = 8;
-/// A flag in the stored kind of an element: its edits follow.
-const HAS_EDITS: u8 = 64;
-/// A flag in the stored number of times: their origins, the history and the fields follow.
-const HAS_ORIGINS: u64 = 1 << 13;
-/// A flag in the stored number of times: the generations follow.
-const HAS_GENERATIONS: u64 = 1 << 14;
-/// A flag in the stored number of times: the births follow.
-const HAS_BIRTHS: u64 = 1 << 15;
-/// A flag in the stored number of times: the batch of the first time is the only birth, as at every new key.
-/// That spares a packed row 16 bytes.
-const IS_BORN_WITH_TIME: u64 = 1 << 16;
 /// The cost of taking an element out of the store and putting it back, in the units of
 /// [`super::Versions::ordering_steps`].
 pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
@@ -69,7 +57,7 @@ pub(super) struct KeyVersions {
     /// The concurrent expiry times. They outlast the key, since a concurrent element may be on its way.
     pub times: Vec<Time>,
     /// The times are dropped when this period is stable.
-    times_period: u64,
+    pub times_period: u64,
     /// The writes that have created the key, which tell whether a time is meant for it.
     pub births: Births,
     /// An estimate of the bytes of the contents that the values hold.
@@ -313,82 +301,6 @@ impl KeyVersions {
             self.times.clear();
         }
         self.births.drop_until(period, &self.times);
-    }
-
-    /// Encodes the versions. What later protocols have added follows a flag, so a key without it keeps the
-    /// form that earlier releases read.
-    pub fn write(&self, out: &mut Vec<u8>) {
-        out.list(&self.elements, |out, ((kind, name), element)| {
-            out.push(*kind as u8 + element.edits.as_ref().map_or(0, |_| HAS_EDITS));
-            out.string(name);
-            element.write(out);
-            element.edits.iter().for_each(|edits| edits.write(out));
-        });
-        let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
-        let origins_flag = if has_origins { HAS_ORIGINS } else { 0 };
-        let generations_flag = if self.generations.is_some() { HAS_GENERATIONS } else { 0 };
-        let births_flag = match self.times.first() {
-            _ if self.births.is_empty() => 0,
-            Some(Time { by, .. }) if self.births.are_only((by.writer, by.number), self.times_period) => {
-                IS_BORN_WITH_TIME
-            }
-            _ => HAS_BIRTHS,
-        };
-        out.number(self.times.len() as u64 + origins_flag + generations_flag + births_flag);
-        for time in &self.times {
-            time.by.write(out);
-            out.time(time.at);
-        }
-        out.number(self.times_period);
-        if has_origins {
-            self.times.iter().for_each(|time| time.write_origins(out));
-            out.list(&self.history, |out, history| history.write(out));
-            self.fields.write(out);
-        }
-        if let Some(generations) = &self.generations {
-            generations.write(out);
-        }
-        if births_flag == HAS_BIRTHS {
-            self.births.write(out);
-        }
-    }
-
-    /// Decodes what [`KeyVersions::write`] has written. `depth` is the number of checkpoints around these
-    /// versions.
-    pub fn read(from: &mut Reader<'_>, depth: usize) -> Option<KeyVersions> {
-        let element = |from: &mut Reader<'_>| {
-            let kind = *from.0.split_off_first()?;
-            let name = from.string()?;
-            let mut element = Element::read(from)?;
-            if kind & HAS_EDITS != 0 {
-                element.edits = Some(Box::new(Edits::read(from)?));
-            }
-            Some(((Kind::numbered(usize::from(kind & !HAS_EDITS))?, name.into()), element))
-        };
-        let elements = from.list(element)?;
-        let count = from.number()?;
-        let times = (0..count & !(HAS_ORIGINS | HAS_GENERATIONS | HAS_BIRTHS | IS_BORN_WITH_TIME))
-            .map(|_| Time::read(from))
-            .collect::<Option<_>>()?;
-        let mut versions =
-            KeyVersions { elements, times, times_period: from.number()?, ..KeyVersions::default() };
-        if count & HAS_ORIGINS != 0 {
-            for time in &mut versions.times {
-                time.read_origins(from)?;
-            }
-            versions.history = from.option(|from| History::read(from, depth))?.map(Arc::new);
-            versions.fields = Fields::read(from, depth)?;
-        }
-        if count & HAS_GENERATIONS != 0 {
-            versions.generations = Some(Box::new(Generations::read(from)?));
-        }
-        if count & HAS_BIRTHS != 0 {
-            versions.births = Births::read(from)?;
-        } else if count & IS_BORN_WITH_TIME != 0 {
-            let by = versions.times.first()?.by;
-            versions.births = Births::only((by.writer, by.number), versions.times_period);
-        }
-        Some(versions)
     }
 }
 

@@ -44,6 +44,7 @@
 //! | keys of one name with different deadlines | `generations`, `contests` |
 //! | a new key under the name of a deleted one | `births` |
 //! | the small form of a string from one SET | `string_row` |
+//! | the stored form of any other key | `key_encoding` |
 
 mod additions;
 mod births;
@@ -58,6 +59,7 @@ mod generations;
 mod history;
 mod items;
 mod key;
+mod key_encoding;
 mod kinds;
 mod name;
 mod one_field;
