@@ -74,6 +74,10 @@ impl Births {
         allocation_bytes(self.0.len() * size_of::<Birth>()) + of_vectors
     }
 
+    pub fn shrink_to_fit(&mut self) {
+        self.0.shrink_to_fit();
+    }
+
     /// Merges a birth into a key that has these `times`.
     pub fn add(&mut self, author: Author<'_>, times: &[Time], period: u64) {
         self.remove_seen(author.knew);

@@ -135,7 +135,7 @@ impl<S: Store> Merge<'_, S> {
         let kinds = (first.0 as usize..=last.0 as usize).map_while(Kind::numbered);
         for kind in kinds.filter(|kind| !spared.contains(kind)) {
             let mut emptied = Vec::new();
-            let from_first = elements.range_mut((kind, Name::from(&b""[..]))..);
+            let from_first = elements.iter_mut_from((kind, Name::from(&b""[..])));
             for (place, element) in from_first.take_while(|(place, _)| place.0 == kind) {
                 element.remove_seen(self.author);
                 if element.values.is_empty() {

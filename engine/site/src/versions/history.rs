@@ -420,6 +420,7 @@ impl History {
         let value = from.option(|from| Some(Arc::new(from.string()?.to_vec()) as Saved))?;
         let mut versions = KeyVersions::read(from, depth + 1)?;
         versions.count_bytes();
+        versions.shrink_to_fit();
         let mut history = History::after(Checkpoint { value, versions, seen: VersionVector::read(from)? });
         history.ordered = VersionVector::read(from)?;
         let cancelled = from.number()?;
@@ -439,6 +440,7 @@ impl History {
                 effect: from.string().filter(|it| Effect::read(&mut Reader(it)).is_some())?.into(),
             });
         }
+        history.log.shrink_to_fit();
         Some(history)
     }
 }

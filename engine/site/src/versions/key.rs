@@ -21,10 +21,9 @@
 //! 3. The change removes what its author had seen, and adds its own value, step, edit or time.
 //! 4. The store gets the element's new content, and the latest of the times.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use squall_base::allocation::{box_bytes, btree_bytes};
+use squall_base::allocation::{allocation_bytes, box_bytes};
 
 use super::births::Births;
 use super::contests::Contests;
@@ -36,6 +35,7 @@ use super::history::History;
 use super::kinds::KindSummary;
 use super::name::Name;
 use super::places::Mark;
+use super::small_map::SmallMap;
 use super::survivors::Survivors;
 use super::times::{BEGUN, Time};
 use super::{Author, Unordered};
@@ -53,7 +53,7 @@ pub(super) const STEPS_PER_REBUILT_ELEMENT: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyVersions {
     /// The elements that have versions, sorted by kind first.
-    pub elements: BTreeMap<(Kind, Name), Element>,
+    pub elements: SmallMap<(Kind, Name), Element>,
     /// The concurrent expiry times. They outlast the key, since a concurrent element may be on its way.
     pub times: Vec<Time>,
     /// The times are dropped when this period is stable.
@@ -100,9 +100,9 @@ impl KeyVersions {
 
     #[inline]
     pub fn heap_bytes(&self) -> usize {
-        let elements = self.elements.len();
-        btree_bytes::<(Kind, Name), Element>(elements)
-            + elements * box_bytes::<Value>()
+        self.elements.heap_bytes()
+            + self.elements.len() * box_bytes::<Value>()
+            + allocation_bytes(self.times.len() * size_of::<Time>())
             + self.held_bytes
             + self.births.heap_bytes()
             + self.generations.as_ref().map_or(0, |generations| generations.memory_bytes())
@@ -114,6 +114,14 @@ impl KeyVersions {
     #[inline]
     pub fn unbounded_bytes(&self) -> usize {
         self.edit_bytes + self.fields.bytes + self.history.as_ref().map_or(0, |history| history.bytes)
+    }
+
+    /// Gives back the spare room of decoded versions. Each list gets room for four items and nearly all have
+    /// one, so a received dataset would take far more than [`KeyVersions::heap_bytes`] says.
+    pub fn shrink_to_fit(&mut self) {
+        self.elements.values_mut().for_each(|element| element.values.shrink_to_fit());
+        self.times.shrink_to_fit();
+        self.births.shrink_to_fit();
     }
 
     pub fn has_several_kinds(&self) -> bool {
@@ -240,7 +248,7 @@ impl KeyVersions {
                 self.elements.insert((kind, name.into()), element);
             }
             Change::Edit { kind, element, stamp, edit } => {
-                let element = self.elements.entry((kind, element.into())).or_default();
+                let element = self.elements.get_or_insert_default((kind, element.into()));
                 element.note_edit(edit, Mark { stamp, version, period });
             }
             Change::Step { kind, element, on, step } => {
@@ -414,6 +422,7 @@ impl<S: Store> Merge<'_, S> {
             }
             Change::Expire(_) | Change::Prolong { .. } | Change::Begin { .. } => {
                 self.remove_seen_times();
+                self.versions.times.reserve_exact(1);
                 self.versions.times.extend(Time::of(change, self.author.version));
             }
             Change::Expired(_) => return self.apply_to_key(Change::DELETE),
@@ -678,7 +687,7 @@ impl<S: Store> Merge<'_, S> {
             element.show(&mut Stored { store: self.store, key: self.key, kind: newest, name });
         }
         if always || self.versions.has_several_kinds() {
-            for ((kind, _), element) in &self.versions.elements {
+            for ((kind, _), element) in self.versions.elements.iter() {
                 element.values.iter().for_each(|value| summary.add_value(*kind, value.version));
             }
             self.versions.summary = Some(Box::new(summary));

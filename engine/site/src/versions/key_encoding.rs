@@ -33,12 +33,13 @@ impl KeyVersions {
     /// Encodes the versions. What later protocols have added follows a flag, so a key without it keeps the
     /// form that earlier releases read.
     pub fn write(&self, out: &mut Vec<u8>) {
-        out.list(&self.elements, |out, ((kind, name), element)| {
+        out.number(self.elements.len() as u64);
+        for ((kind, name), element) in self.elements.iter() {
             out.push(*kind as u8 + element.edits.as_ref().map_or(0, |_| HAS_EDITS));
             out.string(name);
             element.write(out);
             element.edits.iter().for_each(|edits| edits.write(out));
-        });
+        }
         let has_origins = self.follows_expiries() || self.times.iter().any(|time| time.origins.is_some());
         let origins_flag = if has_origins { HAS_ORIGINS } else { 0 };
         let generations_flag = if self.generations.is_some() { HAS_GENERATIONS } else { 0 };

@@ -70,6 +70,7 @@ mod places;
 mod ranks;
 mod removals;
 mod replay;
+mod small_map;
 mod string_row;
 mod sum;
 mod survivors;
@@ -194,7 +195,7 @@ struct Row {
 enum Form {
     /// A string and its expiry time, from one SET. Most keys need no more, and no allocation.
     Set(StringRow),
-    /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a tenth of the memory.
+    /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a fraction of the memory.
     Packed { bytes: Box<[u8]>, oldest_period: u64 },
     /// A tentative expiry, with no other effect on its key since.
     Expired(Box<ExpiredKey>),
@@ -246,6 +247,11 @@ impl Form {
             Form::Set(_) | Form::Packed { .. } => 0,
             // The key is gone, so the dataset does not bound even its row.
             Form::Expired(expired) => Table::<Row>::ROW_BYTES + expired.bytes,
+            // Without its history, the row would be packed or gone. If the limit did not cover it, the two
+            // datasets of a reconciliation could take more than twice the limit.
+            Form::General(versions) if versions.history.is_some() => {
+                Table::<Row>::ROW_BYTES + arc_bytes(size_of::<KeyVersions>()) + versions.unbounded_bytes()
+            }
             Form::General(versions) => versions.unbounded_bytes(),
         }
     }
@@ -477,7 +483,7 @@ impl Versions {
         let values = |((kind, name), element): ((Kind, Name), Element)| {
             element.values.into_iter().map(move |value| (kind, name.to_vec(), value))
         };
-        Arc::unwrap_or_clone(versions).elements.into_iter().flat_map(values).collect()
+        Arc::unwrap_or_clone(versions).elements.into_entries().flat_map(values).collect()
     }
 
     /// Records an effect of this site, which the store shows already. The site has `seen` these batches
@@ -774,6 +780,7 @@ impl Versions {
         let form = if stored_form == GENERAL_FORM {
             let mut versions = KeyVersions::read(from, 0)?;
             versions.count_bytes();
+            versions.shrink_to_fit();
             // Without this, a restart would turn each small expiry into a history of several times its size.
             match ExpiredKey::of_versions(&versions) {
                 Some(expired) => Form::Expired(expired),
