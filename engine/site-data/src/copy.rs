@@ -20,7 +20,7 @@ use crate::keys::Keys;
 use crate::losses::Reconciled;
 use crate::records::{FindLocalCommand, UNREADABLE, merging_caller};
 use crate::recovery::{Changes, catch_up};
-use crate::site::{Shared, SiteRange, is_in};
+use crate::site::{Garbage, Shared, SiteRange, is_in};
 use crate::stored::RangeReader;
 
 /// One record installs whole slots until they have this many keys, counting the old and the new ones.
@@ -103,15 +103,18 @@ impl Received {
 }
 
 impl IncomingCopy {
-    /// Ends the full sync, and queues what is left of the received keys for freeing. Returns their state, if
-    /// they were complete.
-    pub fn discard(&mut self, live: &mut Dataset) -> Option<Shared> {
-        let IncomingCopy { received, decoder, .. } = std::mem::take(self);
-        let (received, shared) = received.map(|received| (received.data, received.shared)).unzip();
-        if let Some(data) = received.or(decoder.map(|decoder| decoder.data)) {
+    /// Ends the full sync, and queues what is left of the received keys for freeing. Returns all else that the
+    /// copy had, which is too much to free in one turn.
+    pub fn discard(&mut self, live: &mut Dataset) -> Garbage {
+        let IncomingCopy { parts, changes, received, decoder, .. } = std::mem::take(self);
+        let complete = received.map(|received| (received.data, received.shared));
+        let incomplete = decoder.map(|decoder| (decoder.data, decoder.range.into_incomplete()));
+        let (data, shared) = complete.or(incomplete).unzip();
+        if let Some(data) = data {
             live.free_dataset_later(data);
         }
-        shared
+        let records = parts.into_iter().chain(changes).map(Vec::from);
+        Box::new(records.chain(shared.into_iter().flat_map(Shared::into_pieces)))
     }
 
     /// Decodes the parts and applies the changes that are new, which after a restart are all of them. `live`
@@ -235,7 +238,8 @@ impl SiteRange {
         Ok(())
     }
 
-    /// Replaces the range's dataset by the copy, and returns the old state for freeing.
+    /// Replaces the range's dataset by the copy, and returns the old state for freeing. The caller has to
+    /// [discard](IncomingCopy::discard) the rest of the copy.
     ///
     /// `keeps_own` is the way of the first protocol: the batches that the copy lacks are applied to it here,
     /// in one go, and by each replica for itself. With later protocols they have come as changes already.
@@ -271,7 +275,8 @@ impl SiteRange {
         } else {
             self.install_slots(data, self.slots.last, find)?;
         }
-        let shared = self.copy.discard(data);
-        Ok(std::mem::replace(&mut self.shared, shared))
+        let received = self.copy.received.take().expect("it was just used");
+        data.free_dataset_later(received.data);
+        Ok(self.shared.replace(received.shared))
     }
 }

@@ -124,6 +124,11 @@ impl Losses {
 }
 
 impl Reconciled {
+    /// Each item frees the entry of one key.
+    pub fn into_garbage(self) -> impl Iterator<Item = Vec<u8>> {
+        self.noted.into_iter().map(|_| Vec::new())
+    }
+
     /// Asks to end the reconciliation. If losing values have to reach the disk first, this returns false, and
     /// they are handed over after the current slice.
     pub fn request_end(&mut self) -> bool {

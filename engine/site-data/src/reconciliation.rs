@@ -29,7 +29,7 @@ use crate::author::Author;
 use crate::definitions::DEFINITIONS_DB;
 use crate::elements::{content_of, expiry_of, kind_of};
 use crate::recovery::{Changes, SLICE_LOG_BYTES};
-use crate::site::{BesideKeys, Shared, is_in};
+use crate::site::{BesideKeys, Garbage, Shared, is_in};
 
 /// The number of keys that a slice examines, besides those that clients have written since the last one.
 const SLICE_KEYS: usize = 500;
@@ -79,6 +79,12 @@ impl Reconciler {
             won: BTreeSet::new(),
             scan: (0, Cursor::START),
         }
+    }
+
+    pub fn into_garbage(self) -> Garbage {
+        let keys = self.pending.into_keys().chain(self.appended).chain(self.won);
+        let their_keys = self.their_keys.into_iter().flat_map(ChangedKeys::into_pieces);
+        Box::new(keys.map(|(_, name)| name).chain(their_keys))
     }
 
     /// Does one slice. Returns true when the other dataset has all that `data` has changed until now, and has

@@ -172,11 +172,13 @@ fn apply_to(
         }
         Record::FullSyncSlots(last) => range.install_slots(data, *last, find)?,
         Record::FullSyncBroken => {
-            let shared = range.copy.discard(data);
-            site.free_later(shared);
+            let copy = range.copy.discard(data);
+            site.garbage.push(copy);
         }
         Record::FullSyncEnd { keeps_own, rebase } => {
             let old = range.install_copy(data, (*keeps_own, rebase.as_ref()), home, find)?;
+            let copy = range.copy.discard(data);
+            site.garbage.push(copy);
             site.copies += u64::from(old.is_some());
             site.free_later(old);
             return Ok(true);
@@ -188,8 +190,10 @@ fn apply_to(
             return Ok(true);
         }
         Record::Leave => {
-            let left = [range.copy.discard(data), range.shared.take()];
-            left.into_iter().for_each(|shared| site.free_later(shared));
+            let copy = range.copy.discard(data);
+            let shared = range.shared.take();
+            site.garbage.push(copy);
+            site.free_later(shared);
             site.ranges.retain(|range| range.slots != slots);
         }
         _ => {
@@ -214,7 +218,7 @@ fn apply_to(
 fn split(data: &mut Dataset, range: &mut SiteRange, at: Slot) -> Result<[SiteRange; 2], String> {
     let halves =
         range.slots.split(at).filter(|_| !range.is_being_replaced()).ok_or("the slots cannot be split")?;
-    range.copy.discard(data);
+    drop(range.copy.discard(data));
     let whole = range.shared.take();
     Ok(halves.map(|slots| {
         let mut shared = whole.clone();

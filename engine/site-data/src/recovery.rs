@@ -25,7 +25,7 @@ use crate::losses::Reconciled;
 use crate::orphans::{adopt_as, find_orphans_beside};
 use crate::reconciliation::Reconciler;
 use crate::records::{FindLocalCommand, NO_DATASET, propagate_record};
-use crate::site::{Shared, SiteData};
+use crate::site::{Shared, Site, SiteData};
 
 /// A slice ends when its batches have this size, which is a few milliseconds of work.
 const SLICE_BYTES: usize = 64 << 10;
@@ -37,10 +37,23 @@ pub(crate) const SLICE_LOG_BYTES: usize = 32 << 10;
 #[derive(Default)]
 pub struct RecoveryProgress {
     has_begun: bool,
+    /// The next page of the copy's versions that a merge searches for late writes, before it begins.
+    searched_page: usize,
     stage: Stage,
     reconciled: Reconciled,
     /// The size that the next slice needs, so that ordering its late edits stays a fixed share of its work.
     run_bytes: usize,
+}
+
+impl RecoveryProgress {
+    /// Forgets a recovery that has ended or was given up. It may have entries for millions of keys, so the site
+    /// frees them in slices.
+    pub fn reset(&mut self, site: &mut Site) {
+        let RecoveryProgress { stage, reconciled, .. } = std::mem::take(self);
+        site.garbage.extend(stage.reconciler.map(Reconciler::into_garbage));
+        let of_rebase = stage.rebaser.into_iter().flat_map(Rebaser::into_garbage);
+        site.garbage.push(Box::new(of_rebase.chain(reconciled.into_garbage())));
+    }
 }
 
 /// The state that the slices of a recovery hand on to each other.
@@ -272,10 +285,17 @@ impl SiteData<'_> {
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;
         // Before the first merge, the live dataset still tells which keys have expired at this site.
-        if !std::mem::replace(&mut progress.has_begun, true) && *recovery == Recovery::Merge {
+        if !progress.has_begun && *recovery == Recovery::Merge {
+            let versions = &mut received.shared.state.versions;
+            if !versions
+                .reopen_late_writes(&mut progress.searched_page, |key| has_expired(self.data, key, None))
+            {
+                range.copy = copy;
+                return Ok(None);
+            }
             self.delete_expired_namesakes_beside(slots, &received.shared);
-            received.shared.state.versions.reopen_late_writes(|key| has_expired(self.data, key, None));
         }
+        progress.has_begun = true;
         let mut changes = Changes::to(received, &mut progress.reconciled, find);
         changes.bytes_max = SLICE_BYTES.max(progress.run_bytes);
         let token = Writer::new(0, self.data.rng.next_u64());

@@ -24,6 +24,9 @@ const FREED_BYTES: usize = 256 << 10;
 /// The approximate number of entries of expired values that one slice frees.
 const FREED_ENTRIES: usize = 4_096;
 
+/// State that is freed by iterating over it. The size of an item tells roughly how much work it has been.
+pub(crate) type Garbage = Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>;
+
 /// All that one server keeps for replication between sites.
 #[derive(Default)]
 pub struct Site {
@@ -52,7 +55,7 @@ pub struct Site {
     /// The database, key and name of each member whose score is minus zero here, but has been sent as zero.
     pub(crate) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// Replaced state, which is freed piece by piece so that dropping it does not stall clients.
-    garbage: Vec<Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>>,
+    pub(crate) garbage: Vec<Garbage>,
     /// The values of checkpoints whose expiries have become stable. They are freed in slices, too.
     expired_values: LazyFreeQueue,
 }

@@ -215,6 +215,11 @@ impl RangeReader {
         Some(SiteRange { shared: has_dataset.then_some(Shared { state, beside, home }), copy, ..range })
     }
 
+    /// What has been read so far. It is good for nothing but to be freed.
+    pub fn into_incomplete(self) -> Shared {
+        Shared { state: self.state.state, beside: self.beside, home: self.home }
+    }
+
     fn read_head(&mut self, from: &mut Reader<'_>) -> Option<Item> {
         let parts = from.number()?;
         // The first release of sites had one range with all slots, and a shorter head.

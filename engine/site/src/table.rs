@@ -232,6 +232,11 @@ impl<T: Clone> Table<T> {
         self.pages.len()
     }
 
+    /// The rows of one page. `None` beyond the last page.
+    pub fn page(&self, number: usize) -> Option<&[T]> {
+        Some(&self.pages.get(number)?.rows)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.pages.iter().flat_map(|page| &page.rows)
     }

@@ -274,7 +274,7 @@ impl RangeWriter {
             let steps = ordering_steps(engine, self.slots);
             match (engine.write_site_record(self.slots, &record), record) {
                 (Ok(()), Record::Found(_)) => return true,
-                (Ok(()), Record::FullSyncBroken) => self.recovery = RecoveryProgress::default(),
+                (Ok(()), Record::FullSyncBroken) => self.reset_recovery(engine),
                 // Such a record is short but may be much work, so the second one ends the slice.
                 (Ok(()), Record::Stable { .. }) => {
                     self.has_records = std::mem::replace(&mut has_settled, true)
@@ -311,6 +311,12 @@ impl RangeWriter {
         }
     }
 
+    fn reset_recovery(&mut self, engine: &mut Engine) {
+        if let Some(site) = &mut engine.site {
+            self.recovery.reset(site);
+        }
+    }
+
     /// Adds a slice of this site's writes to the dataset that a full sync has brought. Returns true once that
     /// dataset replaces this site's.
     fn recover(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
@@ -337,6 +343,7 @@ impl RangeWriter {
                 } else {
                     format!("The dataset of another site takes the place of the slots {}", self.slots)
                 });
+                self.reset_recovery(engine);
                 return true;
             }
             Err(reason) => self.exchange.refuse_full_sync(&reason),

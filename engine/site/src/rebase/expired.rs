@@ -97,6 +97,12 @@ impl OwnExpiries {
         OwnExpiries { read: batches.clone(), ..OwnExpiries::default() }
     }
 
+    /// See [`Rebaser::into_garbage`].
+    pub fn into_garbage(self) -> impl Iterator<Item = Vec<u8>> {
+        let subjects = self.taken.into_keys().chain(self.beginnings.into_keys()).chain(self.outlived);
+        subjects.map(|(_, name, _)| name).chain(self.left_out.into_iter().map(|(_, name)| name))
+    }
+
     pub fn note_outlived(&mut self, key: Key<'_>) {
         self.outlived.insert(subject(key, None));
     }

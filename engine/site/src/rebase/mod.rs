@@ -132,6 +132,14 @@ impl Rebaser {
         }
     }
 
+    /// Takes the rebaser apart. Each item frees one entry or page of its tables, so the caller can free them in slices.
+    pub fn into_garbage(self) -> impl Iterator<Item = Vec<u8>> {
+        let places = self.steps.into_iter().chain(self.replaced).map(|(_, _, name, _)| name);
+        let keys =
+            [self.begun, self.emptied, self.own, self.absent].into_iter().flatten().map(|(_, name)| name);
+        places.chain(keys).chain(self.changed.into_pieces()).chain(self.own_expiries.into_garbage())
+    }
+
     /// Reads about `bytes` of the other site's log. True once that is done, which has to be before the first batch is rebased.
     pub fn prepare(&mut self, state: &State, store: &impl Store, mut bytes: usize) -> bool {
         for (writer, last) in self.onto.iter() {

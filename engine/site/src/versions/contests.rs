@@ -118,19 +118,36 @@ impl Versions {
 
     /// In a dataset that has come from another site: opens a contest for each key that has outlasted a delete only by late
     /// writes, if it `has_expired_at_home`. The other site could not know that, because the delete has taken the deadline.
-    pub fn reopen_late_writes(&mut self, has_expired_at_home: impl Fn(Key<'_>) -> bool) {
-        for row in self.keys.iter() {
-            let Form::General(versions) = &row.form else { continue };
-            let Some(generations) = &versions.generations else { continue };
-            let has_late_writes =
-                generations.list.iter().any(|generation| matches!(generation.life, Life::Late { .. }));
-            if has_late_writes
-                && has_expired_at_home(row.key())
-                && let Some(cause) = versions.value_versions().next()
-            {
-                self.contests.insert((row.db, row.name.clone(), None), cause);
+    ///
+    /// One call searches a slice of the table from `page` on, and advances that. It returns true at the end of the table,
+    /// which must not change before then.
+    pub fn reopen_late_writes(
+        &mut self,
+        page: &mut usize,
+        has_expired_at_home: impl Fn(Key<'_>) -> bool,
+    ) -> bool {
+        const SLICE_ROWS: usize = 16_384;
+        let mut searched = 0;
+        while let Some(rows) = self.keys.page(*page) {
+            if searched >= SLICE_ROWS {
+                return false;
+            }
+            searched += rows.len();
+            *page += 1;
+            for row in rows {
+                let Form::General(versions) = &row.form else { continue };
+                let Some(generations) = &versions.generations else { continue };
+                let has_late_writes =
+                    generations.list.iter().any(|generation| matches!(generation.life, Life::Late { .. }));
+                if has_late_writes
+                    && has_expired_at_home(row.key())
+                    && let Some(cause) = versions.value_versions().next()
+                {
+                    self.contests.insert((row.db, row.name.clone(), None), cause);
+                }
             }
         }
+        true
     }
 
     /// The effects that resolve a contest, in their order.

@@ -92,6 +92,7 @@ use self::generations::Event;
 use self::history::History;
 use self::key::{KeyVersions, Merge};
 pub use self::name::Name;
+use self::orphans::KeysWithOrphans;
 use self::replay::Scope;
 use self::string_row::StringRow;
 use crate::codec::{Put, Reader, piece};
@@ -141,6 +142,7 @@ pub struct Versions {
     /// them.
     pub(crate) has_generations: bool,
     contests: Contests,
+    with_orphans: KeysWithOrphans,
     /// The batch of the last expiry in the small form, which the further expiries of that batch share.
     last_expiring_batch: Option<Arc<ExpiringBatch>>,
     /// Large values that have expired for good. The owner frees them in slices.
@@ -362,6 +364,7 @@ impl Versions {
             stale: BTreeSet::new(),
             has_generations: false,
             contests: Contests::new(),
+            with_orphans: KeysWithOrphans::default(),
             last_expiring_batch: None,
             discarded: Vec::new(),
             ordering_steps: 0,
@@ -698,6 +701,7 @@ impl Versions {
             let is_left = row.form.drop_until(*until, &mut self.discarded);
             self.edit_bytes += if is_left { row.form.edit_bytes() } else { 0 };
             self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
+            self.with_orphans.update(row.key(), is_left.then_some(&row.form));
             (is_left, before)
         });
         *pages_after_step = self.keys.pages_len();
@@ -709,6 +713,7 @@ impl Versions {
             let is_kept = keeps(row.key());
             self.bytes -= if is_kept { 0 } else { row.memory_bytes() };
             self.edit_bytes -= if is_kept { 0 } else { row.form.edit_bytes() };
+            self.with_orphans.update(row.key(), is_kept.then_some(&row.form));
             is_kept
         });
     }
@@ -731,6 +736,7 @@ impl Versions {
         let row = self.keys.remove(hash(&self.hasher, key), |row| row.key() == key)?;
         self.bytes -= row.memory_bytes();
         self.edit_bytes -= row.form.edit_bytes();
+        self.with_orphans.update(key, None);
         Some(row.form)
     }
 
@@ -746,6 +752,7 @@ impl Versions {
     fn insert(&mut self, key: Key<'_>, form: Form) {
         let hash = hash(&self.hasher, key);
         self.edit_bytes += form.edit_bytes();
+        self.with_orphans.update(key, Some(&form));
         if let Some(row) = self.keys.get_mut(hash, |row| row.key() == key) {
             self.bytes = self.bytes + form.heap_bytes() - row.form.heap_bytes();
             self.edit_bytes -= row.form.edit_bytes();

@@ -10,7 +10,7 @@
 //! `b` is then an **orphan**. The site that has added an orphan adds it to the new value, with an ordinary
 //! edit. This module only tells which members those are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::element::Element;
 use super::name::Name;
@@ -78,13 +78,40 @@ impl Versions {
     /// All orphans of the dataset, for a site that gets the new values by a full sync. Each comes as its key,
     /// the version of the key's value, its name, and the batch that has added it.
     pub fn orphans(&self) -> impl Iterator<Item = (Key<'_>, Version, &[u8], Version)> {
-        let of_keys = self.keys.iter().filter_map(|row| {
-            let Form::General(versions) = &row.form else { return None };
-            let element = versions.elements.get(&(Kind::Whole, b""[..].into()))?;
-            let orphans = element.edits.as_ref()?.orphans.as_ref()?;
+        let of_keys = self.with_orphans.0.iter().filter_map(|(db, name)| {
+            let key = Key { db: *db, name };
+            let (element, orphans) = self.find(key)?.orphans()?;
             let value = element.main()?.version;
-            Some(orphans.iter().map(move |(name, by)| (row.key(), value, &name[..], *by)))
+            Some(orphans.iter().map(move |(name, by)| (key, value, &name[..], *by)))
         });
         of_keys.flatten()
+    }
+}
+
+impl Form {
+    /// The orphans of the key with their element, if there are any.
+    #[inline]
+    fn orphans(&self) -> Option<(&Element, &Orphans)> {
+        let Form::General(versions) = self else { return None };
+        let element = versions.elements.get(&(Kind::Whole, b""[..].into()))?;
+        let orphans = element.edits.as_ref()?.orphans.as_ref()?;
+        (!orphans.is_empty()).then_some((element, orphans))
+    }
+}
+
+/// An index of the keys that have orphans. They are rare, and a search of all rows at the end of a full sync
+/// would pause clients.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KeysWithOrphans(BTreeSet<(usize, Name)>);
+
+impl KeysWithOrphans {
+    /// Notes the new row of a key, or with `None` that it has no row any more.
+    #[inline]
+    pub fn update(&mut self, key: Key<'_>, row: Option<&Form>) {
+        if row.and_then(Form::orphans).is_some() {
+            self.0.insert((key.db, key.name.into()));
+        } else if !self.0.is_empty() {
+            self.0.remove(&(key.db, key.name.into()));
+        }
     }
 }
