@@ -239,8 +239,13 @@ impl<'a> Author<'a> {
         if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
             return self.set(key, string.as_bytes(&mut itoa::Buffer::new()), expires, is_birth);
         }
-        self.note(key, Change::DELETE);
-        let Some(entry) = entry else { return };
+        let Some(entry) = entry else { return self.note(key, Change::DELETE) };
+        let is_rewrite = !is_birth && self.binds_times();
+        // The delete takes the times that name the origins of the key, so these are read first.
+        let state = &self.shared.state;
+        let origins =
+            is_rewrite.then(|| state.versions.origins(key, self.now_ms, &state.ledger.stable).to_bytes());
+        self.note(key, if is_rewrite { Change::DELETE_TO_REWRITE } else { Change::DELETE });
         self.begin(key, is_birth);
         if let Some(list) = entry.collection::<List>() {
             self.pushed(key, &list, End::Tail, list.len());
@@ -256,7 +261,11 @@ impl<'a> Author<'a> {
         // `Expire(None)` would mean "never", and win against the time of a concurrent namesake. Without any word about a
         // time, the key takes that one.
         if expires.is_some() {
-            self.note(key, Change::Expire(expires));
+            // A rewrite repeats the time of the old key. As a first time, it would also count for a successor that
+            // another site has created meanwhile.
+            let repeated =
+                origins.as_ref().map(|origins| Change::Prolong { expires, origins, is_bound: true });
+            self.note(key, repeated.unwrap_or(Change::Expire(expires)));
         }
     }
 }

@@ -47,7 +47,7 @@ impl SiteData<'_> {
                 (Ok(at), Some(mut author)) if named[at].0.db == change.db => {
                     let (key, kind, names) = &named[at];
                     let elements = Some(Elements { kind: *kind, names });
-                    author.note(*key, Change::Delete { has_expired: false, elements });
+                    author.note(*key, Change::Delete { has_expired: false, elements, is_rewrite: false });
                 }
                 _ => self.data.observer.changes.push(change),
             }

@@ -13,6 +13,9 @@
 //! only that a key *may* have been deleted. Keys that were deleted as expired share further rows in the same
 //! way. A string that was appended to has an extra row, because equal appends at two sites give equal
 //! strings, and the comparison would otherwise miss that one of them is lost.
+//!
+//! The batch that has given birth to a key has a row of its own too, which later changes leave alone. It tells
+//! a rebase that a time was meant for a predecessor of the key.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -59,6 +62,10 @@ fn append_id(id: u64) -> u64 {
     id ^ 1 << 53
 }
 
+fn birth_id(id: u64) -> u64 {
+    id ^ 1 << 52
+}
+
 /// Whether `change` surely came before `batch`. A batch has only the delta of its causal context, so where
 /// that does not tell, the clocks have to be far apart.
 fn is_before(change: Version, batch: &Batch) -> bool {
@@ -79,7 +86,14 @@ impl ChangedKeys {
 
     /// The newest change of the key among the batches for which `counts` is true.
     pub fn newest(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> Option<Version> {
-        self.versions(id_of(key)).filter(|version| counts(*version)).max()
+        let id = id_of(key);
+        let changes = self.versions(id).chain(self.versions(birth_id(id)));
+        changes.filter(|version| counts(*version)).max()
+    }
+
+    /// Whether a batch for which `counts` is true has given birth to the key.
+    pub(crate) fn has_birth(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
+        self.versions(birth_id(id_of(key))).any(counts)
     }
 
     /// Whether a batch for which `counts` is true may have deleted the key.
@@ -128,7 +142,9 @@ impl ChangedKeys {
                 }
                 // The key is gone, so it gives up its own rows. That keeps the table bounded by the dataset.
                 change if store.head(effect.key).is_none() => {
-                    while self.remove_oldest(id).or_else(|| self.remove_oldest(append_id(id))).is_some() {}
+                    for own_id in [id, append_id(id), birth_id(id)] {
+                        while self.remove_oldest(own_id).is_some() {}
+                    }
                     if matches!(
                         change,
                         Change::Delete { has_expired: false, .. }
@@ -144,6 +160,12 @@ impl ChangedKeys {
                 change if change.is_append() => {
                     [id, append_id(id)].into_iter().for_each(|id| self.raise(id, batch.version))
                 }
+                change if change.is_birth() => {
+                    // The birth is now the last change by its writer, so one row is enough.
+                    self.0.remove(id, |row| row.0 == id && row.1.writer == batch.version.writer);
+                    self.raise(birth_id(id), batch.version);
+                }
+                _ if self.versions(birth_id(id)).any(|birth| birth == batch.version) => {}
                 _ => self.raise(id, batch.version),
             }
         }

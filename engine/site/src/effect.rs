@@ -196,6 +196,9 @@ pub enum Change<'a> {
         /// The elements that the author had. Only a rebase reads them: it has no versions, so nothing else
         /// tells it which elements the delete may take.
         elements: Option<Elements<'a>>,
+        /// The key lives on, and the next effects send it whole. So its births stay. This is false before the
+        /// seventh protocol.
+        is_rewrite: bool,
     },
     /// Deletes every key of the database.
     Flush,
@@ -218,8 +221,11 @@ impl<'a> Elements<'a> {
 }
 
 impl<'a> Change<'a> {
-    pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None };
-    pub const DELETE_EXPIRED: Change<'a> = Change::Delete { has_expired: true, elements: None };
+    pub const DELETE: Change<'a> = Change::Delete { has_expired: false, elements: None, is_rewrite: false };
+    pub const DELETE_EXPIRED: Change<'a> =
+        Change::Delete { has_expired: true, elements: None, is_rewrite: false };
+    pub const DELETE_TO_REWRITE: Change<'a> =
+        Change::Delete { has_expired: false, elements: None, is_rewrite: true };
     /// Says that a fork has left out an expired generation of the key. It changes nothing, but the changed
     /// keys note it as an expiry. Without it:
     ///
@@ -420,6 +426,7 @@ impl<'a> Effect<'a> {
             }
             Change::DropExpiry => out.push(6),
             Change::Delete { elements: Some(Elements { kind, names }), .. } => begin(12, kind, names),
+            Change::Delete { is_rewrite: true, .. } => out.push(28),
             Change::Delete { has_expired, .. } => out.extend([7, u8::from(has_expired)]),
             Change::Begin { is_birth } => out.push(if is_birth { 26 } else { 13 }),
             Change::Flush => out.push(8),
@@ -461,10 +468,12 @@ impl<'a> Effect<'a> {
             4 => Change::Remove { kind: Kind::read(from)?, element: from.string()? },
             5 => Change::Expire(from.time()?),
             6 => Change::DropExpiry,
-            7 => Change::Delete { has_expired: from.flag()?, elements: None },
+            7 => Change::Delete { has_expired: from.flag()?, elements: None, is_rewrite: false },
+            28 => Change::DELETE_TO_REWRITE,
             12 => Change::Delete {
                 has_expired: false,
                 elements: Some(Elements { kind: Kind::read(from)?, names: from.string()? }),
+                is_rewrite: false,
             },
             sort @ (13 | 26) => Change::Begin { is_birth: sort == 26 },
             sort @ (14 | 27) => {

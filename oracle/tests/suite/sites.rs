@@ -462,6 +462,7 @@ fn keys_that_are_prolonged_and_created_again_converge() {
     const SUCCESSORS: &[&[&str]] = &[
         &["DEL k; SET k @ PX 2", "SET k @ PX 1", "SET k @ KEEPTTL", "DEL k; INCR k", "INCR k", "DEL k"],
         &["DEL k; SADD k @", "SPOP k 9; SADD k @", "SADD k @", "SADD c @; RENAME c k", "SPOP k"],
+        &["DEL k; ZADD k 1 @", "ZADD k 1 @", "ZADD c 1 @; ZMOVE c k MIN", "ZMOVE k d MIN", "SET k @ PX 2"],
         &["HSETEX k PX 2 FIELDS 1 f x@", "HPEXPIRE k 1# FIELDS 1 f", "HSETNX k f y@", "HDEL k f", "DEL k"],
     ];
     converge_while_expiring(SUCCESSORS, seeds(8), 12);

@@ -23,7 +23,10 @@ const OF_ONE_TYPE: [(&str, &str); 6] = [
     ),
     ("SORT k", "SADD k 1|SADD k 2|SREM k 1 2|SMOVE k other 1|SUNIONSTORE k other|SDIFFSTORE k k other"),
     ("LRANGE k 0 -1", "RPUSH k #|LPOP k|LTRIM k 1 0|LMOVE k k LEFT RIGHT|SORT other STORE k"),
-    ("ZRANGE k 0 -1 WITHSCORES", "ZADD k # a|ZINCRBY k 0.5 b|ZPOPMIN k|ZUNIONSTORE k 1 other"),
+    (
+        "ZRANGE k 0 -1 WITHSCORES",
+        "ZADD k # a|ZINCRBY k 0.5 b|ZPOPMIN k|ZUNIONSTORE k 1 other|ZMOVE other k MIN",
+    ),
     ("JSON.GET k", r#"JSON.SET k $ {"a":#}|JSON.MERGE k $ {"b":#}|JSON.DEL k $.*"#),
     (
         "HMGET k a n",
@@ -168,6 +171,10 @@ fn check(cases: &[Case], read: &str, read_ttl: &str) {
     heal(mesh);
     mesh.run(seconds(4));
     assert_at_rest(mesh, &[A, B, C]);
+    assert_allowed(mesh, cases, read, read_ttl);
+}
+
+fn assert_allowed(mesh: &mut Mesh, cases: &[Case], read: &str, read_ttl: &str) {
     let contents = ask_all(mesh, A, cases.iter().map(|_| read));
     let times = ask_all(mesh, A, cases.iter().map(|_| read_ttl));
     let mut wrong = Vec::new();
@@ -453,27 +460,88 @@ fn a_logout_holds_although_its_field_seemed_to_have_expired() {
 }
 
 #[test]
-fn a_rebase_counts_a_new_key_to_which_it_gives_the_old_time() {
-    for (prolong, renew, expected) in [
-        ("EXPIRE k 3000", "MULTI; LPOP k; RPUSH k new; EXEC", FOREVER),
-        ("PERSIST k", "DEL k; RPUSH k new; EXPIRE k 1000", SHORT),
+fn a_collection_that_is_sent_whole_stays_the_same_key() {
+    let mut cases = Vec::new();
+    for rewrite in [
+        "SITES REWRITE @",
+        "ZADD @:other 0 1; ZMOVE @:other @ MIN",
+        "ZADD @:other 0 1; BZMOVE @:other @ MIN 0",
+        "ZADD @ 0 2; ZMOVEMEMBER @ @:other MEMBERS 1 2",
     ] {
-        for full in [A, B] {
-            let mesh = &mut limited(2);
-            say(mesh, A, "RPUSH k old; EXPIRE k 2000");
-            heal(mesh);
-            mesh.isolate(A);
-            say(mesh, A, prolong);
-            say(mesh, B, renew);
-            mesh.run(seconds(4));
-            repeat(mesh, full, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
-            reconcile(mesh);
-            assert_at_rest(mesh, &[A, B]);
-            let ttl = given_ttl(&say(mesh, A, "TTL k"));
-            assert!(
-                ttl == expected || figure(mesh, A, "site_reconciled_keys") == 1,
-                "{renew}, {full}: {ttl}"
-            );
+        for (first, second, ttl) in [
+            // The old key is sent whole, with its time.
+            ("%", "DEL @; ZADD @ 0 1", FOREVER),
+            ("%; EXPIRE @ 1", "DEL @; ZADD @ 0 1", FOREVER),
+            ("%", "DEL @; ZADD @ 0 1; EXPIRE @ 1000", SHORT),
+            // The new key is sent whole.
+            ("EXPIRE @ 3000", "DEL @; ZADD @ 0 1; %", FOREVER),
+            ("PERSIST @", "DEL @; ZADD @ 0 1; EXPIRE @ 1000; %", SHORT),
+            // There is no new key.
+            ("EXPIRE @ 3000", "%", LONG),
+            ("", "%", FIRST),
+        ] {
+            cases.push(Case {
+                before: format!("ZADD @ 0 1; EXPIRE @ {FIRST}"),
+                apart: [first, second, ""].map(|commands| commands.replace('%', rewrite)),
+                allowed: vec![("1".to_owned(), ttl)],
+            });
         }
     }
+    check(&cases, "SORT @", "TTL @");
+}
+
+/// Writes at two sites that are apart. Then the site `full` drops its versions, so that the other one has to rebase.
+fn rebased(cases: &[Case], full: usize) -> Mesh {
+    let mut mesh = limited(2);
+    ask_all(&mut mesh, A, cases.iter().map(|case| case.before.as_str()));
+    heal(&mut mesh);
+    mesh.isolate(A);
+    for at in [A, B] {
+        for (key, case) in cases.iter().enumerate() {
+            say(&mut mesh, at, &case.apart[at].replace('@', &format!("k{key}")));
+        }
+    }
+    mesh.run(seconds(4));
+    repeat(&mut mesh, full, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    reconcile(&mut mesh);
+    assert_at_rest(&mut mesh, &[A, B]);
+    mesh
+}
+
+#[test]
+fn a_new_key_keeps_its_own_time_in_a_rebase() {
+    let mut cases = Vec::new();
+    for prolong in ["EXPIRE @ 3000", "EXPIRE @ 1", "PERSIST @", "SADD @ 1; EXPIRE @ 3000"] {
+        for renew in [
+            "DEL @; SADD @ 2",
+            "SPOP @; SADD @ 2",
+            "MULTI; SPOP @; SADD @ 2; EXEC",
+            "SADD @:new 2; RENAME @:new @",
+        ] {
+            for (expire, ttl) in [("", FOREVER), ("; EXPIRE @ 1000", SHORT)] {
+                cases.push(Case {
+                    before: format!("SADD @ 0; EXPIRE @ {FIRST}"),
+                    apart: [prolong.to_owned(), format!("{renew}{expire}"), String::new()],
+                    allowed: vec![("1".to_owned(), ttl)],
+                });
+            }
+        }
+    }
+    for full in [A, B] {
+        let mesh = &mut rebased(&cases, full);
+        assert_allowed(mesh, &cases, "SISMEMBER @ 2", "TTL @");
+        assert!(figure(mesh, A, "site_reconciled_keys") > 0, "the sites have merged");
+    }
+}
+
+#[test]
+fn a_rebase_counts_a_key_whose_time_it_changes_or_leaves_out() {
+    let cases = [("SADD @ 1", LONG), ("DEL @; SADD @ 1", FOREVER)].map(|(write, ttl)| Case {
+        before: format!("SADD @ 0; EXPIRE @ {FIRST}"),
+        apart: [format!("EXPIRE @ {LONG}"), write.to_owned(), String::new()],
+        allowed: vec![("1".to_owned(), ttl)],
+    });
+    let mesh = &mut rebased(&cases, B);
+    assert_allowed(mesh, &cases, "SISMEMBER @ 1", "TTL @");
+    assert_eq!(figure(mesh, A, "site_reconciled_keys"), 2);
 }

@@ -11,6 +11,7 @@
 //! | it begins a counter, a bitmap, a HyperLogLog, or a value with edits | effects that add to what is there | nothing |
 //! | the expiry of a key or a field that the others have prolonged | nothing | nothing |
 //! | it prolongs a key that the others have deleted as expired | the same | this site's value |
+//! | it prolongs a key that the others have replaced by a new one | nothing | this site's time |
 //! | an edit by index; SET or DEL of a string with a later change | nothing | this site's write |
 //! | a delete that names its elements | their removals | the other site's write |
 //! | any other | the same | the other site's write |
@@ -68,6 +69,8 @@ pub struct Rebaser {
     begun: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that this site has emptied, although they may have other elements.
     emptied: BTreeSet<(usize, Vec<u8>)>,
+    /// Keys that both sides had, and that this site has emptied or deleted. Its next key of that name is a successor.
+    ended: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that have nothing but what was rebased.
     own: BTreeSet<(usize, Vec<u8>)>,
     /// Keys that were missing when this site's first write came, and that it has not begun.
@@ -123,6 +126,7 @@ impl Rebaser {
             replaced: BTreeSet::new(),
             begun: BTreeSet::new(),
             emptied: BTreeSet::new(),
+            ended: BTreeSet::new(),
             own: BTreeSet::new(),
             absent: BTreeSet::new(),
             changed: state.changed.clone(),
@@ -135,8 +139,10 @@ impl Rebaser {
     /// Takes the rebaser apart. Each item frees one entry or page of its tables, so the caller can free them in slices.
     pub fn into_garbage(self) -> impl Iterator<Item = Vec<u8>> {
         let places = self.steps.into_iter().chain(self.replaced).map(|(_, _, name, _)| name);
-        let keys =
-            [self.begun, self.emptied, self.own, self.absent].into_iter().flatten().map(|(_, name)| name);
+        let keys = [self.begun, self.emptied, self.ended, self.own, self.absent]
+            .into_iter()
+            .flatten()
+            .map(|(_, name)| name);
         places.chain(keys).chain(self.changed.into_pieces()).chain(self.own_expiries.into_garbage())
     }
 
@@ -248,6 +254,11 @@ impl Rebaser {
                     || self.may_have_hidden_change(key, out))
     }
 
+    /// Whether one of those batches has given birth to the stored key, so that it is not the one that the author had.
+    fn has_unseen_birth<S: Store>(&self, key: Key<'_>, out: &Rewrite<'_, S>) -> bool {
+        self.changed.has_birth(key, |birth| self.onto.has(birth) && !out.knew.has(birth))
+    }
+
     fn prolongs_too_late<S: Store>(&self, Effect { key, change }: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
         match change {
             Change::Prolong { .. } => self.may_have_expired(key, out),
@@ -327,16 +338,29 @@ impl Rebaser {
             self.lose(key, Loser::ThisSite);
             return true;
         }
+        let owned_key = (key.db, key.name.to_vec());
+        let is_begun = self.begun.contains(&owned_key);
+        if !is_begun && matches!(change, Change::DropExpiry | Change::Delete { elements: Some(_), .. }) {
+            self.ended.insert(owned_key.clone());
+        }
         let is_lossless = match change {
+            // The author has created a successor of the stored key. Its birth stays in the batch and removes the old
+            // time, as in a merge. That time is reported, since the stored key may have a birth that was not recorded.
+            Change::Begin { is_birth: true }
+                if self.ended.contains(&owned_key) && !self.has_unseen_birth(key, out) =>
+            {
+                self.begun.insert(owned_key.clone());
+                time.is_none()
+            }
             // The author has begun or emptied the key. The time belongs to elements that it had not seen.
             Change::DropExpiry | Change::Begin { .. } => {
-                // A key that the author has emptied and created again is about to take the time of its predecessor.
+                // A key that the author has emptied and created again is about to take the time of the stored one.
                 if change == Change::DropExpiry {
-                    self.emptied.insert((key.db, key.name.to_vec()));
-                } else if time.is_some() && self.emptied.contains(&(key.db, key.name.to_vec())) {
+                    self.emptied.insert(owned_key.clone());
+                } else if time.is_some() && self.emptied.contains(&owned_key) {
                     self.lose(key, Loser::ThisSite);
                 }
-                self.begun.insert((key.db, key.name.to_vec()));
+                self.begun.insert(owned_key);
                 return true;
             }
             // An element of another type replaces the whole key.
@@ -362,13 +386,19 @@ impl Rebaser {
                 | Operation::Patch(Patch::Range(..) | Patch::Bit(..), _) => false,
                 _ => true,
             }),
-            // The stored key may be a successor of the author's, which has to keep even a shorter time. Its birth has
-            // no version any more, so nothing rules that out.
+            // The time was given to a predecessor of the stored key, and is left out. It is reported, because the birth
+            // may instead be that of a namesake, with which a merge would have shared the time.
             Change::Prolong { expires, is_bound: true, .. }
-                if !self.begun.contains(&(key.db, key.name.to_vec())) =>
+                if !is_begun && self.has_unseen_birth(key, out) =>
             {
-                expires == time
+                if expires != time {
+                    self.lose(key, Loser::ThisSite);
+                }
+                return true;
             }
+            // The stored key may be a successor all the same, which has to keep even a shorter time. Nothing records the
+            // births that an old backup lacks.
+            Change::Prolong { expires, is_bound: true, .. } if !is_begun => expires == time,
             // Of concurrent times the later one counts, so only an earlier one takes something away.
             Change::Expire(expires) | Change::Prolong { expires, .. } => {
                 expires.unwrap_or(u64::MAX) >= time.unwrap_or(u64::MAX)
@@ -378,8 +408,8 @@ impl Rebaser {
         if !is_lossless {
             self.lose(key, Loser::OtherSite);
         }
-        if matches!(change, Change::Set { .. } | Change::DELETE) {
-            self.own.insert((key.db, key.name.to_vec()));
+        if matches!(change, Change::Set { .. } | Change::DELETE | Change::DELETE_TO_REWRITE) {
+            self.own.insert(owned_key);
         }
         false
     }

@@ -107,7 +107,7 @@ impl Additions {
                 let follows_delete = self.deletes.last_known(merge.author.knew).next().is_some();
                 merge.apply_as(Change::Begin { is_birth: is_birth && follows_delete }, Some(Event::Writes))
             }
-            Change::Delete { .. } => {
+            Change::Delete { is_rewrite: false, .. } => {
                 self.deletes.push(version, ());
                 merge.apply(change);
             }

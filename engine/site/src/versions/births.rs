@@ -9,7 +9,8 @@
 //! # Terms
 //!
 //! - A **birth** is a write that creates a missing key, or that puts another key in its place, as RENAME
-//!   does. A SET of a living key is none. The births of a key form an observed-remove set: a delete, an
+//!   does. A SET of a living key is none, nor is a **rewrite**, which sends a living key whole.
+//!   The births of a key form an observed-remove set: a delete, an
 //!   expiry, the removal of the last element and the next birth each remove those that their author had seen.
 //! - A prolongation is **outdated** while the key has births, and its author had seen none of them. The key
 //!   that this author had has then ended, and the name belongs to a **successor**. An outdated time is not

@@ -50,7 +50,8 @@ impl<S: Store> Merge<'_, S> {
         self.versions.summary = None;
         self.versions.survivors = Some(survivors);
         self.begin_deferring();
-        self.defer(Change::DELETE)
+        // The caller has dealt with the births.
+        self.defer(Change::DELETE_TO_REWRITE)
     }
 
     /// Makes the key show the right kind at the end of a record. If that is the kind of the survivors, the
@@ -99,7 +100,7 @@ impl<S: Store> Merge<'_, S> {
         let stays = is_unknown && self.store.head(self.key).is_some();
         match (change, change.element()) {
             (Change::Delete { .. }, _) if stays => {
-                self.remove_seen_times_and_births();
+                self.remove_seen_times_and_births(change);
                 self.remove_seen_except(&[shown]);
             }
             (_, Some((kind, name))) if stays && kind != shown => {

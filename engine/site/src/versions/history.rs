@@ -316,10 +316,10 @@ impl History {
             && (self.checkpoint.versions.fields.have_history() || self.log.iter().any(expires_field))
     }
 
-    /// Whether `end` is a SET that leaves births in place which a concurrent effect had not seen. A replay
-    /// without those births would judge differently which times are outdated.
+    /// Whether `end` is a SET or a rewrite that leaves births in place which a concurrent effect had not seen.
+    /// A replay without those births would judge differently which times are outdated.
     fn needs_births_before(&self, end: &Logged) -> bool {
-        if !matches!(end.change(), Change::Set { is_birth: false, .. }) {
+        if !matches!(end.change(), Change::Set { is_birth: false, .. } | Change::DELETE_TO_REWRITE) {
             return false;
         }
         let logged = self.log.iter().filter(|it| it.change().is_birth() && end.follows(it));

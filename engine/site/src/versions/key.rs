@@ -280,8 +280,10 @@ impl KeyVersions {
                 unreachable!("a primary merges its resolutions like the effects of others")
             }
             Change::Delete { .. } | Change::Expired(_) | Change::Flush => {
+                let is_rewrite = change == Change::DELETE_TO_REWRITE;
                 // Histories outlast a delete: if their expiry is cancelled, the replay needs them.
                 *self = KeyVersions {
+                    births: if is_rewrite { std::mem::take(&mut self.births) } else { Births::default() },
                     history: self.history.take(),
                     fields: std::mem::take(&mut self.fields),
                     ..KeyVersions::default()
@@ -429,7 +431,7 @@ impl<S: Store> Merge<'_, S> {
             Change::FieldExpired(element) => {
                 return self.apply_to_key(Change::Remove { kind: Kind::Hash, element });
             }
-            Change::DropExpiry => self.remove_seen_times_and_births(),
+            Change::DropExpiry => self.remove_seen_times_and_births(change),
             Change::Unite { .. } => {
                 // A union replaces no time. It lies beside them, and only cancels expiries.
                 self.versions.times.extend(Time::of(change, self.author.version));
@@ -445,7 +447,7 @@ impl<S: Store> Merge<'_, S> {
             | Change::FieldValuesExpired { .. }
             | Change::ValuesRemoved { .. } => unreachable!("the caller has narrowed the author"),
             Change::Delete { .. } | Change::Flush => {
-                self.remove_seen_times_and_births();
+                self.remove_seen_times_and_births(change);
                 self.delete(head.map(|(kind, _)| kind));
             }
         }
@@ -505,8 +507,8 @@ impl<S: Store> Merge<'_, S> {
         self.take_out(None);
         self.put_back();
         // What is left of a collection is cached for the next delete.
-        if let Some(&(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List), _)) =
-            self.versions.elements.keys().next()
+        let first_kind = self.versions.elements.keys().next().map(|(kind, _)| *kind);
+        if let Some(kind @ (Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List)) = first_kind
             && shown.is_some()
             && !self.versions.has_other_kind(kind)
         {
@@ -612,10 +614,13 @@ impl<S: Store> Merge<'_, S> {
         self.versions.times_period = self.period;
     }
 
-    /// Removes what an author who has ended the key had seen of it, apart from its values.
-    pub fn remove_seen_times_and_births(&mut self) {
+    /// Removes what an author who has ended the key by `change` had seen of it, apart from its values.
+    pub fn remove_seen_times_and_births(&mut self, change: Change<'_>) {
         self.remove_seen_times();
-        self.versions.births.remove_seen(self.author.knew);
+        // A key that is only sent whole keeps its births. The time of its predecessor would otherwise count again.
+        if change != Change::DELETE_TO_REWRITE {
+            self.versions.births.remove_seen(self.author.knew);
+        }
     }
 
     /// Gives the key in the store the latest of its concurrent times. That time does not count if it had

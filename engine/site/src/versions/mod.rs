@@ -510,7 +510,7 @@ impl Versions {
             }
             // A delete needs no tombstone. With causal delivery, no write that it has removed can arrive
             // again.
-            Change::Delete { .. } => drop(self.take(key)),
+            Change::Delete { is_rewrite: false, .. } => drop(self.take(key)),
             // A step changes no version, and only the general form holds contents that it would change.
             Change::Step { .. } if !matches!(self.find(key), Some(Form::General(_))) => {}
             change => self.edit(key, |versions| {
@@ -639,7 +639,7 @@ impl Versions {
             self.merge_key(Key { db, name }, author, store, |merge| {
                 merge.log_in_fields(Change::DELETE);
                 merge.track(Event::Deletes);
-                merge.remove_seen_times_and_births();
+                merge.remove_seen_times_and_births(Change::Flush);
                 merge.take_out(None);
             });
         }
