@@ -19,7 +19,8 @@ mod scripts;
 mod search;
 mod series_and_filters;
 mod site_expiry;
-pub mod sites;
+pub mod site_pauses;
+mod sites;
 mod snapshot;
 mod soak;
 mod tails;
@@ -86,7 +87,7 @@ pub enum Part {
     Threads,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
-    /// The longest pause of two sites with five million keys, through a partition, a merge and a reconciliation
+    /// The longest pauses and the peak memory of two sites that merge and reconcile. --requests is the number of keys
     SitePauses,
     /// Merging concurrent writes of one key after a partition
     Merges,
@@ -134,7 +135,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
-            Part::Merges | Part::SiteExpiry => 1,
+            Part::Merges | Part::SiteExpiry | Part::SitePauses => 1,
             Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
@@ -174,7 +175,8 @@ impl Part {
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
-            Part::Sites | Part::SitePauses => sites::COLUMNS.map(str::to_owned).to_vec(),
+            Part::SitePauses => site_pauses::COLUMNS.map(str::to_owned).to_vec(),
+            Part::Sites => sites::COLUMNS.map(str::to_owned).to_vec(),
             Part::Threads => threads::columns(comparison),
             Part::Proxy => proxy::COLUMNS.map(str::to_owned).to_vec(),
             Part::Memcached => memcached::COLUMNS.map(str::to_owned).to_vec(),
@@ -210,7 +212,7 @@ impl Part {
             Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
-            Part::SitePauses => sites::measure_pauses(comparison),
+            Part::SitePauses => site_pauses::measure(comparison),
             Part::SiteExpiry => site_expiry::measure(comparison),
             Part::Merges => sites::measure_merges(comparison),
             Part::SeriesAndFilters => series_and_filters::measure(comparison),

@@ -26,7 +26,12 @@ const WRITING_TIME_PER_KEY: Duration = Duration::from_micros(40);
 const SESSION_BYTES: usize = 200;
 const MAXMEMORY_MEGABYTES: f64 = 512.0;
 /// The sizing rule of the manual for that `maxmemory` and the default `site-log-max-size`.
-const ALLOWED_MEGABYTES: f64 = 2.25 * MAXMEMORY_MEGABYTES + 50.0 + 2.0 * 1_024.0;
+const ALLOWED_MEGABYTES: f64 = sizing_rule_megabytes(MAXMEMORY_MEGABYTES, 1_024.0);
+
+/// The memory that the manual asks for at a site with this `maxmemory` and `site-log-max-size`, all in megabytes.
+pub(super) const fn sizing_rule_megabytes(maxmemory: f64, log_max_size: f64) -> f64 {
+    2.25 * maxmemory + 50.0 + 2.0 * log_max_size
+}
 
 /// What expires.
 #[derive(Clone, Copy)]
@@ -175,6 +180,6 @@ fn await_rest(comparison: &Comparison<'_>, servers: &[Server; 2], is_empty: bool
     })
 }
 
-fn peak_megabytes(server: &Server) -> Result<f64, Failure> {
+pub(super) fn peak_megabytes(server: &Server) -> Result<f64, Failure> {
     Ok(process::peak_resident_bytes(server.pid())? as f64 / f64::from(1 << 20))
 }

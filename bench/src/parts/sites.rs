@@ -5,11 +5,11 @@ use std::time::Instant;
 use squall_resp::Value;
 use squall_testkit::free_port;
 
-use super::pauses::{await_true, longest_pause_ms};
+use super::pauses::await_true;
 use super::{Comparison, cpu_time_of, take_turns};
 use crate::Failure;
 use crate::client::Client;
-use crate::dataset::{DataType, fill_integers, fill_small, fill_strings};
+use crate::dataset::fill_strings;
 use crate::figures::{Goal, Row, Table};
 use crate::launch::Server;
 use crate::load::{self, Load};
@@ -20,8 +20,6 @@ const CPU_RATIO_MAX: f64 = 1.25;
 const SET: &[&str] = &["SET", "key:__rand_int__", "value:00000000000000000000000000"];
 const MISSED_WRITES: usize = 1_000_000;
 const CATCHING_UP_SECONDS_MAX: f64 = 10.0;
-const PAUSED_KEYS: usize = 5_000_000;
-const PAUSE_MS_MAX: f64 = 50.0;
 /// Of the CPU time, for ten times the writes.
 const GROWTH_MAX: f64 = 12.0;
 const PFADDS: usize = 5_000;
@@ -60,7 +58,7 @@ impl Sites {
         Ok(Sites { servers, ports })
     }
 
-    fn call(&self, at: usize, words: &[&str]) -> Result<(), Failure> {
+    pub fn call(&self, at: usize, words: &[&str]) -> Result<(), Failure> {
         Client::connect(self.ports[at])?.call(words).map(drop)
     }
 
@@ -82,7 +80,7 @@ impl Sites {
     }
 
     /// Ends a partition, and waits until both have the same writes and no versions.
-    fn heal(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
+    pub fn heal(&self, comparison: &Comparison<'_>) -> Result<(), Failure> {
         self.set_connected(true)?;
         let mut clients = [Client::connect(self.ports[0])?, Client::connect(self.ports[1])?];
         await_true(comparison, || {
@@ -97,10 +95,6 @@ impl Sites {
 
 pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
     Ok(vec![costs(comparison)?])
-}
-
-pub fn measure_pauses(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
-    Ok(vec![pauses(comparison)?])
 }
 
 fn costs(comparison: &Comparison<'_>) -> Result<Table, Failure> {
@@ -233,43 +227,6 @@ pub fn measure_merges(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure
             vec![pfadd],
         ),
     ])
-}
-
-fn pauses(comparison: &Comparison<'_>) -> Result<Table, Failure> {
-    let (sites, interrupt, mut rows) = (Sites::start(comparison)?, &comparison.interrupt, Vec::new());
-    let [one, other] = &sites.servers;
-    let mut step = |name: &str, work: &dyn Fn() -> Result<(), Failure>| {
-        let pause = longest_pause_ms(&sites.ports[..2], work)?;
-        eprintln!("{name}: done");
-        rows.push(
-            Row::new(&[name], &[vec![pause], vec![f64::NAN]]).with_goal(Some(Goal::AtMost(PAUSE_MS_MAX))),
-        );
-        Ok::<_, Failure>(())
-    };
-    let set_limit =
-        |size| (0..2).try_for_each(|at| sites.call(at, &["CONFIG", "SET", "site-log-max-size", size]));
-    set_limit("2gb").and_then(|()| sites.partition(comparison))?;
-    step("writes during a partition", &|| {
-        fill_strings(one, PAUSED_KEYS, interrupt)?;
-        fill_small(other, DataType::List, PAUSED_KEYS / 5, interrupt)
-    })?;
-    step("snapshot with their log and versions", &|| {
-        sites.call(0, &["BGREWRITEAOF"])?;
-        Client::connect(one.port())?.await_info("persistence", "aof_rewrite_in_progress", "0", interrupt)
-    })?;
-    step("merge", &|| sites.heal(comparison))?;
-    step("SITES CHECK", &|| sites.call(0, &["SITES", "CHECK"]))?;
-    set_limit("32mb").and_then(|()| sites.partition(comparison))?;
-    step("writes beyond the limit", &|| {
-        fill_strings(other, PAUSED_KEYS / 2, interrupt)
-            .and_then(|()| fill_integers(one, PAUSED_KEYS / 3, interrupt))
-    })?;
-    step("reconciliation and full sync", &|| sites.heal(comparison))?;
-    Ok(Table {
-        title: format!("Longest pause with {PAUSED_KEYS} keys, ms of CPU time"),
-        labels: vec!["step"],
-        rows,
-    })
 }
 
 /// As the figures of one round.
