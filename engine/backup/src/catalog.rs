@@ -59,10 +59,50 @@ impl Catalog {
                 }
             }
             if is_complete {
+                self.apply_adoptions();
                 return Ok(());
             }
         }
         Err(too_busy(repository))
+    }
+
+    /// The backups that the first backup of a restored directory takes onto its new timeline. Without them:
+    ///
+    /// 1. A member of a group or a shard is restored, passes its data on, and dies before its first backup.
+    /// 2. Its successor cannot tell that the data was restored, so its backups stay on the old timeline.
+    /// 3. The cron job beside the dead server begins the new timeline, and its stale files become the newest state.
+    pub fn adopted_by(&self, first: &Backup) -> Vec<String> {
+        let own = &first.standing;
+        let Some(branch) = &own.timeline.branch else { return Vec::new() };
+        let has_restored_data = |summary: &Summary| {
+            let other = &summary.standing;
+            let shares_history =
+                own.position.as_ref().is_some_and(|(id, _)| other.ids().any(|its| its == id));
+            let has_new_history = other.ids().next().is_some_and(|id| !branch.inherited_ids.contains(id));
+            let shares_shard = first.origin.shard.is_some() && first.origin.shard == summary.origin.shard;
+            // Unlike a group's id, these two may be older than the restore. Adopting a backup from before it would bring
+            // back the writes that it has undone.
+            let is_related = shares_history || shares_shard && has_new_history;
+            other.shares_group_with(own) || is_related && summary.made >= branch.began
+        };
+        let related = self.summaries().filter(|(_, summary)| has_restored_data(summary));
+        Order::of(related).heads.iter().map(|(name, _)| name.text.clone()).collect()
+    }
+
+    /// Moves adopted backups to their timelines. Their own indexes cannot say so, because an index never changes.
+    pub fn apply_adoptions(&mut self) {
+        let mut timelines = BTreeMap::new();
+        // A backup is adopted by a later one.
+        for (name, summary) in self.entries.iter_mut().rev() {
+            let Ok(summary) = summary else { continue };
+            let own = &mut summary.standing.timeline;
+            for adopted in &own.adopted {
+                timelines.entry(adopted.clone()).or_insert_with(|| own.clone());
+            }
+            if let Some(timeline) = timelines.remove(&name.text).filter(|it| it.number > own.number) {
+                *own = timeline;
+            }
+        }
     }
 
     /// The sequence number of a backup that begins now.
@@ -77,6 +117,11 @@ impl Catalog {
 
     pub fn standings(&self) -> Vec<&Standing> {
         self.summaries().map(|(_, summary)| &summary.standing).collect()
+    }
+
+    /// Whether a new backup is the first one on its timeline.
+    pub fn lacks_timeline_of(&self, backup: &Backup) -> bool {
+        self.summaries().all(|(_, other)| other.standing.timeline.number != backup.standing.timeline.number)
     }
 
     /// The backup with the newest state.

@@ -84,7 +84,11 @@ pub(crate) async fn choose<H: Host, T: Target>(
         catalog.refresh(repository).await?;
         let mut damage = None;
         for Candidate { name, second } in candidates(&catalog, request, is_for_cluster)? {
-            let Some(backup) = repository.load(name).await? else { continue 'listing };
+            let Some(mut backup) = repository.load(name).await? else { continue 'listing };
+            // A later timeline may have adopted the backup.
+            if let Some(Ok(summary)) = catalog.entries.get(name) {
+                backup.standing.timeline.clone_from(&summary.standing.timeline);
+            }
             check_kind(repository, name, &backup, is_for_cluster)?;
             let inventory = Inventory::read(repository).await?;
             match inventory.check_readable(repository, name, &backup).await? {

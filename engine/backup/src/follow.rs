@@ -10,6 +10,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::pending;
 use std::pin::pin;
+use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 use squall_clock::{Mono, Nanos};
@@ -88,7 +89,7 @@ struct Removal {
     /// The backup that has just been made. None if the target is full.
     last: Option<IndexName>,
     /// The lease under which the rounds have uploaded until now.
-    lease: Lease,
+    lease: Rc<Lease>,
 }
 
 /// Makes backups of one server, and removes those that the next one has made needless.
@@ -369,7 +370,8 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
     /// pieces of the old one can be removed.
     fn begin_removal(&mut self, last: Option<IndexName>) {
         let uploader = &mut self.session.uploader;
-        let lease = std::mem::replace(&mut uploader.lease, Lease::for_backup(self.follower.repository.host));
+        let lease =
+            std::mem::replace(&mut uploader.lease, Rc::new(Lease::for_backup(self.follower.repository.host)));
         uploader.forget_inventory();
         self.follower.removal.set(Some(Removal { last, lease }));
         self.follower.is_removal_due.notify_one();

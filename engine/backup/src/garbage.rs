@@ -72,7 +72,7 @@ pub(crate) async fn collect<H: Host, T: Target>(
     own_session: Option<&str>,
 ) -> Result<Listing> {
     // The order matters. What a record or a mark names is older than it, so if that is missing from the later listing of
-    // pieces, it is gone for good. A listed piece has its lease by then, or its index.
+    // pieces, it is gone for good. A listed piece normally has its lease by then, or its index.
     let records = repository.list(REMOVALS, is_session_or_unfinished).await?;
     let marks = repository.list(DAMAGED, is_piece_or_unfinished).await?;
     let objects = repository.list(PIECES, is_piece_or_unfinished).await?;

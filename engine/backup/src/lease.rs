@@ -1,16 +1,18 @@
 //! A process tells others that it is at work in a target, so that they spare the pieces which no index names yet, or which
 //! it is about to read. Leases only save work. They depend on clocks and on processes that may be stopped, so no backup's
-//! success rests on them: `garbage` describes what does. So a lease that cannot be written or removed is no error.
+//! success rests on them: `garbage` describes what does. So a lease that cannot be written or removed is no error, and no
+//! work waits for one.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::pin::pin;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::{StreamExt, stream};
 use squall_clock::{Mono, Nanos};
 use squall_net::Host;
 
+use crate::catalog::names_in;
 use crate::error::{Result, StorageFault};
 use crate::names::{LEASES, UNFINISHED, fresh_session, is_session_or_unfinished};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
@@ -19,8 +21,8 @@ use crate::target::Target;
 const RENEWAL_PERIOD: Nanos = Nanos::from_secs(300);
 /// A lease whose time is further from now belongs to a process that was killed, or has a wrong clock.
 const LIFETIME_SECONDS: u64 = 3_600;
-/// A request for a lease gets this long, even if the work beside it ends sooner. If it were dropped at once, it might arrive
-/// after the release, and keep collectors waiting for a whole lifetime.
+/// The time that a process spends on tidying up after its work. A lease that stays behind keeps collectors waiting for a
+/// whole lifetime.
 const PATIENCE: Nanos = Nanos::from_secs(1);
 const BACKUP: &str = "backup";
 const RESTORE: &str = "restore";
@@ -28,6 +30,7 @@ const RESTORE: &str = "restore";
 pub(crate) struct Lease {
     pub session: String,
     purpose: &'static str,
+    /// When the last request was sent that the store has answered.
     renewed: Cell<Option<Mono>>,
 }
 
@@ -50,30 +53,57 @@ impl Lease {
         Lease { purpose: RESTORE, ..Lease::for_backup(host) }
     }
 
-    /// Does `work`, and meanwhile takes the lease or renews it if that is due.
+    /// Does `work`, and beside it takes the lease and renews it whenever that is due.
     pub async fn hold_during<H: Host, T: Target, R>(
         &self,
         repository: &Repository<'_, H, T>,
-        work: impl Future<Output = R>,
-    ) -> R {
-        let now = repository.host.now();
-        if self.renewed.get().is_some_and(|renewed| now.mono.since(renewed) < RENEWAL_PERIOD) {
-            return work.await;
-        }
-        self.renewed.set(Some(now.mono));
-        let path = self.path();
-        let renewal = pin!(repository.put(&path, format!("{} {}", self.purpose, now.unix_seconds()).into()));
-        let work = pin!(work);
-        match select(renewal, work).await {
-            Either::Left((_, work)) => work.await,
-            Either::Right((result, renewal)) => {
-                select(renewal, pin!(repository.host.sleep_until(now.mono + PATIENCE))).await;
-                result
+        mut work: LocalBoxFuture<'_, Result<R>>,
+    ) -> Result<R> {
+        let host = repository.host;
+        loop {
+            if let Some(renewed) = self.renewed.get() {
+                let is_due = pin!(host.sleep_until(renewed + RENEWAL_PERIOD));
+                if let Either::Right((result, _)) = select(is_due, &mut work).await {
+                    return result;
+                }
+            }
+            let deadline = host.now().mono + PATIENCE;
+            let renewal = pin!(self.renew(repository));
+            if let Either::Right((result, renewal)) = select(renewal, &mut work).await {
+                // Successful work takes many round trips, so this store does not answer. But work can fail sooner than a
+                // healthy store answers, and would then leave a lease behind.
+                if result.is_err() {
+                    select(renewal, pin!(host.sleep_until(deadline))).await;
+                }
+                return result;
             }
         }
     }
 
-    /// A lease that cannot be removed expires.
+    /// Holds the lease during a whole restore, and then releases it.
+    pub async fn protect<H: Host, T: Target, R>(
+        &self,
+        repository: &Repository<'_, H, T>,
+        restore: LocalBoxFuture<'_, Result<R>>,
+    ) -> Result<R> {
+        // The lease must not create a target whose name was mistyped.
+        if names_in(repository).await?.is_empty() {
+            return restore.await;
+        }
+        let result = self.hold_during(repository, restore).await;
+        self.release(repository).await;
+        result
+    }
+
+    async fn renew<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
+        let now = repository.host.now();
+        let content = format!("{} {}", self.purpose, now.unix_seconds());
+        // A request that has failed may have taken effect, so it is released like any other.
+        let _ = repository.put(&self.path(), content.into()).await;
+        self.renewed.set(Some(now.mono));
+    }
+
+    /// A store that has never answered is not asked again. A lease that is not removed expires.
     pub async fn release<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
         if self.renewed.take().is_some() {
             repository.best_effort(PATIENCE, repository.remove(&self.path())).await;

@@ -1,5 +1,7 @@
 //! Makes a backup: the files of the server, less what the target already has.
 
+use std::rc::Rc;
+
 use futures_util::future::try_join;
 use squall_net::{DiskFile, Host};
 use squall_node::check::{FileKind, SILENCE_SECONDS_MAX, log_began_at};
@@ -10,7 +12,7 @@ use crate::error::{BackupError, Result};
 use crate::index::{Backup, Dataset, FORMAT, Sharding, Span, StoredFile, log_through};
 use crate::names::IndexName;
 use crate::order::{Order, PassedOver};
-use crate::origin::Origin;
+use crate::origin::{Origin, group_of};
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::{FileOf, OpenFile, Source, SourceFiles};
@@ -114,9 +116,15 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
     /// None if no backup was made: the extent does not apply, or pieces were removed meanwhile.
     pub async fn attempt(&mut self, source: &Source, extent: Extent) -> Result<Option<Made>> {
         let repository = self.uploader.repository;
-        let disk = repository.host.disk();
         // A source that cannot be read must leave no trace in the target.
         source.open_shards(repository.host).await?;
+        let lease = Rc::clone(&self.uploader.lease);
+        lease.hold_during(repository, Box::pin(self.copy_and_publish(source, extent))).await
+    }
+
+    async fn copy_and_publish(&mut self, source: &Source, extent: Extent) -> Result<Option<Made>> {
+        let repository = self.uploader.repository;
+        let disk = repository.host.disk();
         try_join(self.catalog.refresh(repository), self.uploader.prepare()).await?;
         self.find_previous(source).await?;
         // The files are opened after the number is drawn. So they are newer than those of all complete backups.
@@ -144,6 +152,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             backup.datasets.extend(copied.datasets);
         }
         backup.standing = Standing::of(source, &shards, &backup, branch.as_ref());
+        backup.standing.group = group_of(disk, source).await;
         let latest_id = backup.standing.ids().next().or(shards[0].header.id_without_offset.as_ref());
         let restored_at = latest_id.map_or(0, |id| restore_time_in(id));
         backup.standing.timeline = backup.standing.timeline_among(
@@ -155,6 +164,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         );
         if source.begins_timeline {
             backup.standing.timeline = self.next_timeline(&backup);
+        } else if backup.standing.has_begun_timeline() && self.catalog.lacks_timeline_of(&backup) {
+            backup.standing.timeline.adopted = self.catalog.adopted_by(&backup);
         }
         if backup.standing.ids().next().is_none() {
             backup.standing.earlier_ids.extend(shards[0].header.id_without_offset.clone());
@@ -285,9 +296,10 @@ impl Made {
     /// Enters a backup that was published into the catalog, and describes it.
     pub(crate) fn of(name: &IndexName, backup: &Backup, catalog: &mut Catalog, written_bytes: u64) -> Made {
         let number = backup.standing.timeline.number;
-        let is_first = catalog.standings().iter().all(|other| other.timeline.number != number);
+        let is_first = catalog.lacks_timeline_of(backup);
         let summary = Summary::of(backup);
         catalog.entries.insert(name.clone(), Ok(summary.clone()));
+        catalog.apply_adoptions();
         let order = Order::of(catalog.summaries());
         let newest = order.newest().map(|(newest, _)| newest);
         Made {

@@ -6,10 +6,11 @@
 //! - A **history** is the run of writes under one replication id. Offsets order the states of one history, and say nothing
 //!   about two: a primary that is cut off may write far more than its successor.
 //! - A history **replaces** another one if a server has left the other one for it, or if it has seen a later restore or
-//!   more promotions.
+//!   more promotions, or is a later term of the same group.
 //! - A backup **leads** if it had the newest state when it was made.
 //! - A **head** is a backup that no other one is known to succeed. If there are several, their order is unknown. One of
 //!   them has to count as the newest, but that is a guess, so retention keeps them all.
+//! - A **contender** is a backup of a replaced history or timeline that clients may still be using.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,6 +29,7 @@ pub(crate) type Entry<'a> = (&'a IndexName, &'a Summary);
 /// The order of some backups.
 #[derive(Default)]
 pub(crate) struct Order<'a> {
+    all: Vec<Entry<'a>>,
     /// The backups that lead, in order.
     pub leading: Vec<Entry<'a>>,
     pub heads: Vec<Entry<'a>>,
@@ -64,6 +66,7 @@ impl<'a> Order<'a> {
     pub fn of(backups: impl Iterator<Item = Entry<'a>>) -> Order<'a> {
         let mut order = Order::default();
         for backup in backups {
+            order.all.push(backup);
             if let Some(passed_over) = order.add(backup) {
                 order.passed_over.insert(backup.0, passed_over);
             }
@@ -78,6 +81,30 @@ impl<'a> Order<'a> {
 
     pub fn newest(&self) -> Option<Entry<'a>> {
         self.leading.last().copied()
+    }
+
+    /// The last backups of other histories, until the newest state is seen to change after them. Neither a promotion nor
+    /// a restore proves that clients have moved:
+    ///
+    /// 1. A replica is promoted by mistake, or a copy is restored, and then dies. The primary goes on taking writes.
+    /// 2. The cron job beside the dead server would rotate the primary's backups out.
+    pub fn contenders(&self) -> Vec<Entry<'a>> {
+        let Some((_, newest)) = self.newest() else { return Vec::new() };
+        let mut by_timeline: BTreeMap<u32, Vec<Entry<'a>>> = BTreeMap::new();
+        for (name, summary) in self.all.iter().copied() {
+            if may_be_in_use(&summary.standing, &newest.standing) {
+                by_timeline.entry(summary.standing.timeline.number).or_default().push((name, summary));
+            }
+        }
+        let mut contenders = Vec::new();
+        for backups in by_timeline.into_values() {
+            contenders.extend(Order::of(backups.iter().copied()).heads);
+            // These heads may be dead too, so the backup whose server has changed last stays with them.
+            let changed_at =
+                |(_, summary): &Entry<'a>| summary.standing.last_change.map(|change| change.before);
+            contenders.extend(backups.into_iter().max_by_key(changed_at));
+        }
+        contenders
     }
 
     /// Adds the next backup. Returns why it does not lead.
@@ -139,6 +166,14 @@ impl fmt::Display for PassedOver {
     }
 }
 
+/// Whether `other` has parted from the newest state, and may have changed no earlier than that.
+fn may_be_in_use(other: &Standing, newest: &Standing) -> bool {
+    let has_other_history = other.server != newest.server && other.ids().next() != newest.ids().next();
+    let has_parted = has_other_history || other.timeline.number != newest.timeline.number;
+    let changes = other.last_change.zip(newest.last_change);
+    has_parted && changes.is_some_and(|(other, newest)| !other.precedes(newest))
+}
+
 /// None if `later`, which has the higher number, is known to succeed `earlier` or to have the same state.
 fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let own = &later.standing;
@@ -181,6 +216,13 @@ fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
 fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let own = &later.standing;
     let other = &earlier.standing;
+    // The primary of a term has all acknowledged writes of the earlier ones.
+    if let Some((own_term, other_term)) = own.term().zip(other.term())
+        && own.shares_group_with(other)
+        && own_term != other_term
+    {
+        return (own_term < other_term).then_some(Reason::ReplacedHistory);
+    }
     match (replaces(own, other), replaces(other, own)) {
         (true, false) => None,
         (false, true) if has_outlived_restart(own, other) => Some(Reason::UnknownOrder),

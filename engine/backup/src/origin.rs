@@ -36,17 +36,18 @@ fn is_zero(count: &usize) -> bool {
     *count == 0
 }
 
+/// The id of the group that the server is a member of.
+pub(crate) async fn group_of(disk: &impl Disk, source: &Source) -> Option<String> {
+    let text = read_small_file(disk, &source.path_of(GROUP_FILE)).await.ok()??;
+    String::from_utf8_lossy(&text).lines().find_map(|line| line.strip_prefix("group ")).map(str::to_owned)
+}
+
 impl Origin {
     /// What cannot be read stays unknown: it must not prevent a backup.
     pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, shards: &[SourceFiles<D::File>]) -> Origin {
         let mut origin = Origin::default();
         // The members of a group wrote their first bases before they had found each other, under ids of their own.
-        if let Ok(Some(text)) = read_small_file(disk, &source.path_of(GROUP_FILE)).await {
-            let text = String::from_utf8_lossy(&text);
-            origin
-                .dataset_ids
-                .extend(text.lines().find_map(|line| line.strip_prefix("group ")).map(str::to_owned));
-        }
+        origin.dataset_ids.extend(group_of(disk, source).await);
         for files in shards {
             origin.dataset_ids.extend_from_slice(&files.header.dataset_ids);
         }

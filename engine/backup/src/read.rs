@@ -9,7 +9,6 @@ use crate::error::{About, Result};
 use crate::index::Piece;
 use crate::inventory::{Defect, Inventory, StoredCopy};
 use crate::key::{Key, piece_id};
-use crate::lease::Lease;
 use crate::names::DAMAGED;
 use crate::repository::{Repository, decode_piece};
 use crate::target::Target;
@@ -26,8 +25,6 @@ pub(crate) struct PieceReader<'a, H, T> {
     /// The name of the backup, and its key.
     pub backup: &'a str,
     pub key: Option<Key>,
-    /// That of a restore, which is renewed while pieces are read.
-    pub lease: Option<&'a Lease>,
 }
 
 impl<H: Host, T: Target> PieceReader<'_, H, T> {
@@ -36,16 +33,8 @@ impl<H: Host, T: Target> PieceReader<'_, H, T> {
         stream::iter(pieces).map(|piece| self.read(piece)).buffered(PIECES_AT_A_TIME)
     }
 
-    async fn read(&self, piece: &Piece) -> Result<Bytes> {
-        let read = self.read_any_copy(piece);
-        match self.lease {
-            Some(lease) => lease.hold_during(self.repository, read).await,
-            None => read.await,
-        }
-    }
-
     /// The content of a piece, from the first copy that has it.
-    async fn read_any_copy(&self, piece: &Piece) -> Result<Bytes> {
+    async fn read(&self, piece: &Piece) -> Result<Bytes> {
         let mut last_defect = Defect::Missing;
         for copy in self.inventory.intact_copies(piece) {
             match read_copy(self.repository, piece, copy, self.key.as_ref()).await? {

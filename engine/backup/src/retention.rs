@@ -121,10 +121,9 @@ async fn old_backups<H: Host, T: Target>(
     let Some((first_recent, _)) = recent.first().filter(|_| recent.len() < good.len()) else {
         return Ok(Vec::new());
     };
-    // Any of the heads may have the only copy of the newest writes.
-    let rivals = order.newest().map(|newest| rivals_on_earlier_timelines(&good, newest)).unwrap_or_default();
-    let replaced = order.newest().and_then(|newest| replaced_history_in_use(&good, newest));
-    let protected = keep.of(&order.leading).iter().chain(&order.heads).chain(&rivals).chain(&replaced);
+    // Any of the heads and contenders may have the only copy of the newest writes.
+    let contenders = order.contenders();
+    let protected = keep.of(&order.leading).iter().chain(&order.heads).chain(&contenders);
     let protected: BTreeSet<&IndexName> = protected.map(|(name, _)| *name).collect();
     // An index that cannot be read could change which backups lead.
     for (name, summary) in catalog.entries.range(*first_recent..) {
@@ -137,47 +136,6 @@ async fn old_backups<H: Host, T: Target>(
     }
     let older = catalog.entries.range(..*first_recent).map(|(name, _)| name);
     Ok(older.filter(|name| !protected.contains(name)).map(|name| name.text.clone()).collect())
-}
-
-/// The heads of the timelines that a restore has left, until the restored data is seen to change after them. A later
-/// timeline alone does not prove that its server is in use:
-///
-/// 1. A member of a group is restored, and dies before its first backup.
-/// 2. Its successor cannot tell that its data was restored, so its backups stay on the old timeline.
-/// 3. The cron job beside the dead member begins a new timeline, and would rotate the successor's backups out.
-fn rivals_on_earlier_timelines<'a>(backups: &[Entry<'a>], (_, newest): Entry<'a>) -> Vec<Entry<'a>> {
-    let latest = &newest.standing.timeline;
-    let Some(latest_change) = newest.standing.last_change.filter(|_| latest.branch.is_some()) else {
-        return Vec::new();
-    };
-    let number_of = |(_, summary): &Entry<'a>| summary.standing.timeline.number;
-    let numbers: BTreeSet<u32> = backups.iter().map(number_of).collect();
-    let mut rivals = Vec::new();
-    for number in numbers.range(..latest.number) {
-        rivals.extend(Order::of(backups.iter().copied().filter(|it| number_of(it) == *number)).heads);
-    }
-    rivals
-        .retain(|(_, head)| head.standing.last_change.is_some_and(|change| !change.precedes(latest_change)));
-    rivals
-}
-
-/// The last changed backup of another server and history, until the newest state is seen to change after it. A promotion
-/// does not prove that clients have moved:
-///
-/// 1. A replica is promoted by mistake, and dies. Its primary goes on taking writes.
-/// 2. The cron job beside the dead server would rotate the primary's backups out.
-fn replaced_history_in_use<'a>(backups: &[Entry<'a>], (_, newest): Entry<'a>) -> Option<Entry<'a>> {
-    let newest = &newest.standing;
-    let latest_change = newest.last_change?;
-    let may_be_in_use = |(_, summary): &Entry<'a>| {
-        let other = &summary.standing;
-        other.timeline.number == newest.timeline.number
-            && other.server != newest.server
-            && other.ids().next() != newest.ids().next()
-            && other.last_change.is_some_and(|change| !change.precedes(latest_change))
-    };
-    let candidates = backups.iter().copied().filter(may_be_in_use);
-    candidates.max_by_key(|(_, summary)| summary.standing.last_change.map(|change| change.before))
 }
 
 impl FromStr for Keep {

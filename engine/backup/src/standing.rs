@@ -4,7 +4,7 @@
 //! a new timeline, which remembers where it has left its parent. The restore leaves a [`Branch`] in the directory, and the
 //! first backup of that directory gives the timeline its number. Replicas have no such file. They are on the timeline of the
 //! backups that have their replication id. Outside groups and clusters, that id also has the time of the restore. So a replica
-//! can begin the timeline if it is backed up first.
+//! can begin the timeline if it is backed up first. In a group or a cluster it cannot, and the timeline adopts its backup later.
 //!
 //! `order` compares standings to find the newest state.
 
@@ -25,6 +25,8 @@ pub const BRANCH_FILE: &str = "restored-from";
 const EARLIER_IDS_MAX: usize = 16;
 /// The timeline of a restore that a later one has overtaken before its first backup.
 const OVERTAKEN_TIMELINE: u32 = 0;
+/// The replication id of a group has the term in so many hexadecimal digits, and then the beginning of the group's id.
+const TERM_DIGITS: usize = 16;
 
 /// Empty in the backups of earlier releases.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -52,6 +54,9 @@ pub struct Standing {
     /// When the files of its server have changed last. None in the backups of release 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<Change>,
+    /// The id of its server's group. A restored group has a new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
 }
 
 /// The sequence numbers of two successive backups of one server, between which its files have changed.
@@ -82,6 +87,9 @@ pub struct Timeline {
     /// The numbers of earlier timelines, by the ids of the restores that have begun them. They outlast their backups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_restores: BTreeMap<String, u32>,
+    /// The names of backups that have the restored data, but were made before this timeline had a number.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub adopted: Vec<String>,
 }
 
 /// How a restore, or `--new-timeline`, has begun a timeline.
@@ -139,6 +147,7 @@ impl Timeline {
             branch,
             restored_at: restored_at.max(latest.restored_at),
             earlier_restores: latest.restores(),
+            adopted: Vec::new(),
         }
     }
 
@@ -179,7 +188,13 @@ impl Timeline {
 
 impl Default for Timeline {
     fn default() -> Timeline {
-        Timeline { number: 1, branch: None, restored_at: 0, earlier_restores: BTreeMap::new() }
+        Timeline {
+            number: 1,
+            branch: None,
+            restored_at: 0,
+            earlier_restores: BTreeMap::new(),
+            adopted: Vec::new(),
+        }
     }
 }
 
@@ -241,6 +256,7 @@ impl Standing {
             written: header.created.max(log.newest),
             shards: Vec::new(),
             last_change: None,
+            group: None,
         }
     }
 
@@ -253,6 +269,20 @@ impl Standing {
     pub(crate) fn rank(&self) -> Option<(u64, u32)> {
         // A server that has been promoted names its id in all its files.
         self.ids().next().map_or(Some((0, 0)), |id| rank_of_history(id))
+    }
+
+    /// Whether both are of members of one group.
+    pub(crate) fn shares_group_with(&self, other: &Standing) -> bool {
+        self.group.is_some() && self.group == other.group
+    }
+
+    /// The term of its group in which its data ends, if the files tell it.
+    pub(crate) fn term(&self) -> Option<u64> {
+        let group = self.group.as_ref()?;
+        // Restored files without an id of their own are from before the first term.
+        let Some(id) = self.ids().next() else { return self.restore.as_ref().map(|_| 0) };
+        let (term, of_group) = id.split_at_checked(TERM_DIGITS)?;
+        u64::from_str_radix(term, 16).ok().filter(|_| group.starts_with(of_group))
     }
 
     /// Whether its directory was filled by the restore that has begun its timeline.
@@ -314,7 +344,12 @@ impl Standing {
         let by_history = self.ids().find_map(|id| timeline_of_history(others, id));
         // A server is at least on the timeline of the restore that its replication id names.
         let of_restore = Timeline::of_restore_at(others, restored_at);
-        let by_history = by_history.into_iter().chain(of_restore).max_by_key(|timeline| timeline.number);
+        // The members of a group are on one timeline, even if the ids in their files are from before its restore.
+        let of_group =
+            others.iter().filter(|other| other.shares_group_with(self)).map(|other| &other.timeline);
+        let of_group = of_group.max_by_key(|timeline| timeline.number).cloned();
+        let by_history =
+            by_history.into_iter().chain(of_restore).chain(of_group).max_by_key(|timeline| timeline.number);
         match (own, by_history) {
             // A directory never returns to an earlier timeline. Its replicas may still be there, until this backup is made.
             (Some(own), Some(by_history)) if own.number > by_history.number => own,

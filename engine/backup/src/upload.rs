@@ -31,7 +31,7 @@ const UPLOADS_MAX: usize = 8;
 /// What one process knows of the pieces in a target, and adds to them.
 pub(crate) struct Uploader<'a, H, T> {
     pub repository: &'a Repository<'a, H, T>,
-    pub lease: Lease,
+    pub lease: Rc<Lease>,
     reusable: ReusablePieces,
     /// The listing of `removals` before the inventory was read. None if it has to be read.
     removals: RefCell<Option<Listing>>,
@@ -53,7 +53,7 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
     pub fn new(repository: &'a Repository<'a, H, T>) -> Uploader<'a, H, T> {
         Uploader {
             repository,
-            lease: Lease::for_backup(repository.host),
+            lease: Rc::new(Lease::for_backup(repository.host)),
             reusable: ReusablePieces::default(),
             removals: RefCell::default(),
             uploads: Cell::new(0),
@@ -61,11 +61,10 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         }
     }
 
-    /// Takes the lease, and reads the inventory unless it is known.
+    /// Reads the inventory unless it is known.
     pub async fn prepare(&self) -> Result<()> {
         let is_known = self.removals.borrow().is_some();
-        let read = async { if is_known { Ok(()) } else { self.update_inventory().await } };
-        self.lease.hold_during(self.repository, read).await
+        if is_known { Ok(()) } else { self.update_inventory().await }
     }
 
     /// The next backup lists the pieces again, and so notices those that were lost or found damaged.
@@ -151,7 +150,7 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         let name = PieceName::text(id, &self.lease.session, self.uploads.get(), stored.len());
         let bytes = stored.len() as u64;
         let path = format!("{PIECES}/{name}");
-        self.lease.hold_during(self.repository, self.repository.put(&path, stored)).await?;
+        self.repository.put(&path, stored).await?;
         self.reusable.add(name, bytes);
         self.written_bytes.update(|written| written + bytes);
         Ok(())

@@ -78,6 +78,26 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
 ) -> Result<Made> {
     let host = repository.host;
     let uploader = Uploader::new(repository);
+    let attempts = Box::pin(copy_and_publish(&uploader, dialer, is_new_dataset, pace));
+    let made = uploader.lease.hold_during(repository, attempts).await;
+    // After a failure the lease stays, so that the next backup finds what this one has sent.
+    if matches!(made, Ok(_) | Err(BackupError::Refused(_))) {
+        uploader.lease.release(repository).await;
+    }
+    if made.is_ok() {
+        select(Box::pin(tell_nodes(dialer)), Box::pin(host.sleep_until(host.now().mono + TELLING_MAX))).await;
+    }
+    made
+}
+
+async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
+    uploader: &Uploader<'_, H, T>,
+    dialer: &D,
+    is_new_dataset: bool,
+    pace: &Pace<'_, H>,
+) -> Result<Made> {
+    let repository = uploader.repository;
+    let host = repository.host;
     let mut catalog = Catalog::default();
     let mut failure = pieces_were_removed(repository.name());
     for _ in 0..make::ATTEMPTS_MAX {
@@ -94,10 +114,7 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
             is_other_dataset.set(is_other_cluster || checked.is_err());
             if is_new_dataset { Ok(()) } else { checked }
         };
-        let received = receive(downloads, &mut backup, &uploader, pace, accept).await;
-        if matches!(received, Err(BackupError::Refused(_))) {
-            uploader.lease.release(repository).await;
-        }
+        let received = receive(downloads, &mut backup, uploader, pace, accept).await;
         // While the target stalls, nothing is read from the nodes, and they close their links after `repl-timeout`.
         if let Err(broken) = received? {
             failure = broken;
@@ -112,9 +129,6 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
             backup.made,
         );
         if let Some(name) = uploader.publish(&backup, catalog.next_sequence()).await? {
-            uploader.lease.release(repository).await;
-            select(Box::pin(tell_nodes(dialer)), Box::pin(host.sleep_until(host.now().mono + TELLING_MAX)))
-                .await;
             return Ok(Made::of(&name, &backup, &mut catalog, uploader.written_bytes.get()));
         }
     }

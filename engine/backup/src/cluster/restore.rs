@@ -83,6 +83,16 @@ pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
     request: &RestoreRequest,
     pace: &Pace<'_, H>,
 ) -> Result<RestoredCluster> {
+    let lease = Lease::for_restore(repository.host);
+    lease.protect(repository, Box::pin(fill_cluster(repository, dialer, request, pace))).await
+}
+
+async fn fill_cluster<H: Host, T: Target, D: Dialer>(
+    repository: &Repository<'_, H, T>,
+    dialer: &D,
+    request: &RestoreRequest,
+    pace: &Pace<'_, H>,
+) -> Result<RestoredCluster> {
     let Chosen { name, backup, inventory, .. } = choose(repository, request, true).await?;
     let mut to = Destination::of(dialer).await?;
     to.check(&backup.shards).await?;
@@ -103,10 +113,8 @@ pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
         keeps_expired: request.keeps_expired.then_some(since_backup),
         kept_keys: 0,
     };
-    let lease = Lease::for_restore(repository.host);
     let key = repository.key_of(&backup);
-    let reader =
-        PieceReader { repository, inventory: &inventory, backup: &name.text, key, lease: Some(&lease) };
+    let reader = PieceReader { repository, inventory: &inventory, backup: &name.text, key };
     let filled = async {
         for shard in &backup.shards {
             restore.shard(&reader, shard, pace).await?;
@@ -114,7 +122,6 @@ pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
         restore.check_result(evicted_before).await
     };
     let filled = filled.await;
-    lease.release(repository).await;
     let advice =
         "The cluster has a part of the backup: run FLUSHALL at all primaries before the next attempt";
     let keys = filled.map_err(|error| match error {

@@ -111,7 +111,7 @@ pub async fn restore<H: Host, T: Target>(
     let earlier = interrupted(repository.host.disk(), directory, request).await?;
     let lease = Lease::for_restore(repository.host);
     let restored = async {
-        let plan = plan(repository, request, earlier.as_ref(), Some(&lease)).await?;
+        let plan = plan(repository, request, earlier.as_ref()).await?;
         let restored = carry_out(repository, directory, request, &plan, &lease, pace).await;
         let name = &plan.chosen.name;
         // Retention removes an index before its pieces, so missing pieces are no damage if the index is gone.
@@ -123,9 +123,7 @@ pub async fn restore<H: Host, T: Target>(
         }
         restored
     };
-    let restored = restored.await;
-    lease.release(repository).await;
-    restored
+    lease.protect(repository, Box::pin(restored)).await
 }
 
 /// `--dry-run`: what [`restore`] would restore, without writing anything. The size is that of the uncut files, and no
@@ -136,7 +134,7 @@ pub async fn plan_restore<H: Host, T: Target>(
     request: &RestoreRequest,
 ) -> Result<Restored> {
     let earlier = interrupted(repository.host.disk(), directory, request).await?;
-    let plan = plan(repository, request, earlier.as_ref(), None).await?;
+    let plan = plan(repository, request, earlier.as_ref()).await?;
     Ok(Restored { bytes: plan.bytes(), ..plan.describe() })
 }
 
@@ -145,10 +143,9 @@ async fn plan<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     request: &RestoreRequest,
     earlier: Option<&Note>,
-    lease: Option<&Lease>,
 ) -> Result<Plan> {
     let fresh = match choose(repository, request, false).await {
-        Ok(chosen) => Plan::of(repository, chosen, request, lease).await,
+        Ok(chosen) => Plan::of(repository, chosen, request).await,
         Err(error) => Err(error),
     };
     // A continuous backup has replaced its index since the interruption, but the files still fit if it has the same bases.
@@ -169,7 +166,7 @@ async fn plan<H: Host, T: Target>(
         let role = roles.find(|as_replica| chosen.backup.datasets_at(second, *as_replica).is_some());
         chosen.second = role.map(|as_replica| (second, as_replica));
     }
-    Plan::of(repository, chosen, request, lease).await
+    Plan::of(repository, chosen, request).await
 }
 
 impl Plan {
@@ -177,7 +174,6 @@ impl Plan {
         repository: &Repository<'_, H, T>,
         chosen: Chosen,
         request: &RestoreRequest,
-        lease: Option<&Lease>,
     ) -> Result<Plan> {
         let Chosen { name, backup, second, inventory, .. } = &chosen;
         let mut flushes = None;
@@ -188,7 +184,7 @@ impl Plan {
             datasets.extend(found.into_iter().map(|dataset| (dataset, Some(stop))));
         } else if request.before_flush {
             let key = repository.key_of(backup);
-            let reader = PieceReader { repository, inventory, backup: &name.text, key, lease };
+            let reader = PieceReader { repository, inventory, backup: &name.text, key };
             for of_shard in backup.by_shard() {
                 let (dataset, found) = choose_flush(&reader, of_shard, request.flush).await?;
                 datasets.push((dataset.clone(), Some(LogStop::BeforeFlush(found.all[found.chosen].number))));
@@ -262,7 +258,7 @@ async fn carry_out<H: Host, T: Target>(
     }
     pace.expect(plan.bytes());
     let key = repository.key_of(backup);
-    let reader = PieceReader { repository, inventory, backup: &name.text, key, lease: Some(lease) };
+    let reader = PieceReader { repository, inventory, backup: &name.text, key };
     let mut shared_until = restored.second.unwrap_or(backup.made);
     for (dataset, stop) in &plan.datasets {
         let folder = if backup.sharding.is_some() {

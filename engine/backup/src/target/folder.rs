@@ -18,6 +18,7 @@ pub struct Folder<D: Disk> {
 }
 
 const WRITE_BYTES: usize = 256 << 10;
+const WRITE_ATTEMPTS: usize = 3;
 
 impl<D: Disk> Folder<D> {
     pub fn new(disk: D, path: &str) -> Folder<D> {
@@ -37,6 +38,33 @@ impl<D: Disk> Folder<D> {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             names => names,
         }
+    }
+
+    async fn write_and_rename(&self, name: &str, mut data: Bytes) -> io::Result<()> {
+        let folder = name.split('/').next().unwrap_or_default();
+        let path = format!("{}{UNFINISHED}", self.path_of(name));
+        let file = match self.disk.open(&path, OpenMode::Truncate).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.create_folders(folder).await?;
+                self.disk.open(&path, OpenMode::Truncate).await?
+            }
+            opened => opened?,
+        };
+        let write = async {
+            // One long write would keep the processor from others.
+            while !data.is_empty() {
+                file.append(data.split_to(data.len().min(WRITE_BYTES))).await?;
+            }
+            file.sync().await?;
+            self.note_change(name);
+            self.disk.rename(&path, &self.path_of(name)).await
+        };
+        let written = write.await;
+        if written.is_err() {
+            // On a full disk, each attempt would leave one more file. If this fails too, a collector removes it.
+            let _ = self.disk.remove(&path).await;
+        }
+        written
     }
 
     /// Creates the folder of an object.
@@ -76,31 +104,15 @@ impl<D: Disk> Target for Folder<D> {
         &self.path
     }
 
-    async fn put(&self, name: &str, mut data: Bytes) -> io::Result<()> {
-        let folder = name.split('/').next().unwrap_or_default();
-        let path = format!("{}{UNFINISHED}", self.path_of(name));
-        let file = match self.disk.open(&path, OpenMode::Truncate).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.create_folders(folder).await?;
-                self.disk.open(&path, OpenMode::Truncate).await?
+    async fn put(&self, name: &str, data: Bytes) -> io::Result<()> {
+        for _ in 1..WRITE_ATTEMPTS {
+            match self.write_and_rename(name, data.clone()).await {
+                // A collector has removed the unfinished file, because it has seen no lease of this process.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                written => return written,
             }
-            opened => opened?,
-        };
-        let write = async {
-            // One long write would keep the processor from others.
-            while !data.is_empty() {
-                file.append(data.split_to(data.len().min(WRITE_BYTES))).await?;
-            }
-            file.sync().await?;
-            self.note_change(name);
-            self.disk.rename(&path, &self.path_of(name)).await
-        };
-        let written = write.await;
-        if written.is_err() {
-            // On a full disk, each attempt would leave one more file. If this fails too, a collector removes it.
-            let _ = self.disk.remove(&path).await;
         }
-        written
+        self.write_and_rename(name, data).await
     }
 
     async fn finish(&self) -> io::Result<()> {

@@ -6,6 +6,7 @@ use std::io;
 use std::pin::pin;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::select;
 use squall_backup::{
     BackupError, FollowEvent, Keep, Listing, Made, Repository, RestoreRequest, Result, StorageFault, Target,
@@ -31,6 +32,7 @@ enum Rule {
     /// No object can be replaced, and each request to write one arrives twice.
     NoReplacing,
     NoLeases,
+    SilentAboutLeases,
     WritesNeverEnd,
     /// During each listing of pieces, a continuous backup replaces its index.
     SlowListings,
@@ -109,6 +111,7 @@ impl Target for Bucket<'_> {
                 Err(StorageFault::Forbidden.error("locked"))
             }
             Rule::NoLeases if name.starts_with("leases/") => Err(io::Error::other("refused")),
+            Rule::SilentAboutLeases if name.starts_with("leases/") => std::future::pending().await,
             Rule::WritesNeverEnd => std::future::pending().await,
             _ => self.machine.target().put(name, data).await,
         }
@@ -285,5 +288,17 @@ fn a_target_that_takes_no_write_is_pruned_only_if_no_backup_is_running() {
             8
         );
         assert_eq!(bucket.intact().await, [true]);
+    });
+}
+
+/// The machine's disk answers at once, so a job that is not done after one poll has waited for its lease.
+#[test]
+fn neither_a_backup_nor_a_restore_waits_for_a_silent_lease() {
+    on_machine(async |machine| {
+        let bucket = Bucket::on(&machine, Rule::SilentAboutLeases);
+        base_and_log(&machine);
+        bucket.back_up().now_or_never().expect("the backup waits").unwrap();
+        bucket.rule.set(Rule::WritesNeverEnd);
+        assert_eq!(bucket.restore().now_or_never().expect("the restore waits").unwrap(), [0, 1]);
     });
 }

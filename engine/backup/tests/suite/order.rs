@@ -31,6 +31,12 @@ impl<'a> Server<'a> {
         self.machine.append(&format!("{}/log/a.1.incr", self.name), text.as_bytes());
     }
 
+    /// Makes the server a member of the group whose id repeats this digit.
+    fn join_group(&self, digit: &str) {
+        let text = format!("group {}\n", digit.repeat(32));
+        self.machine.write(&format!("{}/group.conf", self.name), text.as_bytes());
+    }
+
     async fn back_up(&self, begins_timeline: bool) -> Made {
         let machine = self.machine;
         let name = self.name.to_owned();
@@ -290,4 +296,55 @@ fn a_promoted_replica_that_has_died_does_not_remove_the_last_backup_of_its_prima
         let listed = squall_backup::list(&machine.repository(machine.target())).await.unwrap();
         assert!(listed.iter().any(|backup| backup.name == last));
     });
+}
+
+#[test]
+fn a_dead_member_of_a_restored_group_stays_behind_a_later_term() {
+    let id_of_term = |term: u64| format!("{term:016x}{}", "b".repeat(24));
+    for has_written in [true, false] {
+        on_machine(async |machine| {
+            let successor = Server::start(&machine, "successor");
+            successor.write(&id("a"), 100);
+            successor.cron().await;
+            machine.restore("restored", None).await.unwrap();
+            let restored = Server { machine: &machine, name: "restored" };
+            restored.join_group("b");
+            if has_written {
+                restored.write(&id_of_term(1), 9_000);
+            }
+            // No file of the successor names the first term.
+            successor.join_group("b");
+            for term in [4, 5] {
+                successor.write(&id_of_term(term), 200 + term as u32);
+                assert_eq!(successor.cron().await, None);
+                for _ in 0..2 {
+                    assert_eq!(restored.cron().await, Some(Reason::ReplacedHistory));
+                    assert_eq!(last_restored_write(&machine).await, 200 + term as u32);
+                }
+            }
+            assert_eq!(machine.restore("again", None).await.unwrap().timeline, 2);
+        });
+    }
+}
+
+/// The restored server has led a shard and was replaced, or it has only followed a primary that went on.
+#[test]
+fn the_first_backup_of_a_restored_directory_stays_behind_a_later_state_of_its_data() {
+    for (shared, latest) in [("b", "c"), ("a", "a")] {
+        on_machine(async |machine| {
+            let running = Server::start(&machine, "running");
+            running.write(&id("a"), 100);
+            running.cron().await;
+            machine.restore("restored", None).await.unwrap();
+            let restored = Server { machine: &machine, name: "restored" };
+            restored.write(&id(shared), 200);
+            running.write(&id(shared), 200);
+            running.write(&id(latest), 300);
+            running.cron().await;
+            for _ in 0..2 {
+                assert!(restored.cron().await.is_some());
+                assert_eq!(last_restored_write(&machine).await, 300);
+            }
+        });
+    }
 }
