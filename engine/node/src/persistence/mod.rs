@@ -503,13 +503,14 @@ impl Persistence {
         self.abort_needless_base(engine, effects);
         self.backup.expire(engine, effects);
         self.log.clean_up(&engine.config, effects);
-        self.log.release_shipped(self.backup_status.followed_until, engine);
+        self.log.release_shipped(self.backup_status.followed_until, engine, effects);
         self.log.note_time(engine);
         self.import_log.flush(effects, engine.data.now.mono);
         engine.data.propagation.feeds_aof =
             self.log.is_recording() || self.import_log.is_recording() || self.backup.is_recording();
         let saving = self.is_saving();
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);
+        self.log.publish_saved_base(effects);
         if self.log.write_error() != engine.node_status.aof_write_error.as_deref() {
             engine.node_status.aof_write_error = self.log.write_error().map(str::to_owned);
         }

@@ -401,3 +401,35 @@ fn waitaof_within_a_unit_counts_nothing() {
     let there = Value::Array(vec![Value::Integer(1), Value::Integer(0)]);
     assert_eq!(world.call(client, &["EVAL", read, "0"]), there, "what was written before is there");
 }
+
+#[test]
+fn a_followed_increment_outlasts_a_slow_sync_and_a_restart() {
+    let settings = ["--save", "", "--appendonly", "yes"];
+    let has_old_increment = |world: &World| world.disk.files.keys().any(|name| name.ends_with(".1.incr.aof"));
+    let mut world = World::new(&settings);
+    world.node.report_followed_until(Some(START.unix_seconds()));
+    let client = world.connect();
+    world.call(client, &["SET", "early", "1"]);
+    // The rewrite switches files after this sync, which does not cover the next write.
+    world.held.push(DiskQueue::LogSync);
+    world.call(client, &["BGREWRITEAOF"]);
+    world.call(client, &["SET", "late", "1"]);
+    assert!(world.perform_one(DiskQueue::LogSync));
+    world.advance(Nanos::from_millis(500));
+    assert!(text(&world.disk, "appendonly.aof.2.base.rdb").contains("late"));
+    assert_eq!(world.info(client, "aof_rewrite_in_progress"), "1");
+    world.held.clear();
+    world.advance(Nanos::from_millis(500));
+    assert!(text(&world.disk, "appendonly.aof.manifest").contains("seq 1 type h kept"));
+
+    for followed_until in [None, Some(START.unix_seconds())] {
+        let mut again = World::holding(&[DiskQueue::Meta], &settings, world.disk.clone(), world.now);
+        again.node.report_followed_until(followed_until);
+        again.held.clear();
+        again.advance(Nanos::from_secs(3));
+        assert_eq!(has_old_increment(&again), followed_until.is_some());
+        again.node.report_followed_until(Some(again.now.unix_seconds()));
+        again.advance(Nanos::from_secs(1));
+        assert!(!has_old_increment(&again));
+    }
+}

@@ -79,10 +79,18 @@ impl AppendLog {
         }
     }
 
+    /// Lets the increments that the previous process has kept wait for a continuous backup, which may not have
+    /// shipped them yet. If there is none, `release_shipped` applies `aof-history-max-size` at once.
+    pub fn hold_kept_increments(&mut self, unix_seconds: u64) {
+        if self.manifest.history.iter().any(|file| file.kept_bytes.is_some()) {
+            self.follower.awaited_second = Some(unix_seconds);
+        }
+    }
+
     /// Gives up the increments that were kept for a continuous backup, once it has shipped them or has ended.
     /// It has shipped all that was written before the second `followed_until`.
     #[inline]
-    pub fn release_shipped(&mut self, followed_until: Option<u64>, engine: &Engine) {
+    pub fn release_shipped(&mut self, followed_until: Option<u64>, engine: &Engine, effects: &mut Effects) {
         let now = || engine.data.now.unix_seconds();
         self.follower.is_running =
             followed_until.is_some_and(|until| now().saturating_sub(until) <= FOLLOWER_LAG_SECONDS_MAX);
@@ -95,6 +103,8 @@ impl AppendLog {
             self.follower.awaited_second = None;
             self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
             self.has_leftovers = true;
+            // In a later turn, a rewrite might have begun to write the manifest.
+            self.clean_up(&engine.config, effects);
         }
     }
 

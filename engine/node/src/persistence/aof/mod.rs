@@ -509,11 +509,8 @@ impl AppendLog {
         match result {
             Ok(bytes) => {
                 self.stats.earlier_bytes = bytes;
-                rewrite.keep_history_of(self.follower.hold(&self.increment_sizes, bytes, self.unix_seconds));
-                if self.writer.as_ref().is_some_and(Writer::has_unfinished_file) {
-                    rewrite.keep_no_history();
-                }
-                rewrite.publish(&self.names, &self.manifest, &self.increment_sizes, effects);
+                rewrite.saved(self.follower.hold(&self.increment_sizes, bytes, self.unix_seconds));
+                self.publish_saved_base(effects);
             }
             Err(reason) => self.rewrite_failed(&reason, effects, now),
         }

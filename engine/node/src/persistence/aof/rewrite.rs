@@ -62,6 +62,8 @@ enum Stage {
     Ready,
     /// The base is written.
     Saving,
+    /// The base is durable. The old increments are completed, if backups will need them.
+    Saved,
     /// The manifest that names the base is written.
     Publishing(AtomicWrite, Manifest),
 }
@@ -116,7 +118,7 @@ impl Rewrite {
         match &self.stage {
             Stage::Preparing { ticket, .. } => *ticket == own,
             Stage::Naming(replacement, _) | Stage::Publishing(replacement, _) => replacement.owns(own),
-            Stage::Settling | Stage::Ready | Stage::Saving => false,
+            Stage::Settling | Stage::Ready | Stage::Saving | Stage::Saved => false,
         }
     }
 
@@ -161,32 +163,28 @@ impl Rewrite {
         (SaveTarget { path, as_commands: self.as_commands, sync_often }, increment)
     }
 
-    /// Keeps replaced increments up to this size, even if `aof-history-max-size` is lower.
-    pub fn keep_history_of(&mut self, bytes: u64) {
-        self.history_bytes_max = self.history_bytes_max.max(bytes);
-    }
-
-    /// Keeps no replaced increment for backups. This is needed if one of them is unfinished: the writer drops
-    /// its pending commands once the base is published, and a backup would not notice the gap.
-    pub fn keep_no_history(&mut self) {
-        self.history_bytes_max = 0;
+    /// Notes that the base is durable. A continuous backup needs `followed_bytes` of the replaced increments,
+    /// even if `aof-history-max-size` is lower.
+    pub fn saved(&mut self, followed_bytes: u64) {
+        assert!(matches!(self.stage, Stage::Saving), "a base has been saved");
+        self.stage = Stage::Saved;
+        // With any other kind, writes may be missing between the old increments and the new one, so the old
+        // ones are of no use to a backup.
+        let continues = self.kind == Kind::Continuing;
+        self.history_bytes_max = if continues { self.history_bytes_max.max(followed_bytes) } else { 0 };
     }
 
     /// Begins to write the manifest that names the new base. The base must be durable already.
-    pub fn publish(
+    fn publish(
         &mut self,
         names: &FileNames,
         manifest: &Manifest,
         increment_sizes: &IncrementSizes,
         effects: &mut Effects,
     ) {
-        assert!(matches!(self.stage, Stage::Saving), "a base has been saved");
         let increment = self.increment.as_ref().map(|(_, entry)| entry.clone());
         let mut next = manifest.rebased(self.base.clone(), increment);
-        // With any other kind, writes may be missing between the old increments and the new one, so the old
-        // ones are of no use to a backup.
-        let continues = self.kind == Kind::Continuing;
-        next.keep_history(increment_sizes, if continues { self.history_bytes_max } else { 0 });
+        next.keep_history(increment_sizes, self.history_bytes_max);
         self.stage = Stage::Publishing(names.replace_manifest(DiskOwner::AppendLog, &next, effects), next);
     }
 
@@ -227,7 +225,9 @@ impl Rewrite {
                     Step::Published
                 }
             },
-            Stage::Settling | Stage::Ready | Stage::Saving => unreachable!("nothing is under way"),
+            Stage::Settling | Stage::Ready | Stage::Saving | Stage::Saved => {
+                unreachable!("nothing is under way")
+            }
         }
     }
 
@@ -250,10 +250,25 @@ impl Rewrite {
 }
 
 impl AppendLog {
+    /// Publishes a base that has been saved. The writer then drops what the old increments still lack, and a
+    /// backup would not notice that gap. So if they are kept for backups, they have to be durable first.
+    #[inline]
+    pub fn publish_saved_base(&mut self, effects: &mut Effects) {
+        let Some(rewrite @ Rewrite { stage: Stage::Saved, .. }) = &mut self.rewrite else { return };
+        if let Some(writer) = self.writer.as_ref().filter(|writer| writer.has_unfinished_file()) {
+            if rewrite.history_bytes_max > 0 && writer.error().is_none() {
+                return;
+            }
+            // After a disk error, the new base is the way to take writes again, which matters more.
+            rewrite.history_bytes_max = 0;
+        }
+        rewrite.publish(&self.names, &self.manifest, &self.increment_sizes, effects);
+    }
+
     /// Ends a rewrite that has failed or is no longer wanted.
     pub fn give_up_rewrite(&mut self, effects: &mut Effects) {
         let Some(rewrite) = self.rewrite.take() else { return };
-        let saving = matches!(rewrite.stage, Stage::Saving | Stage::Publishing(..));
+        let saving = matches!(rewrite.stage, Stage::Saving | Stage::Saved | Stage::Publishing(..));
         if let Some((file, entry)) = rewrite.increment {
             // After the switch, the writer owns the file and closes it.
             if !saving {

@@ -32,7 +32,6 @@ use squall_commands::{Engine, NodeControl, access_clock};
 use squall_resp::long_input;
 use squall_store::rdb::{Aux, LoadOptions, Loaded, Loader, Loading};
 
-use super::cleanup::IncrementSizes;
 use super::manifest::Manifest;
 use super::replay::Replay;
 pub(crate) use super::replay::Replayed;

@@ -41,9 +41,9 @@ impl LogLoad {
             earlier_bytes: earlier.iter().map(|source| source.size_bytes).sum(),
             last_bytes: last.size_bytes,
         };
-        self.manifest.keep_history(&IncrementSizes::default(), engine.config.aof_history_bytes_max);
         log.note_increments(self.sources.iter().map(|source| (source.path.as_str(), source.size_bytes)));
         log.resume(self.manifest.clone(), file, last.path.clone(), sizes, engine.data.now.mono);
+        log.hold_kept_increments(engine.data.now.unix_seconds());
         if self.replay.has_ended {
             log.revoke_end();
         }
