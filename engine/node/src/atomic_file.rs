@@ -166,9 +166,10 @@ impl AtomicWrite {
             return Some(Err(self.fail(effects, error)));
         }
         let (stage, op) = match self.stage {
-            Stage::Opening => (Stage::Writing, self.next_append()),
-            Stage::Writing if !self.unwritten.is_empty() => (Stage::Writing, self.next_append()),
-            Stage::Writing => (Stage::Syncing, DiskOp::Sync { file: self.file }),
+            Stage::Opening | Stage::Writing if !self.unwritten.is_empty() => {
+                (Stage::Writing, self.next_append())
+            }
+            Stage::Opening | Stage::Writing => (Stage::Syncing, DiskOp::Sync { file: self.file }),
             Stage::Syncing => {
                 effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
                 let from = self.temporary.clone();

@@ -242,19 +242,15 @@ impl Replication {
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.will_follow(engine, None);
         self.note_lineage();
-        match engine.config.replicaof.clone() {
-            Some((host, port)) => {
+        match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
+            (Some((host, port)), _) => {
                 self.follow(engine, effects, Address { host, port }, FollowReason::Configured);
                 if self.decisions.abandoned_data == Some(Abandoned::Dataset) {
                     self.accept_any_dataset(engine.data.now.mono);
                 }
             }
-            // Leading with these files would bring back what an operator has discarded, at the replicas too.
-            None if self.decisions.abandoned_data.is_some() && self.decisions.remembers_role => {
-                effects.warning(
-                    "This server's files hold data that it has given up since, so it takes no writes. Promote a replica \
-                     and send this server REPLICAOF with its address; to lead with these files, send REPLICAOF NO ONE",
-                );
+            (None, Some(objection)) => {
+                effects.warning(objection);
                 self.prepare_to_follow(engine, effects);
                 self.upstream = Upstream::Awaited { since: engine.data.now.mono };
                 self.apply_role(engine, effects);
@@ -262,11 +258,11 @@ impl Replication {
             // A restart does not count as a promotion. Otherwise this server's generation would catch up with
             // that of a replica which has replaced it, and that replica could not tell that this data is
             // older.
-            None if self.primary.is_following() => {
+            (None, None) if self.primary.is_following() => {
                 let own = self.generation_at_start.new_id(engine);
                 self.promote_as(engine, effects, own);
             }
-            None => self.record_role(engine, effects),
+            (None, None) => self.record_role(engine, effects),
         }
     }
 

@@ -94,9 +94,11 @@ impl Replication {
         // A rolling update restarts a server once it is ready. A cache need not have a writable directory.
         let needs_disk = engine.config.appendonly || !engine.config.save.is_empty();
         if needs_disk && self.decisions.may_forget_demotion() {
-            Err("this replica cannot save its role, and would restart as a primary: the log says why")
+            Err("this replica cannot save its role, and may restart as a primary: the log says why")
         } else if !self.upstream.is_broken() {
             Ok(())
+        } else if self.decisions.is_role_unknown() {
+            Err("this server could not save its role, and waits for REPLICAOF")
         } else if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
             Err("this server has restarted with data that it had given up, and waits for REPLICAOF")
         } else if self.refuses_dataset() {

@@ -131,7 +131,7 @@ fn config_rewrite_is_no_edit() {
 
 #[test]
 fn a_damaged_record_stops_the_start() {
-    for text in ["", "\0\0\0", "server \"./dump.rdb\"\nrole \"b\"\n"] {
+    for text in ["\n", "\0\0\0", "server \"./dump.rdb\"\nrole \"b\"\n"] {
         let world = World::on(&[], with_file(MemoryDisk::default(), RECORD, text), START);
         assert_eq!(world.exit, Some(1));
         assert!(world.logs.iter().any(|line| line.contains(RECORD)));
@@ -331,4 +331,39 @@ fn the_note_of_a_restore_under_an_earlier_release_does_not_make_a_crash_a_restor
 fn an_edit_that_followed_a_promotion_does_not_undo_a_later_demotion() {
     let disk = after(OF_A, MemoryDisk::default(), &["REPLICAOF NO ONE", "REPLICAOF primary 7000"]);
     assert_eq!(primary_at_start(&[], &disk), primary_at_start(OF_A, &MemoryDisk::default()));
+}
+
+fn takes_writes_at_start(settings: &[&str], disk: &MemoryDisk) -> bool {
+    let mut world = World::on(settings, disk.clone(), START);
+    let client = world.connect();
+    let takes_writes = world.call(client, &["SET", "k", "v"]) == ok();
+    assert_eq!(world.logs.iter().any(|line| line.contains("could not save its role")), !takes_writes);
+    takes_writes
+}
+
+#[test]
+fn a_primary_that_was_demoted_on_a_full_disk_waits_for_its_role() {
+    let mut disk = MemoryDisk::default();
+    disk.is_full = true;
+    let mut disk = after(&[], disk, &["REPLICAOF b 1"]);
+    assert!(!takes_writes_at_start(&[], &disk));
+    disk.is_full = false;
+    let disk = after(&[], disk, &[]);
+    assert!(!takes_writes_at_start(&[], &disk), "a second restart is no decision");
+    assert!(takes_writes_at_start(&["--remember-role", "no"], &disk));
+    assert_eq!(primary_at_start(OF_A, &disk).as_deref(), Some("primary"));
+    assert_eq!(primary_at_start(&[], &after(&[], disk.clone(), &["REPLICAOF b 1"])).as_deref(), Some("b"));
+    assert!(takes_writes_at_start(&[], &after(&[], disk, &["REPLICAOF NO ONE", "SET k v"])));
+}
+
+#[test]
+fn a_record_that_cannot_be_changed_makes_no_primary() {
+    let mut disk = after(OF_A, MemoryDisk::default(), &["REPLICAOF NO ONE"]);
+    disk.is_full = true;
+    assert!(takes_writes_at_start(OF_A, &disk), "a demotion would have emptied the record");
+    disk.is_read_only = true;
+    assert!(!takes_writes_at_start(OF_A, &disk));
+    let mut disk = after(OF_A, disk, &["REPLICAOF NO ONE", "SET k v"]);
+    disk.files.clear();
+    assert!(takes_writes_at_start(&[], &disk), "a cache needs no writable directory");
 }

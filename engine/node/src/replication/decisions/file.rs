@@ -1,7 +1,8 @@
 //! Writes the record of decisions to its file, and lets those wait who must not go on before it is durable.
 //!
 //! The wait is bounded. A broken disk is a common reason for a failover, and a cache may have no writable
-//! directory at all, so a decision is carried out even if it cannot be saved.
+//! directory at all, so a decision is carried out even if it cannot be saved. If that is a demotion, the
+//! file is replaced by an empty one, which fits on a full disk and keeps the next process from leading.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::config::Config;
@@ -32,13 +33,27 @@ pub(super) struct RecordFile {
     awaited: Option<(u64, Mono)>,
     /// While the disk fails: the time of the next attempt.
     retry_at: Option<Mono>,
+    /// Whether this server is a replica, but would restart as a primary with the file as it is.
+    pub lacks_demotion: bool,
+    /// While the file is being emptied: why the record could not be written.
+    emptied_for: Option<String>,
 }
 
 impl RecordFile {
     pub fn new(config: &Config, latest: Record) -> RecordFile {
         let path = decisions_file(config);
         let file = StateFile::unread(OWNER, path.clone());
-        RecordFile { path, file, latest, version: 0, saved_version: 0, awaited: None, retry_at: None }
+        RecordFile {
+            path,
+            file,
+            latest,
+            version: 0,
+            saved_version: 0,
+            awaited: None,
+            retry_at: None,
+            lacks_demotion: false,
+            emptied_for: None,
+        }
     }
 
     pub fn is_unsaved(&self) -> bool {
@@ -83,16 +98,26 @@ impl RecordFile {
         if !self.file.owns(done.ticket) {
             return;
         }
-        match self.file.advance(effects, done) {
-            Some(FileOutcome::Written(version)) => {
+        let Some(outcome) = self.file.advance(effects, done) else { return };
+        if let Some(reason) = self.emptied_for.take() {
+            self.lacks_demotion &= !matches!(outcome, FileOutcome::Written(_));
+            return self.fail(effects, &reason, now);
+        }
+        match outcome {
+            FileOutcome::Written(version) => {
                 self.saved_version = version;
+                self.lacks_demotion &= self.is_unsaved();
                 self.awaited.take_if(|(awaited, _)| *awaited <= version);
                 if self.retry_at.take().is_some() {
                     effects.notice(format!("{} can be written again", self.path));
                 }
             }
-            Some(FileOutcome::NotWritten(_, reason)) => self.fail(effects, &reason, now),
-            Some(FileOutcome::Read(_) | FileOutcome::Unreadable(_)) | None => {}
+            FileOutcome::NotWritten(version, reason) if self.lacks_demotion => {
+                self.emptied_for = Some(reason);
+                self.file.write(effects, version, String::new());
+            }
+            FileOutcome::NotWritten(_, reason) => self.fail(effects, &reason, now),
+            FileOutcome::Read(_) | FileOutcome::Unreadable(_) => {}
         }
     }
 

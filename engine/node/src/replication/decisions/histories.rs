@@ -91,6 +91,7 @@ impl Decisions {
 
     /// The loaded data counts again: this server leads with it, or its primary has continued it.
     pub(in crate::replication) fn keep_loaded_data(&mut self) {
+        self.record.is_role_unknown = false;
         if self.abandoned_data.take().is_some() {
             for lineage in &self.held {
                 self.record.abandoned.retain(|from| !lineage.includes(from.id));

@@ -32,7 +32,7 @@ use self::histories::Lineage;
 use self::record::{Record, ReplicaOf};
 use self::restore::Restore;
 use super::Replication;
-use crate::effect::Effects;
+use crate::effect::{DiskTicket, Effects, FileId};
 use crate::state_file::StateFile;
 
 pub(crate) struct Decisions {
@@ -40,6 +40,10 @@ pub(crate) struct Decisions {
     record: Record,
     file: RecordFile,
     pub remembers_role: bool,
+    /// Whether this start has found a record of this server.
+    has_found_record: bool,
+    /// Whether the last decided role is that of a primary.
+    leads: bool,
     /// The values of `replicaof` that the next start may find, unless somebody edits the configuration. The
     /// first is that of this start, as long as it is among them.
     configured: Vec<ReplicaOf>,
@@ -60,6 +64,8 @@ enum Stage {
     Unread,
     ReadingRecord(StateFile),
     ReadingRestore(StateFile),
+    /// A temporary file is being created, to see whether the directory is writable.
+    Probing(DiskTicket, FileId),
     Running,
 }
 
@@ -71,6 +77,8 @@ impl Decisions {
             file: RecordFile::new(config, record.clone()),
             record,
             remembers_role: config.remember_role() && !awaits_role_at_each_start(config),
+            has_found_record: false,
+            leads: false,
             configured: vec![config.replicaof.clone()],
             clients: Vec::new(),
             restore: None,
@@ -95,6 +103,26 @@ impl Decisions {
         self.file.is_failing() && self.record.overrides.contains(&None)
     }
 
+    /// Whether the previous process may have been demoted without a record of it.
+    pub(super) fn is_role_unknown(&self) -> bool {
+        self.remembers_role && self.record.is_role_unknown
+    }
+
+    /// Why this server must not start as a primary, with the remedy.
+    pub(super) fn objection_to_leading(&self) -> Option<&'static str> {
+        if self.is_role_unknown() {
+            return Some(
+                "This server could not save its role in 'dir', and may have been replaced, so it takes no writes. Make \
+                 'dir' writable, and send it REPLICAOF with its primary's address; if it is the primary, REPLICAOF NO ONE",
+            );
+        }
+        // Leading with these files would bring back what an operator has discarded, at the replicas too.
+        (self.remembers_role && self.abandoned_data.is_some()).then_some(
+            "This server's files hold data that it has given up since, so it takes no writes. Promote a replica \
+             and send this server REPLICAOF with its address; to lead with these files, send REPLICAOF NO ONE",
+        )
+    }
+
     /// Whether REPLICAOF has named the current primary, possibly before a restart, and awaits its sync.
     pub(super) fn has_open_order(&self) -> bool {
         self.record.ordered.is_some()
@@ -109,11 +137,16 @@ impl Decisions {
         match self.stage {
             // A server that has found no data files, and remembers no role, has had no reason to read.
             Stage::Unread | Stage::Running => self.stage = Stage::Running,
-            Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) => return,
+            Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) | Stage::Probing(..) => return,
         }
         if self.record.ordered != *role {
             self.record.ordered = None;
         }
+        let has_led = std::mem::replace(&mut self.leads, role.is_none());
+        self.file.lacks_demotion =
+            self.remembers_role && !self.leads && (has_led || self.file.lacks_demotion);
+        // A server that waits for its role has no primary, so only an address ends the doubt here.
+        self.record.is_role_unknown &= role.is_none();
         self.set_role(role);
         self.file.update(&self.record);
         self.file.await_latest(now);

@@ -7,7 +7,10 @@
 //! ordered "10.0.0.2" 6379        REPLICAOF has named this primary, and no sync has followed yet
 //! abandoned <id> <offset>        a history that was given up from this offset on, or a whole dataset
 //! restore "<id>" led|followed    what this server has done with the files of a restore
+//! role-unknown                   a demotion may be missing here, so the server must not start as a primary
 //! ```
+//!
+//! An empty file means `role-unknown`, because a full disk has room for nothing else.
 
 use std::fmt;
 
@@ -23,6 +26,7 @@ pub(super) struct Record {
     /// The decided role. It counts only at a start with one of the values in `overrides`.
     pub role: ReplicaOf,
     pub overrides: Vec<ReplicaOf>,
+    pub is_role_unknown: bool,
     pub ordered: ReplicaOf,
     pub abandoned: Vec<Position>,
     pub restore: Option<(String, RestoreUse)>,
@@ -46,6 +50,7 @@ impl Record {
             match words[..] {
                 ["server", name] => name.clone_into(&mut record.server),
                 ["role", host, port] => record.role = parse_role(host, port)?,
+                ["role-unknown"] => record.is_role_unknown = true,
                 ["overrides", host, port] => record.overrides.push(parse_role(host, port)?),
                 ["ordered", host, port] => record.ordered = parse_role(host, port)?,
                 ["abandoned", id, offset] => {
@@ -71,6 +76,9 @@ impl fmt::Display for Record {
         }
         for configured in &self.overrides {
             writeln!(f, "overrides {}", role_words(configured))?;
+        }
+        if self.is_role_unknown {
+            writeln!(f, "role-unknown")?;
         }
         if self.ordered.is_some() {
             writeln!(f, "ordered {}", role_words(&self.ordered))?;

@@ -7,7 +7,7 @@ use super::file::OWNER;
 use super::record::{Record, ReplicaOf};
 use super::restore::{RESTORE_FILE, Restore};
 use super::{Decisions, Stage};
-use crate::effect::{DiskDone, Effects};
+use crate::effect::{DiskDone, DiskOp, DiskQueue, Effects, FileId, OpenFor};
 use crate::replication::Replication;
 use crate::replication::generation::is_plain;
 use crate::state_file::{FileOutcome, StateFile};
@@ -30,12 +30,15 @@ impl Decisions {
     }
 
     pub fn is_reading(&self) -> bool {
-        matches!(self.stage, Stage::ReadingRecord(_) | Stage::ReadingRestore(_))
+        matches!(self.stage, Stage::ReadingRecord(_) | Stage::ReadingRestore(_) | Stage::Probing(..))
     }
 
     /// Takes the record over, and returns the reason if it cannot be used.
     fn take_record(&mut self, effects: &mut Effects, outcome: FileOutcome) -> Result<(), String> {
         let record = match outcome {
+            FileOutcome::Read(Some(text)) if text.is_empty() => {
+                Record { is_role_unknown: true, ..self.record.clone() }
+            }
             FileOutcome::Read(Some(text)) => Record::parse(&text).ok_or("it is damaged")?,
             FileOutcome::Unreadable(reason) => return Err(reason),
             _ => return Ok(()),
@@ -44,6 +47,7 @@ impl Decisions {
         if record.server == self.record.server {
             self.file.latest.clone_from(&record);
             self.record = record;
+            self.has_found_record = true;
         } else {
             effects.warning(format!(
                 "{} is ignored, because it belongs to the server with the data in '{}'. The configuration decides the role",
@@ -51,6 +55,32 @@ impl Decisions {
             ));
         }
         Ok(())
+    }
+
+    /// Begins to test whether the record can be changed. If it cannot, it may be outdated:
+    ///
+    /// 1. The file system of P becomes read-only, so the operator hands P's role over to R.
+    /// 2. P restarts, finds the record of an earlier promotion, and is a second primary.
+    ///
+    /// A server without a record is not tested, because a cache need not have a writable directory.
+    fn begin_probe(&mut self, effects: &mut Effects) {
+        let file = effects.next_file();
+        let open = DiskOp::Open { file, path: self.probe_path(file), mode: OpenFor::Replacing };
+        self.stage = Stage::Probing(effects.disk(OWNER, DiskQueue::Meta, open), file);
+    }
+
+    fn end_probe(&mut self, effects: &mut Effects, file: FileId, is_writable: bool) {
+        self.stage = Stage::Running;
+        self.record.is_role_unknown |= !is_writable;
+        if is_writable {
+            effects.disk(OWNER, DiskQueue::Meta, DiskOp::Close { file });
+            effects.disk(OWNER, DiskQueue::Meta, DiskOp::Remove { path: self.probe_path(file) });
+        }
+    }
+
+    /// The name of an unfinished record, which the next start removes if this one is killed.
+    fn probe_path(&self, file: FileId) -> String {
+        format!("{}.{}.tmp", self.file.path, file.0)
     }
 
     /// Chooses between the recorded role and the configured one, whichever is the later decision.
@@ -113,8 +143,15 @@ impl Replication {
                 }
                 decisions.stage = Stage::Running;
                 let role = decisions.role_at_start(effects, &engine.config.replicaof);
+                if role.is_none() && decisions.remembers_role && decisions.has_found_record {
+                    decisions.begin_probe(effects);
+                }
                 engine.set_replicaof(role.clone());
                 self.will_follow(engine, role.map(|(host, port)| Address { host, port }));
+                !self.decisions.is_reading()
+            }
+            &mut Stage::Probing(ticket, file) if ticket == done.ticket => {
+                decisions.end_probe(effects, file, done.result.is_ok());
                 true
             }
             _ => {

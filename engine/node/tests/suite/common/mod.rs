@@ -26,6 +26,8 @@ pub struct MemoryDisk {
     pub fail_at: Option<usize>,
     /// Appends fail.
     pub is_full: bool,
+    /// No file can be opened for writing.
+    pub is_read_only: bool,
     /// This file is a mount point, so nothing can be renamed over it.
     pub mounted: Option<String>,
 }
@@ -350,6 +352,10 @@ impl MemoryDisk {
             DiskOp::Append { .. } if self.is_full => Err(DiskError {
                 kind: ErrorKind::StorageFull,
                 message: "No space left on device".to_string(),
+            }),
+            DiskOp::Open { mode, .. } if self.is_read_only && *mode != OpenFor::Reading => Err(DiskError {
+                kind: ErrorKind::ReadOnlyFilesystem,
+                message: "Read-only file system".to_string(),
             }),
             DiskOp::Rename { to, .. } if self.mounted.as_ref() == Some(to) => Err(DiskError {
                 kind: ErrorKind::ResourceBusy,
