@@ -19,7 +19,7 @@ const REPLICATION_DELAY: Nanos = Nanos::from_millis(100);
 
 /// The period whose writes a decision gives up.
 struct AbandonedPeriod<'a> {
-    /// The backup or the promotion at which the histories parted.
+    /// The backup, the flush or the promotion at which the histories parted.
     parting: &'a CompletedOrder,
     decision: &'a CompletedOrder,
     /// A demotion gives up only the writes of this node. A restore gives up those of all nodes.
@@ -49,13 +49,22 @@ pub(crate) fn review(record: &mut RunRecord) {
     }
 }
 
+/// The FLUSHALL that directly precedes the last backup. Such a backup is the manual's rescue of flushed data, which is
+/// restored with `--before-flush`.
+pub(crate) fn flush_to_undo(orders: &[CompletedOrder]) -> Option<&CompletedOrder> {
+    let backup = orders.iter().rposition(|done| matches!(done.order, Order::BackUp { .. }))?;
+    orders[..backup]
+        .last()
+        .filter(|done| matches!(&done.order, Order::Send { words, .. } if words == &["FLUSHALL"]))
+}
+
 fn abandoned_periods(orders: &[CompletedOrder]) -> Vec<AbandonedPeriod<'_>> {
     let mut periods = Vec::new();
     let mut last_backup = None;
     let mut last_promotion = None;
-    for decision in orders {
+    for (place, decision) in orders.iter().enumerate() {
         match decision.order {
-            Order::BackUp { .. } => last_backup = Some(decision),
+            Order::BackUp { .. } => last_backup = flush_to_undo(&orders[..=place]).or(Some(decision)),
             Order::Promote { .. } => last_promotion = Some(decision),
             Order::Restore { .. } => {
                 periods.extend(last_backup.map(|parting| AbandonedPeriod { parting, decision, node: None }));

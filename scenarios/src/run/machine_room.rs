@@ -14,8 +14,6 @@ use squall_sim::{MachineId, MachineStatus, SimHost, World};
 use crate::nodes::node_client::{POLL_INTERVAL, client, send_until_accepted};
 use crate::run::config_file::CONFIG_PATH;
 
-/// All backups of a run go to this folder of the operator's machine.
-const TARGET: &str = "backups";
 /// SHUTDOWN gives the replicas ten seconds by default.
 const SHUTDOWN_TIMEOUT: Nanos = Nanos::from_secs(30);
 
@@ -24,8 +22,8 @@ pub(crate) struct MachineRoom {
     pub(crate) host: SimHost,
     pub(crate) scenario: Rc<Scenario>,
     pub(crate) node_hosts: Rc<RefCell<BTreeMap<String, SimHost>>>,
-    /// The name of the backup that `restore` restores.
-    pub(crate) last_backup: RefCell<Option<String>>,
+    /// The name of the last backup in each target.
+    pub(crate) last_backups: RefCell<BTreeMap<String, String>>,
     /// No command is repeated after this time.
     pub(crate) deadline: Mono,
 }
@@ -63,26 +61,34 @@ impl MachineRoom {
         let mut source = Source::of(&config, Some(config.appendonly));
         source.server = node.to_owned();
         source.directory = ".".to_owned();
-        self.host.disk().create_dir(TARGET).await.map_err(|error| error.to_string())?;
-        let target = Folder::new(self.host.disk().clone(), TARGET);
+        let path = self.target_of(node);
+        self.host.disk().create_dir(&path).await.map_err(|error| error.to_string())?;
+        let target = Folder::new(self.host.disk().clone(), &path);
         let host = self.host_of(node);
         let repository = Repository::new(&host, &target, None);
         let made = back_up(&repository, &source, &Pace::new(&host, None, &|_| ())).await;
-        self.last_backup.replace(Some(made.map_err(|error| error.to_string())?.name));
+        self.last_backups.borrow_mut().insert(path, made.map_err(|error| error.to_string())?.name);
         Ok(())
     }
 
     /// Restores the last backup into a new folder, and makes that the directory of a stopped node.
-    pub(crate) async fn restore(&self, node: &str) -> Result<(), String> {
-        let name = self.last_backup.borrow().clone().ok_or("no `back-up` has come before it")?;
-        let target = Folder::new(self.host.disk().clone(), TARGET);
+    pub(crate) async fn restore(&self, node: &str, before_flush: bool) -> Result<(), String> {
+        let path = self.target_of(node);
+        let name = self.last_backups.borrow().get(&path).cloned().ok_or("no `back-up` has come before it")?;
+        let target = Folder::new(self.host.disk().clone(), &path);
         let repository = Repository::new(&self.host, &target, None);
         let folder = format!("restored-{}", self.world().now().0);
-        let request = RestoreRequest::to(RestorePoint::Backup(name));
+        let mut request = RestoreRequest::to(RestorePoint::Backup(name));
+        request.before_flush = before_flush;
         let restored = restore(&repository, &folder, &request, &Pace::new(&self.host, None, &|_| ())).await;
         restored.map_err(|error| error.to_string())?;
         self.empty_directory(node)?;
         self.copy_to_node(&format!("{folder}/"), node).await.map_err(|error| error.to_string())
+    }
+
+    /// The folder of the operator's machine that has a node's backups. The shards of a cluster cannot share one.
+    fn target_of(&self, node: &str) -> String {
+        if self.scenario.cluster.is_some() { format!("backups-{node}") } else { "backups".to_owned() }
     }
 
     /// Copies what lies below `prefix` on the operator's disk, and makes it durable.

@@ -21,6 +21,7 @@ use crate::nodes::node_client::{
 };
 use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::roles::RoleDirectory;
+use crate::run::decision_review::flush_to_undo;
 use crate::run::machine_room::MachineRoom;
 use crate::run::processes::NodeStarter;
 use crate::run::reshard::SlotMover;
@@ -42,6 +43,8 @@ pub(crate) struct Operator<H: TestbedHost> {
     pub(crate) invariants: Rc<InvariantLog>,
     /// Only the simulator has one.
     pub(crate) machine_room: Option<MachineRoom>,
+    /// The nodes that were demoted since all last agreed, each with its number of starts before that order.
+    pub(crate) open_demotions: RefCell<BTreeMap<String, u32>>,
     /// No order is tried after this time.
     pub(crate) deadline: Mono,
 }
@@ -80,7 +83,7 @@ pub(crate) async fn run_orders<H: TestbedHost>(
         let began = operator.host.now().mono;
         let named = step.order.node_names().into_iter();
         let machines = named.filter_map(|name| operator.roles.resolve(name)).collect();
-        if !operator.execute(&step.order).await {
+        if !operator.execute(&step.order, &completed).await {
             return;
         }
         completed.borrow_mut().push(CompletedOrder {
@@ -93,7 +96,7 @@ pub(crate) async fn run_orders<H: TestbedHost>(
 }
 
 impl<H: TestbedHost> Operator<H> {
-    async fn execute(&self, order: &Order) -> bool {
+    async fn execute(&self, order: &Order, completed: &RefCell<Vec<CompletedOrder>>) -> bool {
         let Operator { host, deadline, .. } = self;
         match order {
             Order::Heal => {
@@ -105,6 +108,9 @@ impl<H: TestbedHost> Operator<H> {
                 send_until_accepted(host, node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
             }
             Order::Replicate { node, of } | Order::Demote { node, of } => {
+                if matches!(order, Order::Demote { .. }) {
+                    self.open_demotions.borrow_mut().insert(node.clone(), self.starts_of(node));
+                }
                 send_until_accepted(host, node, &[&["REPLICAOF", of, "6379"]], *deadline).await
             }
             Order::HandOver { node, of } => self.hand_over(of, node).await,
@@ -149,7 +155,8 @@ impl<H: TestbedHost> Operator<H> {
                 self.at_machine(order, node, async |room, node| room.back_up(node).await).await
             }
             Order::Restore { node } => {
-                self.at_machine(order, node, async |room, node| room.restore(node).await).await
+                let before_flush = flush_to_undo(&completed.borrow()).is_some();
+                self.at_machine(order, node, async |room, node| room.restore(node, before_flush).await).await
             }
             Order::Interrupt { node, after, lasting, power_loss } => {
                 let node = node.clone();
@@ -191,13 +198,18 @@ impl<H: TestbedHost> Operator<H> {
     async fn switch_over(&self, replica: &str) -> bool {
         let Some(replica) = self.roles.resolve(replica) else { return false };
         let began = self.host.now().mono;
+        let names = self.scenario.nodes.iter().map(|node| node.get_ref().name.as_str());
+        let starts: BTreeMap<&str, u32> = names.map(|node| (node, self.starts_of(node))).collect();
+        let has_restarted =
+            |node: &str| starts.get(node).is_some_and(|before| self.starts_of(node) > *before);
         while self.host.now().mono < self.deadline {
             if let Some(primary) = self.primary_of(&replica).await {
                 let is_overdue =
                     self.host.now().mono > began + OVERDUE_AFTER && !self.scenario.elects_primaries();
                 // A crash in the middle of FAILOVER can leave two replicas of each other. Neither takes writes, and
-                // the manual tells the operator to promote the successor.
-                if is_overdue && self.primary_of(&primary).await.as_ref() == Some(&replica) {
+                // the manual tells the operator to promote the successor. Without a crash, that state is a fault.
+                let has_crashed = has_restarted(&primary) || has_restarted(&replica);
+                if is_overdue && has_crashed && self.primary_of(&primary).await.as_ref() == Some(&replica) {
                     self.invariants.excuses.borrow_mut().grant(Excuse::StalledHandover, 1);
                     self.send_once(&replica, &["REPLICAOF", "NO", "ONE"]).await;
                 } else {
@@ -215,6 +227,12 @@ impl<H: TestbedHost> Operator<H> {
             }
         }
         false
+    }
+
+    /// How many processes a node has started.
+    fn starts_of(&self, node: &str) -> u32 {
+        let world = self.host.world();
+        world.machine_by_name(node).map_or(0, |machine| world.start_count(machine))
     }
 
     /// The machine that a node follows. `None` if the node leads, or does not answer.
@@ -266,6 +284,7 @@ impl<H: TestbedHost> Operator<H> {
                 && have_histories_of_primaries(&states)
                 && sentinel_disagreement(&self.host, &self.scenario, &states).await.is_none()
             {
+                self.open_demotions.borrow_mut().clear();
                 return true;
             }
             if !has_repeated_demotions && self.host.now().mono > since + OVERDUE_AFTER {
@@ -282,6 +301,11 @@ impl<H: TestbedHost> Operator<H> {
     /// REPLICAOF lets a node take another dataset only until it restarts. If it has not synced by then, it asks for the
     /// command again. Returns `None` if the node is not in that state.
     async fn repeat_demotion(&self, node: &str) -> Option<()> {
+        // Neither the process that took the order nor a node that has been seen in sync since may need it again.
+        let starts_before = self.open_demotions.borrow().get(node).copied()?;
+        if self.starts_of(node) == starts_before {
+            return None;
+        }
         let primary = self.primary_of(node).await?;
         let demotion = Order::Demote { node: node.to_owned(), of: primary.clone() };
         self.scenario.operator.iter().find(|step| step.get_ref().order == demotion)?;

@@ -486,7 +486,7 @@ impl<W: Testbed> Runner<W> {
                 host: host.clone(),
                 scenario: Rc::clone(&scenario),
                 node_hosts: Rc::clone(&samples.hosts),
-                last_backup: RefCell::default(),
+                last_backups: RefCell::default(),
                 deadline,
             });
             let operator = Operator {
@@ -497,6 +497,7 @@ impl<W: Testbed> Runner<W> {
                 roles: samples.roles.clone(),
                 invariants: Rc::clone(&samples.invariants),
                 machine_room,
+                open_demotions: RefCell::default(),
                 deadline,
             };
             Box::pin(run_orders(operator, orders.clone(), begin, Rc::clone(&completed))) as Process

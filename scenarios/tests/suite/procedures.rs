@@ -39,6 +39,7 @@ fn only_a_writable_file_keeps_a_rewritten_setting() {
 fn a_restore_excuses_only_the_writes_since_its_backup() {
     let orders = [
         "'send', node = 'a', words = ['FLUSHALL']",
+        "'wait', for = '1us'",
         "'back-up', node = 'a'",
         "'wait', for = '2s'",
         "'stop', node = 'a'",

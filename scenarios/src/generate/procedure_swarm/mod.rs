@@ -9,7 +9,7 @@
 mod runbook;
 mod setup;
 
-use squall_scenario_format::file::{OperatorStep, Scenario};
+use squall_scenario_format::file::{ConfigFile, OperatorStep, Scenario};
 use squall_sim::Span;
 use squall_sim::random::seeded_rng;
 
@@ -33,5 +33,8 @@ pub fn draw(seed: u64) -> Scenario {
     scenario.about = format!("The operator's procedures: {}.", runbook.titles.join(", "));
     scenario.expectations = ["lost-writes", "unfinished-orders"].map(expect_zero).map(unspanned).to_vec();
     setup.install(&mut family, &mut scenario);
+    if runbook.is_self_run {
+        scenario.config_file = Some(ConfigFile::Writable);
+    }
     scenario
 }

@@ -1,7 +1,7 @@
 //! The procedures of the manual as orders, with restarts during and after them.
 //!
-//! The operator does only what the manual says: no CONFIG REWRITE, and no REPLICAOF after a restart. A primary ends only
-//! in ways that its persistence survives, so that every lost write is a fault of the server.
+//! The operator does only what the manual says: no CONFIG REWRITE for a role, and no REPLICAOF after a restart. A primary
+//! ends only in ways that its persistence survives, so that every lost write is a fault of the server.
 
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{Condition, Order};
@@ -15,6 +15,8 @@ use crate::generate::swarm::pick;
 const DOWNTIME_MS_MAX: u64 = 400;
 /// Sentinels send INFO every ten seconds, so they may take this long to act on what a server reports.
 const SENTINELS_REACT_MS: u64 = 12_000;
+/// The primary and the replica of each shard of a cluster, but for the first shard, which has the clients.
+const OTHER_SHARDS: [(&str, &str); 2] = [("a2", "b2"), ("a3", "b3")];
 
 /// The title of a procedure, and the function that adds its orders.
 type Procedure = (&'static str, fn(&mut Runbook<'_>));
@@ -27,6 +29,8 @@ const MISTAKE: Procedure = ("a mistaken promotion", |book| book.promote_by_mista
 const RESTORE: Procedure = ("a restore", |book| book.restore_primary());
 const GROUP_RESTORE: Procedure = ("a restore of the group", |book| book.restore_group());
 const MEMBER_RESTORE: Procedure = ("a restore of a member", |book| book.restore_member());
+const SHARD_RESTORE: Procedure = ("a restore of single shards", |book| book.restore_shards());
+const SELF_RUN: Procedure = ("letting the cluster run itself", |book| book.let_cluster_run_itself());
 
 pub(super) struct Runbook<'a> {
     rng: ChaCha8Rng,
@@ -36,6 +40,8 @@ pub(super) struct Runbook<'a> {
     /// The replica that takes over next.
     standby: &'static str,
     has_changed_roles: bool,
+    /// The cluster has been told to run itself, which needs writable configuration files.
+    pub(super) is_self_run: bool,
     pub(super) orders: Vec<Order>,
     pub(super) titles: Vec<&'static str>,
 }
@@ -49,6 +55,7 @@ impl Runbook<'_> {
             primary: setup.nodes[0],
             standby: setup.nodes[1],
             has_changed_roles: false,
+            is_self_run: false,
             orders: Vec::new(),
             titles: Vec::new(),
         };
@@ -60,7 +67,7 @@ impl Runbook<'_> {
             }
             Topology::Sentinel => &[UPGRADE, HANDOVER, MISTAKE, RESTORE],
             Topology::Group => &[UPGRADE, HANDOVER, GROUP_RESTORE, MEMBER_RESTORE],
-            Topology::Cluster => &[UPGRADE, HANDOVER, SHUTDOWN_FAILOVER],
+            Topology::Cluster => &[UPGRADE, HANDOVER, SHUTDOWN_FAILOVER, SHARD_RESTORE, SELF_RUN],
         };
         for _ in 0..*pick(&mut book.rng, &[1, 1, 2, 3]) {
             let (title, add_orders) = *pick(&mut book.rng, procedures);
@@ -72,6 +79,10 @@ impl Runbook<'_> {
             }
             add_orders(&mut book);
             book.restart_afterwards();
+            // The other procedures are those of a cluster that is run by hand.
+            if book.is_self_run {
+                break;
+            }
         }
         if setup.topology == Topology::Sentinel {
             book.wait(SENTINELS_REACT_MS);
@@ -207,8 +218,54 @@ impl Runbook<'_> {
         self.maybe_interrupt(Order::Start { node: node.to_owned(), empty: true }, node, Ending::PowerLoss);
     }
 
+    /// Each shard is restored from a target of its own. The new nodes meet, and get empty replicas.
+    fn restore_shards(&mut self) {
+        for (primary, _) in OTHER_SHARDS {
+            self.orders.push(Order::BackUp { node: primary.to_owned() });
+        }
+        self.orders.push(Order::BackUp { node: self.primary.to_owned() });
+        self.pause();
+        let shards = [(self.primary, self.standby), OTHER_SHARDS[0], OTHER_SHARDS[1]];
+        shards.iter().for_each(|(_, replica)| self.stop(replica));
+        shards.iter().for_each(|(primary, _)| self.stop(primary));
+        for (primary, _) in shards {
+            self.orders.push(Order::Restore { node: primary.to_owned() });
+        }
+        shards.iter().for_each(|(primary, _)| self.start_restored(primary));
+        OTHER_SHARDS.iter().for_each(|(primary, _)| self.meet(primary, self.primary));
+        for (primary, replica) in shards {
+            self.start(replica, true);
+            self.meet(replica, primary);
+            self.send_words(replica, &["CLUSTER", "REPLICATE", &format!("{{id {primary}}}")]);
+        }
+    }
+
+    /// Every node gets the settings of a cluster that runs itself. Then a replica returns without its files. The nodes
+    /// agree again only if a manager gives it work, and forgets its former id.
+    fn let_cluster_run_itself(&mut self) {
+        self.is_self_run = true;
+        let others = OTHER_SHARDS.into_iter().flat_map(|(primary, replica)| [primary, replica]);
+        for node in [self.primary, self.standby].into_iter().chain(others) {
+            self.send_words(node, &["CONFIG", "SET", "cluster-replicas", "1", "cluster-replace-after", "4s"]);
+            self.send_words(node, &["CONFIG", "SET", "cluster-seeds", "a1:6379 a2:6379 a3:6379"]);
+            self.send_words(node, &["CONFIG", "REWRITE"]);
+            if node == self.standby && chance(&mut self.rng, 0.5) {
+                self.restart(node, Ending::PowerLoss);
+            }
+        }
+        self.check_roles();
+        self.stop(self.standby);
+        self.start(self.standby, true);
+        self.orders.push(Order::Await { node: self.standby.to_owned(), until: Condition::Linked });
+    }
+
     /// Makes a backup, and then lets the writes happen that the restore is to undo.
     fn back_up_and_go_on(&mut self) {
+        // A log can also be backed up after the accident. `restore` then uses `--before-flush`.
+        if self.setup.survives != Ending::Shutdown && chance(&mut self.rng, 0.4) {
+            self.titles.push("with --before-flush");
+            self.send(self.primary, "FLUSHALL");
+        }
         self.orders.push(Order::BackUp { node: self.primary.to_owned() });
         let millis = *pick(&mut self.rng, &[500, 3_000]);
         self.wait(millis);
@@ -355,7 +412,16 @@ impl Runbook<'_> {
     }
 
     fn send(&mut self, node: &str, command: &str) {
-        self.orders.push(Order::Send { node: node.to_owned(), words: vec![command.to_owned()] });
+        self.send_words(node, &[command]);
+    }
+
+    fn send_words(&mut self, node: &str, words: &[&str]) {
+        let words = words.iter().map(|word| (*word).to_owned()).collect();
+        self.orders.push(Order::Send { node: node.to_owned(), words });
+    }
+
+    fn meet(&mut self, node: &str, other: &str) {
+        self.send_words(node, &["CLUSTER", "MEET", &format!("{{ip {other}}}"), "6379"]);
     }
 
     /// A script takes the next step at once, and a person after a while.
