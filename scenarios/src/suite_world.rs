@@ -6,24 +6,27 @@ use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{Either, select};
 use squall_clock::Nanos;
 use squall_commands::Flag;
 use squall_commands::table::{CommandLookup, CommandTable};
-use squall_guest::{Halt, HaltKind};
+use squall_guest::Halt;
+use squall_net::Address;
 use squall_resp::{Args, Value};
 use squall_scenario_format::access::DEFAULT_PORT;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
-use squall_sim::{Client, Latency, LinkChange, SimHost, Span, Testbed, World, WorldOptions};
+use squall_sim::{Client, Latency, LinkChange, MachineId, SimHost, Span, Testbed, World, WorldOptions};
 use squall_suite::campaign::{Worker, Worlds};
 use squall_suite::command::Definition;
+use squall_suite::direct::{Machines, RealTime, Setup, current_minute, is_occupied};
 use squall_suite::session::Stage;
 
 use crate::guests::suite_machine::RedisRoute;
-use crate::guests::{GuestSetup, Guests};
+use crate::guests::{GuestSetup, Guests, cannot_run};
 use crate::measures::AllMeasures;
 use crate::nodes::sampler::Samples;
 use crate::programs::{Services, environment};
@@ -124,7 +127,7 @@ impl SuiteWorlds {
         let runner = Runner::with_guests(world.clone(), &self.scenario, &samples, Some(guests.clone()));
         let work = pin!(self.serve(&world, &guests, &runner.guests, worker));
         match select(work, pin!(guests.halted())).await {
-            Either::Left((result, _)) => result.map_err(|text| Halt { kind: HaltKind::CannotRun, text }),
+            Either::Left((result, _)) => result.map_err(cannot_run),
             Either::Right(_) => guests.record().halt.map_or(Ok(()), Err),
         }
     }
@@ -136,26 +139,13 @@ impl SuiteWorlds {
         services: &[Rc<dyn Guest>],
         worker: Worker,
     ) -> Result<(), String> {
-        let primary = &self.scenario.first_primary().name;
-        let node = world.machine_by_name(primary).ok_or("the node has no machine")?;
-        let address = world.address_of(primary);
-        let proxy = world.add_machine("proxy.squall");
-        // The data is read after each request, and that must not slow the tests down.
-        let adjacent =
-            LinkChange { latency: Some(Latency::Fixed(Span::from_micros(1))), ..LinkChange::default() };
-        world.change_link(proxy, node, &adjacent);
-        world.change_link(node, proxy, &adjacent);
-        let name = primary.clone();
-        if !run_on_machine(world, proxy, move |host| answers(host, name.clone())).await {
-            return Err(format!("the node `{primary}` does not answer"));
-        }
+        let (node, proxy) = self.add_proxy(world).await?;
+        let address = world.address_of(&self.scenario.first_primary().name);
         self.start_services(world, services).await?;
 
-        let mut ports = [&[DEFAULT_PORT, address.port], &self.ports[..]].concat();
-        ports.dedup();
         let direct = RedisRoute {
             node,
-            ports: ports.clone(),
+            ports: self.redis_ports(&address),
             destination: SocketAddrV4::new(world.address(node), address.port),
         };
         let machine =
@@ -174,21 +164,57 @@ impl SuiteWorlds {
             )
         });
         let has_services = services.iter().any(|service| service.is_background());
+        let machines = Machines { suite, repair, contact: None };
+        self.run_session(world, proxy, machines, has_services, worker).await;
+        Ok(())
+    }
+
+    /// Returns the machines of the node and of the proxy, once the node answers.
+    async fn add_proxy(&self, world: &World) -> Result<(MachineId, MachineId), String> {
+        let primary = &self.scenario.first_primary().name;
+        let node = world.machine_by_name(primary).ok_or("the node has no machine")?;
+        let proxy = world.add_machine("proxy.squall");
+        // The data is read after each request, and that must not slow the tests down.
+        make_adjacent(world, proxy, node);
+        let name = primary.clone();
+        if !run_on_machine(world, proxy, move |host| answers(host, name.clone())).await {
+            return Err(format!("the node `{primary}` does not answer"));
+        }
+        Ok((node, proxy))
+    }
+
+    fn redis_ports(&self, node: &Address) -> Vec<u16> {
+        let mut ports = [&[DEFAULT_PORT, node.port], &self.ports[..]].concat();
+        ports.dedup();
+        ports
+    }
+
+    async fn run_session(
+        &self,
+        world: &World,
+        proxy: MachineId,
+        machines: Machines,
+        has_services: bool,
+        worker: Worker,
+    ) {
+        let node = world.address_of(&self.scenario.first_primary().name);
+        let ports = self.redis_ports(&node);
         let date_micros = self.date_micros;
         run_on_machine(world, proxy, move |host| {
+            let Machines { suite, repair, contact } = machines.clone();
             worker.clone().serve(Stage {
                 host,
-                node: address.clone(),
+                node: node.clone(),
                 redis_ports: ports.clone(),
                 date_micros,
                 has_services,
                 define,
-                suite: Rc::clone(&suite),
-                repair: repair.clone(),
+                suite,
+                repair,
+                contact,
             })
         })
         .await;
-        Ok(())
     }
 
     /// Completes when the services are ready, and all other programs, such as migrations, have ended well.
@@ -222,15 +248,93 @@ impl SuiteWorlds {
 impl Worlds for SuiteWorlds {
     fn open(&self, worker: Worker) -> Result<(), Halt> {
         let setup = GuestSetup::find(&self.scenario, self.seed, false)?;
-        let options = WorldOptions { untraced: true, ..WorldOptions::default() };
         let own = self.clone();
-        match squall_sim::run(self.seed, options, move |world| own.play(world, setup, worker)) {
-            Ok(run) => run.outcome,
-            Err(failure) => {
-                Err(Halt { kind: HaltKind::CannotRun, text: format!("the simulation has failed: {failure}") })
-            }
-        }
+        run_world(self.seed, move |world| own.play(world, setup, worker))
     }
+}
+
+/// The worlds of the direct mode. They have the same node, but the tests run outside of them as ordinary processes.
+#[derive(Clone)]
+pub struct DirectWorlds {
+    common: SuiteWorlds,
+    /// The first world looks for a real Redis. Two that looked at once could take each other for one.
+    occupied_port: Arc<OnceLock<Option<u16>>>,
+}
+
+impl DirectWorlds {
+    /// The error names what only the simulator can do.
+    pub fn new(worlds: &SuiteWorlds) -> Result<DirectWorlds, &'static str> {
+        if worlds.scenario.real_servers().into_iter().next().is_some() {
+            return Err("another server than Squall's own needs the simulator, which moves its clock");
+        }
+        if !worlds.scenario.programs.is_empty() {
+            return Err(
+                "the programs of a scenario need the simulator. Without it, start the services yourself",
+            );
+        }
+        let common = SuiteWorlds { date_micros: current_minute(), ..worlds.clone() };
+        Ok(DirectWorlds { common, occupied_port: Arc::default() })
+    }
+
+    async fn play(self, world: World, real_time: RealTime, worker: Worker) -> Result<(), Halt> {
+        let common = &self.common;
+        let samples = Samples::new(&common.scenario.observe);
+        let _runner = Runner::with_guests(world.clone(), &common.scenario, &samples, None);
+        let (node, proxy) = common.add_proxy(&world).await.map_err(cannot_run)?;
+        let bridge = world.add_machine(&common.suite.name);
+        make_adjacent(&world, bridge, proxy);
+        make_adjacent(&world, bridge, node);
+        let address = world.address_of(&common.scenario.first_primary().name);
+        let redis_ports = common.redis_ports(&address);
+        let find_occupied = || redis_ports.iter().copied().find(|port| is_occupied(*port));
+        let setup = Setup {
+            command: common.suite.run.clone(),
+            repair: common.repair.clone(),
+            environment: common.environment(&world, &common.suite),
+            node: address,
+            proxy: world.machine_name(proxy),
+            occupied_port: *self.occupied_port.get_or_init(find_occupied),
+            redis_ports,
+            seed: common.seed,
+            real_time,
+        };
+        let own = common.clone();
+        // The bridge is a task of this machine, so the machine's program has to last as long as the session.
+        let serve = move |host: SimHost| {
+            let machines = setup.start(&host).map_err(|error| cannot_run(error.to_string()));
+            let own = own.clone();
+            let worker = worker.clone();
+            async move {
+                own.run_session(host.world(), proxy, machines?, false, worker).await;
+                Ok(())
+            }
+        };
+        run_on_machine(&world, bridge, serve).await
+    }
+}
+
+impl Worlds for DirectWorlds {
+    fn open(&self, worker: Worker) -> Result<(), Halt> {
+        let real_time = RealTime::start();
+        let own = self.clone();
+        run_world(self.common.seed, move |world| own.play(world, real_time, worker))
+    }
+}
+
+fn run_world<F: Future<Output = Result<(), Halt>> + 'static>(
+    seed: u64,
+    play: impl FnOnce(World) -> F + Send + 'static,
+) -> Result<(), Halt> {
+    let options = WorldOptions { untraced: true, ..WorldOptions::default() };
+    let run = squall_sim::run(seed, options, play);
+    run.map_err(|failure| cannot_run(format!("the simulation has failed: {failure}")))?.outcome
+}
+
+fn make_adjacent(world: &World, one: MachineId, other: MachineId) {
+    let adjacent =
+        LinkChange { latency: Some(Latency::Fixed(Span::from_micros(1))), ..LinkChange::default() };
+    world.change_link(one, other, &adjacent);
+    world.change_link(other, one, &adjacent);
 }
 
 /// The first of the dates `FIRST_DATE`, `FIRST_DATE + DATE_STEP` and so on that is later than the files of the project. Build

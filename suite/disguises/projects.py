@@ -35,12 +35,15 @@ class BrokenProject(Exception):
     """The fault lies with the disguises or with this computer, and says nothing about `squall test`."""
 
 
-def write_project(plan: Plan, is_twin: bool, folder: Path) -> str:
+def write_project(plan: Plan, is_twin: bool, folder: Path, is_direct: bool = False) -> str:
     """Returns the test command, for a shell."""
     files: dict[str, str] = {}
     for case in plan.cases:
         files |= checked_files(plan, case, is_twin)
     command = COMMANDS[plan.runner]
+    if is_direct and plan.wrapper != "no-wrapper":
+        # The direct mode can put back what a shell script has dropped only if the script finds Python through PATH.
+        command = command.replace(PYTHON, "python3")
     replacing = f"{REPLACED_VARIABLES[plan.language]} {command}"
     if plan.language is Language.JAVASCRIPT:
         kind = "module" if plan.runner == "vitest" else "commonjs"

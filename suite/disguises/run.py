@@ -5,8 +5,9 @@ Each bug of examples/suites has a correct twin. A seed draws a project of such p
 the test command, and for each pair several transformations that keep its behaviour. The run fails unless
 
   - every bug is found, with its rule and at its function, or its run is inconclusive,
-  - no twin has a finding, and
-  - at least nine of ten bugs are found.
+  - no twin has a finding,
+  - at least nine of ten bugs are found, and
+  - with `--mode both`, the simulator and the direct mode give the same findings and judge as many lines.
 
 It needs redis-server, and the Python packages of the examples. NODE_PATH has to lead to ioredis, redis, jest, mocha,
 vitest and typescript. The exit status is 1 if the verdicts are wrong, and 2 if they could not be tested.
@@ -33,6 +34,7 @@ from projects import BrokenProject
 from verdicts import OF_BUGS, VIOLATIONS, Judge, NoReport, Outcome, Verdict
 
 FOUND_PERCENT_MIN = 90
+MODES = {"simulator": ("simulator",), "direct": ("direct",), "both": ("simulator", "direct")}
 
 
 def seed_range(text: str) -> range:
@@ -52,6 +54,7 @@ def parse_options() -> argparse.Namespace:
         metavar="FUNCTION",
         help="only this pair, in the same disguises as with the others",
     )
+    parser.add_argument("--mode", choices=MODES, default="simulator", help="how the tests run (default: simulator)")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keep the projects there, each with its report")
     parser.add_argument("--complete", action="store_true", help="fail unless the seeds use every pair and disguise")
     parser.add_argument(
@@ -78,7 +81,7 @@ def chosen_plans(options: argparse.Namespace) -> list[Plan]:
     return plans
 
 
-def show(verdict: Verdict, plan: Plan, squall: Path) -> None:
+def show(verdict: Verdict, plan: Plan, squall: Path, mode: str) -> None:
     name = verdict.case.pair.name
     is_violation = verdict.outcome in VIOLATIONS
     disguises = ", ".join(verdict.case.worn.values())
@@ -86,19 +89,19 @@ def show(verdict: Verdict, plan: Plan, squall: Path) -> None:
     if verdict.detail:
         print(f"    {verdict.detail}")
     command = [sys.argv[0], str(squall), "--seeds", str(plan.seed), "--pair", name, "--keep", "out/disguises"]
-    print(f"    reproduce: {shlex.join(command)}", flush=True)
+    print(f"    reproduce: {shlex.join(command)} --mode {mode}", flush=True)
 
 
-def judge_all(plans: list[Plan], squall: Path, folder: Path) -> bool:
+def judge_all(plans: list[Plan], squall: Path, mode: str, folder: Path) -> bool:
     """Returns whether the verdicts are as they have to be."""
-    judge = Judge(squall.resolve(), folder)
+    judge = Judge(squall.resolve(), folder, MODES[mode])
     counts: Counter[Outcome] = Counter()
     for plan in plans:
         print(f"seed {plan.seed}: {plan.runner}, {plan.wrapper}, pairs: {len(plan.cases)}", flush=True)
         for verdict in judge.verdicts(plan):
             counts[verdict.outcome] += 1
             if verdict.outcome not in (Outcome.FOUND, Outcome.CLEARED):
-                show(verdict, plan, squall)
+                show(verdict, plan, squall, mode)
     print()
     for outcome in Outcome:
         print(f"{counts[outcome]:5}  {outcome.value}")
@@ -106,7 +109,11 @@ def judge_all(plans: list[Plan], squall: Path, folder: Path) -> bool:
     finds_enough = 100 * counts[Outcome.FOUND] >= FOUND_PERCENT_MIN * bugs
     if not finds_enough:
         print(f"VIOLATION: {counts[Outcome.FOUND]} of {bugs} bugs were found, less than {FOUND_PERCENT_MIN}%")
-    return finds_enough and not any(counts[outcome] for outcome in VIOLATIONS)
+    for name, seconds in judge.seconds.items():
+        print(f"{seconds:5.0f}  seconds with --mode {name}")
+    for disagreement in judge.disagreements:
+        print(f"VIOLATION: {disagreement}")
+    return finds_enough and not judge.disagreements and not any(counts[outcome] for outcome in VIOLATIONS)
 
 
 def check_all_own_tests(plans: list[Plan], folder: Path) -> None:
@@ -128,7 +135,7 @@ def main() -> int:
             if options.own_tests:
                 check_all_own_tests(plans, folder)
                 return 0
-            return 0 if judge_all(plans, options.squall, folder) else 1
+            return 0 if judge_all(plans, options.squall, options.mode, folder) else 1
         except (BrokenProject, NoReport, FileNotFoundError) as error:
             print(f"error: {error}", file=sys.stderr)
             return 2

@@ -5,6 +5,7 @@ import enum
 import json
 import re
 import subprocess
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -59,6 +60,13 @@ def summary(findings: list[Json]) -> str:
     return "; ".join(f"{finding['id']} ({finding['title']})" for finding in findings)
 
 
+def essence(report: Json) -> set[str]:
+    """What has to be the same in the simulator and in the direct mode."""
+    findings = {f"{it['id']} ({it['title']}) {' '.join(it['affects'])}".strip() for it in report["findings"]}
+    coverage = report["coverage"]
+    return {*findings, report["status"], f"{coverage['lines_judged']} of {coverage['lines']} lines judged"}
+
+
 def batches(plan: Plan) -> list[Plan]:
     """A Python process with a thread cannot be forked, so one case with a worker would slow the runs of all others."""
 
@@ -76,6 +84,10 @@ class Judge:
 
     squall: Path
     folder: Path
+    # The first mode gives the verdicts, and a second one has to agree with it.
+    modes: tuple[str, ...]
+    disagreements: list[str] = dataclasses.field(default_factory=list)
+    seconds: dict[str, float] = dataclasses.field(default_factory=lambda: defaultdict(float))
 
     def verdicts(self, plan: Plan) -> Iterator[Verdict]:
         for batch in batches(plan):
@@ -117,15 +129,24 @@ class Judge:
         return self.folder / f"{plan.seed}-{part}-{'twin' if is_twin else 'bug'}"
 
     def report(self, plan: Plan, is_twin: bool) -> Json:
-        folder = self.project_folder(plan, is_twin)
-        command = write_project(plan, is_twin, folder)
-        arguments = [str(self.squall), "test", "--json", "--jobs", "1", "--", command]
+        first, *others = (self.report_in(mode, plan, is_twin) for mode in self.modes)
+        for other in others:
+            for fact in sorted(essence(first) ^ essence(other)):
+                mode = (first if fact in essence(first) else other)["mode"]
+                self.disagreements.append(f"{self.project_folder(plan, is_twin).name}: only with --mode {mode}: {fact}")
+        return first
+
+    def report_in(self, mode: str, plan: Plan, is_twin: bool) -> Json:
+        folder = self.project_folder(plan, is_twin) / mode
+        command = write_project(plan, is_twin, folder, is_direct=mode == "direct")
+        arguments = [str(self.squall), "test", "--mode", mode, "--json", "--jobs", "1", "--", command]
         run = subprocess.run(arguments, cwd=folder, capture_output=True, text=True)
         try:
             report: Json = json.loads(run.stdout)
         except ValueError:
             raise NoReport(f"`squall test` has exited with {run.returncode} in {folder}:\n{run.stderr}") from None
         (folder / "report.json").write_text(run.stdout)
+        self.seconds[mode] += report["seconds"]
         # If Squall has recorded every test, they have all passed, and need not run again.
         if report["failed_tests"] or report["coverage"]["tests_recorded"] != len(plan.cases):
             check_own_tests(plan, is_twin, self.folder / "baseline")

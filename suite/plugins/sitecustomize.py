@@ -1,7 +1,7 @@
 """The entry point of `squall test` in Python. PYTHONPATH leads each interpreter to this module when it starts.
 
 It only waits for imports, so a process that uses neither a Redis client nor unittest runs as it would without it.
-pytest loads its own plugin, through PYTEST_PLUGINS.
+pytest loads its own plugin, through PYTEST_PLUGINS. In the direct mode, each process also gets `squall_direct`.
 """
 
 from __future__ import annotations
@@ -43,6 +43,8 @@ def run_hidden_module() -> None:
         spec.loader.exec_module(importlib.util.module_from_spec(spec))
 
 
+if os.path.exists(os.path.join(os.path.dirname(__file__), "direct.json")):
+    importlib.import_module("squall_direct")
 if os.environ.get("SQUALL_PLUGIN"):
     import squall_imports
 

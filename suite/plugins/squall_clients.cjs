@@ -44,6 +44,8 @@ class Clients {
   constructor(settings, tracker) {
     this.settings = settings;
     this.tracker = tracker;
+    // What stands in for the simulator in the direct mode.
+    this.direct = settings.is_simulated ? undefined : require('./squall_direct.cjs');
     this.pipelines = new WeakMap();
     this.lastPipeline = 0;
     // The clients get these in place of the modules of Node.js, so that no other connection is touched.
@@ -59,6 +61,8 @@ class Clients {
     this.hasRedirected = false;
     this.stoppedServers = new Set();
     this.lastSubscription = undefined;
+    if (this.direct) this.direct.network.state.hasRefused = false;
+    this.direct?.children.servers.clear();
   }
 
   connect(transport, options) {
@@ -71,6 +75,7 @@ class Clients {
 
     const address = options.path ?? (isLocal ? `port ${port}` : `${host}:${port}`);
     if (!this.redirects || this.stoppedServers.has(address)) {
+      if (this.direct) return this.direct.network.refusedSocket();
       return this.withoutMarkers(transport.connect(options), `they go to another server, at ${address}`);
     }
     this.hasRedirected = true;
@@ -86,11 +91,7 @@ class Clients {
         if (/^shutdown$/i.test(name)) {
           // The test wants to stop its own server. The proxy's would be lost for all other tests.
           this.stoppedServers.add(address);
-          const real = transport.connect(options).on('error', (error) => socket.destroy(error));
-          real
-            .on('close', () => socket.destroy())
-            .resume()
-            .end(login + command(), 'latin1');
+          this.shutDown(transport, options, login + command(), (error) => socket.destroy(error));
           socket.cork();
         }
         // The proxy's server has no password. It takes any for a named user, but refuses one that comes alone.
@@ -98,6 +99,23 @@ class Clients {
         return isBarePassword ? `${whole.slice(0, -start.length)}*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n` : whole;
       }),
     );
+  }
+
+  /** Stops the server that the test has started, and then calls `done`, with an error if there was one. */
+  shutDown(transport, options, commands, done) {
+    if (this.direct) {
+      this.direct.children.stopOwnServer(options.path ?? options.port);
+      process.nextTick(done);
+    } else {
+      const real = transport.connect(options).on('error', done);
+      real.on('close', () => done());
+      real.resume().end(commands, 'latin1');
+    }
+  }
+
+  /** Whether the direct mode has kept a client away from a server, and the test has started one itself. */
+  needsSimulator() {
+    return !this.redirects && this.direct?.network.state.hasRefused && this.direct.children.servers.size > 0;
   }
 
   /** Any other server than the proxy would reject the markers. The proxy cannot count what it never sees, so this does. */

@@ -21,6 +21,9 @@ from squall_imports import CLIENTS, SETTINGS_TEXT
 from squall_operations import TRACKER
 
 SETTINGS: dict[str, Any] = json.loads(SETTINGS_TEXT or "{}")
+# What stands in for the simulator in the direct mode.
+DIRECT = None if SETTINGS.get("is_simulated", True) else importlib.import_module("squall_direct")
+PORTS = {SETTINGS.get("redis_port"), *SETTINGS.get("redis_ports", ())}
 # The simulator leads these to the proxy by itself, at the ports that the settings name.
 LOCAL_HOSTS = {"localhost", "127.0.0.1", "redis", "valkey", os.environ.get("REDIS_HOST")}
 CONNECTION_CLASSES = ("Connection", "SSLConnection", "UnixDomainSocketConnection")
@@ -58,7 +61,7 @@ def patch_connections(module: ModuleType) -> None:
 def choose_route(connection: Any) -> str:
     path = getattr(connection, "path", None)
     has_tls = any(base.__name__ == "SSLConnection" for base in type(connection).__mro__)
-    is_at_port = not path and not has_tls and int(connection.port) in SETTINGS["redis_ports"]
+    is_at_port = not path and not has_tls and int(connection.port) in PORTS
     may_redirect = Routes.redirects and not getattr(connection, "_squall_is_direct", False)
     if is_at_port and (connection.host in LOCAL_HOSTS or not may_redirect):
         route = SERVED
@@ -69,6 +72,8 @@ def choose_route(connection: Any) -> str:
         if getattr(connection, "password", None) and not getattr(connection, "username", None):
             connection.username = "default"
     else:
+        if DIRECT:
+            DIRECT.refuse_connection()
         route = "their test needs its own server at " + ("a Unix socket" if path else f"port {connection.port}")
     setattr(connection, ROUTE, route)
     return route
@@ -78,9 +83,11 @@ def lead_connections(connection_class: Any) -> None:
     original = connection_class._connect
 
     def _connect(connection: Any) -> Any:
-        if choose_route(connection) != REDIRECTED:
+        if choose_route(connection) != REDIRECTED and not DIRECT:
             return original(connection)
         own = socket.create_connection((SETTINGS["host"], SETTINGS["redis_port"]))
+        if DIRECT:
+            own.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         own.settimeout(connection.socket_timeout)
         return own
 
@@ -91,7 +98,7 @@ def lead_async_connections(connection_class: Any) -> None:
     original = connection_class._connect
 
     async def _connect(connection: Any) -> None:
-        if choose_route(connection) != REDIRECTED:
+        if choose_route(connection) != REDIRECTED and not DIRECT:
             await original(connection)
             return
         streams = await importlib.import_module("asyncio").open_connection(SETTINGS["host"], SETTINGS["redis_port"])
@@ -136,6 +143,8 @@ def turns_to_own_server(connection: Any, payload: bytes) -> bool:
     is_shutdown = name is not None and name[1].upper() == b"SHUTDOWN" and getattr(connection, ROUTE, None) == REDIRECTED
     if is_shutdown:
         connection._squall_is_direct = True
+        if DIRECT:
+            DIRECT.stop_own_server(str(getattr(connection, "path", None) or connection.port))
     return is_shutdown
 
 

@@ -20,8 +20,8 @@ const TOOL = new RegExp(`/node_modules/(${TOOL_PACKAGES.join('|')})/`);
 
 /** V8 and OpenSSL keep their random state in memory, where the simulator cannot reseed it. This takes their place. */
 class Entropy {
-  constructor() {
-    this.base = crypto.randomBytes(16).toString('hex');
+  constructor(base = crypto.randomBytes(16).toString('hex')) {
+    this.base = base;
     this.reseed('');
     const fill = (buffer, offset = 0, size = buffer.byteLength - offset) => {
       this.bytes(size).copy(new Uint8Array(buffer.buffer ?? buffer, (buffer.byteOffset ?? 0) + offset, size));

@@ -89,6 +89,9 @@ class Run {
   beginBody() {
     this.session.control.ask('body', { running: true });
     this.session.tracker.isInBody = true;
+    // Only a run with a fault has a timeout that is long enough to survive a skip at the wrong moment.
+    const { direct, leftovers, clockControl } = this.session;
+    if (direct && this.timeoutMilliseconds) this.skipper ??= new direct.clock.Skipper(leftovers, clockControl);
   }
 
   /** It may be called more than once, since a body that times out ends for the runner before it ends by itself. */
@@ -119,7 +122,8 @@ class Run {
     if (this.chosen === undefined)
       this.fail('its file no longer has a test of this name. Does the name have a random part?');
     if (!this.outcome) this.fail('the test runner has not run it');
-    return { outcome: this.error ? 'failed' : this.outcome, message: this.error ?? '' };
+    const failure = this.session.tracker.clients.needsSimulator() ? 'needs-simulator' : 'failed';
+    return { outcome: this.error ? failure : this.outcome, message: this.error ?? '' };
   }
 }
 
@@ -136,15 +140,19 @@ class Session {
     }
     const control = new Control();
     await control.connect(settings);
-    return new Session(settings, control);
+    const clockControl = settings.is_simulated ? undefined : new Control();
+    await clockControl?.connect({ host: settings.host, port: require('./squall_direct.cjs').clockPort });
+    return new Session(settings, control, clockControl);
   }
 
-  constructor(settings, control) {
+  constructor(settings, control, clockControl) {
     this.settings = settings;
     this.control = control;
     this.sources = new Sources(settings.sources);
     this.tracker = new Tracker(settings, this.sources, control);
-    this.entropy = new Entropy();
+    this.direct = this.tracker.clients.direct;
+    this.clockControl = clockControl;
+    this.entropy = new Entropy(this.direct?.seed);
     // While a test waits for something that never happens, the process must not end for lack of work.
     setInterval(() => {}, 2 ** 30);
     this.leftovers = new Leftovers(this.sources);
@@ -237,6 +245,7 @@ class Session {
       run.fail(error);
     }
     await run.endBody();
+    run.skipper?.stop();
     await this.leftovers.close();
     for (let next; (next = threads.receiveMessageOnPort(this.fromThreads)); )
       this.tracker.noteUnjudged(...next.message);

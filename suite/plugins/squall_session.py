@@ -20,7 +20,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
-from squall_clients import SETTINGS, Routes, close_connections
+from squall_clients import DIRECT, SETTINGS, Routes, close_connections
 from squall_operations import TRACKER
 from squall_sources import Sources
 
@@ -43,11 +43,11 @@ class Test:
 class Control:
     """The connection of one process to the session. Its threads take turns."""
 
-    def __init__(self) -> None:
+    def __init__(self, port: int | None = None) -> None:
         # Without `create_connection`, a plugin that forbids the network to tests finds nothing to forbid.
         self.socket = socket.socket()
         self.socket.settimeout(None)
-        self.socket.connect((SETTINGS["host"], SETTINGS["port"]))
+        self.socket.connect((SETTINGS["host"], port or SETTINGS["port"]))
         self.answers = self.socket.makefile("rb")
         self.lock = threading.RLock()
         self.process = os.getpid()
@@ -78,8 +78,10 @@ class Run:
 
     def perform(self, run_tests: Callable[[], None]) -> None:
         process = os.getpid()
+        if DIRECT:
+            DIRECT.begin_run(Control)
         self.report("start")
-        real_seed()
+        self.renew_entropy("test")
         random.seed = self.seed
         try:
             run_tests()
@@ -88,6 +90,8 @@ class Run:
         # A fork that the test has made may return to here as well.
         if os.getpid() != process:
             return
+        if DIRECT and self.outcome == "failed" and not Routes.redirects and DIRECT.needs_simulator():
+            self.outcome = "needs-simulator"
         unjudged = [
             {"file": file, "line": line, "reason": reason, "commands": commands}
             for (file, line, reason), commands in TRACKER.unseen.items()
@@ -108,13 +112,19 @@ class Run:
             self.control = Control()
             self.control.ask("join")
         self.control.ask(event, **details)
-        # The session has changed the entropy. A test that has chosen its random numbers keeps them.
-        if event == "begin" and not self.has_fixed_seed:
+        if event == "begin":
+            self.renew_entropy("target")
+
+    def renew_entropy(self, phase: str) -> None:
+        """The simulator has changed the system's entropy by now. A test that has chosen a seed keeps it."""
+        if DIRECT:
+            DIRECT.ENTROPY.reseed(f"{phase} {self.order['take']}", keeps_random=self.has_fixed_seed)
+        elif not self.has_fixed_seed:
             real_seed()
 
     def seed(self, a: Any = None, version: int = 2) -> None:
         self.has_fixed_seed = a is not None
-        real_seed(a, version)
+        real_seed(os.urandom(32) if DIRECT and a is None else a, version)
 
     @contextlib.contextmanager
     def body(self) -> Iterator[None]:
@@ -213,7 +223,7 @@ def notes(forks: bool) -> list[str]:
             f"threads start while the tests are loaded ({names}), so each run starts Python again, which is slow."
         )
     uncompiled = sum(lacks_bytecode(module) for module in list(sys.modules.values()))
-    if uncompiled >= UNCOMPILED_MODULES_NOTED:
+    if uncompiled >= UNCOMPILED_MODULES_NOTED and (not DIRECT or sys.dont_write_bytecode):
         texts.append(
             f"{uncompiled} modules have no bytecode, and are compiled at each start of the runner. To save that time, "
             "run the tests once without squall, and without PYTHONDONTWRITEBYTECODE."
@@ -230,10 +240,13 @@ def lacks_bytecode(module: Any) -> bool:
 
 
 def kill_descendants(child: int) -> None:
-    """The simulated machine has its own process IDs, so all from the child's on belong to this run."""
-    for name in os.listdir("/proc"):
-        if name.isdigit() and int(name) >= child:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(int(name), signal.SIGKILL)
+    if DIRECT:
+        DIRECT.end_run(child)
+    elif SETTINGS["is_simulated"]:
+        # The simulated machine has its own process IDs, so all from the child's on belong to this run.
+        for name in os.listdir("/proc"):
+            if name.isdigit() and int(name) >= child:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(int(name), signal.SIGKILL)
     with contextlib.suppress(ChildProcessError):
         os.waitpid(child, 0)

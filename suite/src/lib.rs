@@ -11,6 +11,8 @@
 //! 4. [`campaign`] spreads this work over several worlds, and accounts for each command that was not judged. [`report`]
 //!    presents the [`outcome`].
 //!
+//! The test command runs in the simulator, or as an ordinary process in the [`direct`] mode.
+//!
 //! Only one real process runs. The second client of a race, and the process that crashes, are replays of a recording.
 #![forbid(unsafe_code)]
 
@@ -19,6 +21,7 @@ pub mod campaign;
 pub mod command;
 pub mod compare;
 pub mod data;
+pub mod direct;
 mod document;
 mod fault;
 pub mod finding;

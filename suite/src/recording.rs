@@ -169,6 +169,8 @@ pub(crate) struct Delivery {
 pub(crate) enum TestStatus {
     Passed,
     Skipped,
+    /// It has started a server of its own, and has failed because the direct mode lets no client reach a real server.
+    NeedsSimulator,
     Failed(String),
     #[default]
     Unfinished,

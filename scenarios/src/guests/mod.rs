@@ -62,7 +62,7 @@ struct Shared {
     waker: RefCell<Option<Waker>>,
 }
 
-fn cannot_run(text: String) -> Halt {
+pub(crate) fn cannot_run(text: String) -> Halt {
     Halt { kind: HaltKind::CannotRun, text }
 }
 

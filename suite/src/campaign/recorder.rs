@@ -58,7 +58,7 @@ async fn record_until_it_passes(
         if recording.is_redirected {
             let direct =
                 session.record(&Test { companions, needs_own_servers: true, ..test.clone() }, 0).await?;
-            if direct.status == TestStatus::Passed {
+            if matches!(direct.status, TestStatus::Passed | TestStatus::NeedsSimulator) {
                 return Ok(direct);
             }
         }

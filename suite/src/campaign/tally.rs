@@ -35,7 +35,7 @@ pub(super) struct Tally {
     /// The functions and client libraries that have sent a request.
     functions: BTreeSet<String>,
     commands_sent: usize,
-    /// The tests for which the time has not sufficed.
+    /// The tests for which the time has not sufficed, or which need the simulator.
     tests_left_out: usize,
     /// The local ports at which failed tests have found nobody listening.
     refused_ports: BTreeSet<u16>,
@@ -58,6 +58,11 @@ impl Tally {
             TestStatus::Passed => self.count_requests(recording),
             TestStatus::Skipped => {
                 self.ledger.omit(1, TESTS, "the runner skips them", Some(Place::Named(test.clone())));
+            }
+            TestStatus::NeedsSimulator => {
+                self.tests_left_out += 1;
+                let reason = "they need servers of their own, which only the simulator lets them reach";
+                self.ledger.omit(1, TESTS, reason, Some(Place::Named(test.clone())));
             }
             TestStatus::Failed(message) => self.add_failure(test, message),
             TestStatus::Unfinished => self.add_failure(test, "it does not end"),

@@ -74,6 +74,7 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
             run.finish(match outcome {
                 TestOutcome::Passed => TestStatus::Passed,
                 TestOutcome::Skipped => TestStatus::Skipped,
+                TestOutcome::NeedsSimulator => TestStatus::NeedsSimulator,
                 TestOutcome::Failed => TestStatus::Failed(message),
             });
         }

@@ -24,8 +24,8 @@ use squall_clock::Nanos;
 use squall_net::{Address, Endpoint, Host, Listener};
 use squall_sim::{SimStream, World};
 
-pub(crate) use plugins::Listing;
-pub use stage::{Additions, CONTROL_PORT, Machine, OtherConnections, PROXY_PORT, Stage};
+pub(crate) use plugins::{Listing, PLUGIN_FILES};
+pub use stage::{Additions, CONTROL_PORT, Contact, Machine, OtherConnections, PROXY_PORT, Stage};
 
 use crate::fault::Fault;
 use crate::mask::one_line;
@@ -128,7 +128,11 @@ impl Session {
     }
 
     fn check_plugin(&self) -> Result<(), Interruption> {
-        self.shared.problem.take().map_or(Ok(()), |problem| Err(Interruption::Failed(problem)))
+        let Stage { suite, repair, .. } = &self.shared.stage;
+        let of_machines = suite.problem().or_else(|| repair.as_ref()?.problem());
+        of_machines
+            .or(self.shared.problem.take())
+            .map_or(Ok(()), |problem| Err(Interruption::Failed(problem)))
     }
 
     /// Lets the runner end as if its tests had passed. Only its tests get faults, so a second runner or a failure behind it
@@ -139,6 +143,7 @@ impl Session {
         let has_second_runner = self.await_runner(HANGS_AFTER).await?;
         let failure = self.shared.stage.suite.exit_status().filter(|status| !status.success());
         self.kill_command();
+        self.check_plugin()?;
         Ok(match failure {
             _ if has_second_runner => Some(format!(
                 "the command starts a second test runner after {runner}. Give each one a `squall test` of its own"
@@ -259,6 +264,7 @@ impl Session {
         if !goes_on || !matches!(self.await_runner(HANGS_AFTER).await, Ok(true)) {
             self.kill_command();
         }
+        self.shared.stage.suite.hurry_until(self.world().now() + POLL_INTERVAL + POLL_INTERVAL);
         self.world().sleep(POLL_INTERVAL).await;
         self.shared.reset_connections_from(first_connection);
         while !run.is_idle() {

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::json;
 use squall_guest::{OWN_FOLDER, Variable};
 
-use super::stage::{Additions, CONTROL_PORT, PROXY_PORT, Stage};
+use super::stage::{Additions, CONTROL_PORT, Contact, PROXY_PORT, Stage};
 use crate::recording::{Test, Unseen};
 
 /// The names of files in `plugins/`, each with its text.
@@ -29,7 +29,7 @@ macro_rules! plugin_files {
     };
 }
 
-const FILES: &[(&str, &str)] = plugin_files![
+pub(crate) const PLUGIN_FILES: &[(&str, &str)] = plugin_files![
     "sitecustomize.py",
     "squall_answers.py",
     "squall_clients.py",
@@ -143,29 +143,39 @@ pub(super) enum Event {
 pub(super) enum TestOutcome {
     Passed,
     Skipped,
+    NeedsSimulator,
     Failed,
 }
 
 /// What makes a test runner load its plugin. `sources` are the folders that count as the project's code although they lie
 /// among installed packages.
 pub(super) fn additions(stage: &Stage, sources: &[String]) -> Additions {
+    let Contact { folder, host, control_port, proxy_port } =
+        stage.contact.clone().unwrap_or_else(|| Contact {
+            folder: OWN_FOLDER.to_owned(),
+            host: stage.host.world().address(stage.host.machine()).to_string(),
+            control_port: CONTROL_PORT,
+            proxy_port: PROXY_PORT,
+        });
     let settings = json!({
-        "host": stage.host.world().address(stage.host.machine()).to_string(),
-        "port": CONTROL_PORT,
-        "redis_port": PROXY_PORT,
+        "is_simulated": stage.contact.is_none(),
+        "host": host,
+        "port": control_port,
+        "redis_port": proxy_port,
         "redis_ports": stage.redis_ports,
         "sources": sources,
     });
     let appended = |name, separator, value| Variable { name, separator: Some(separator), value };
-    let files = FILES.iter().map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec())).collect();
+    let files =
+        PLUGIN_FILES.iter().map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_vec())).collect();
     Additions {
         files,
         variables: vec![
             // The runner that takes the session empties this one, so that a runner which a test starts is left alone.
             Variable { name: "SQUALL_PLUGIN", separator: None, value: settings.to_string() },
-            appended("PYTHONPATH", b':', OWN_FOLDER.to_owned()),
+            appended("PYTHONPATH", b':', folder.clone()),
             appended("PYTEST_PLUGINS", b',', "squall_pytest".to_owned()),
-            appended("NODE_OPTIONS", b' ', format!("--require {OWN_FOLDER}/squall_node.cjs")),
+            appended("NODE_OPTIONS", b' ', format!("--require {folder}/squall_node.cjs")),
             // tox would install the project again, which needs the network. The plugin notices a copy that is out of date.
             Variable { name: "TOX_SKIP_PKG_INSTALL", separator: None, value: "true".to_owned() },
         ],

@@ -10,7 +10,7 @@ use squall_sim::World;
 
 use super::injection::Progress;
 use super::inspector::Inspector;
-use super::shared::Shared;
+use super::shared::{POLL_INTERVAL, Shared};
 use crate::command::{Access, leaves};
 use crate::data::{Change, Data, Key, changes};
 use crate::fault::Fault;
@@ -111,8 +111,13 @@ impl Run {
     /// Gives the test the time and the entropy of its recording, whatever has run before in this world.
     pub(super) async fn start(&self) {
         let world = self.world();
-        world.sleep_until(Mono(world.now().0.next_multiple_of(GRID.0))).await;
-        self.shared.set_clocks(self.date_micros);
+        let start = Mono(world.now().0.next_multiple_of(GRID.0));
+        self.shared.stage.suite.hurry_until(start + END_TIME);
+        world.sleep_until(start).await;
+        // If the server had another date than the program, a key with EXPIREAT would expire at the wrong time.
+        let real_date =
+            self.shared.stage.suite.real_date_micros().filter(|_| !self.recording.borrow().has_plugin);
+        self.shared.set_clocks(real_date.unwrap_or(self.date_micros));
         self.shared.stage.suite.reseed(self.recording.borrow().take);
         self.shared.stage.suite.take_other_connections();
         self.started.set(world.now());
@@ -140,6 +145,7 @@ impl Run {
     pub(super) fn finish(&self, status: TestStatus) {
         if !self.is_over.replace(true) {
             self.note_body(false);
+            self.shared.stage.suite.hurry_until(self.world().now() + POLL_INTERVAL + POLL_INTERVAL);
             let mut recording = self.recording.borrow_mut();
             recording.status = status;
             recording.duration = self.world().now().since(self.started.get());

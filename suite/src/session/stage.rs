@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
 use std::rc::Rc;
 
+use squall_clock::Mono;
 use squall_guest::Variable;
 use squall_net::Address;
 use squall_sim::SimHost;
@@ -30,6 +31,17 @@ pub struct Stage {
     pub suite: Rc<dyn Machine>,
     /// The machine for the command of `--repair`.
     pub repair: Option<Rc<dyn Machine>>,
+    /// Present if the command runs outside of the world.
+    pub contact: Option<Contact>,
+}
+
+/// Where a command finds the plugins, and how those reach the session.
+#[derive(Clone)]
+pub struct Contact {
+    pub folder: String,
+    pub host: String,
+    pub control_port: u16,
+    pub proxy_port: u16,
 }
 
 /// A machine that runs one command of the user's.
@@ -51,6 +63,19 @@ pub trait Machine {
 
     /// What its connections that do not lead to the proxy have done since the last call.
     fn take_other_connections(&self) -> OtherConnections;
+
+    /// Until this time, the session expects nothing of the command. A machine in real time need not wait for it.
+    fn hurry_until(&self, _time: Mono) {}
+
+    /// The date that a program without a plugin sees, if the session cannot set it.
+    fn real_date_micros(&self) -> Option<u64> {
+        None
+    }
+
+    /// Why the command cannot be tested on this machine.
+    fn problem(&self) -> Option<String> {
+        None
+    }
 }
 
 #[derive(Debug, Default)]

@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::report::recording::VERSION;
-use squall_scenarios::suite_world::{SuiteRequest, SuiteWorlds};
+use squall_scenarios::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::{HaltKind, Scenario};
 use squall_sim::Span;
 use squall_suite::accepted::{Accepted, DEFAULT_FILE};
@@ -49,9 +49,20 @@ Examples:
   squall test --only race:add_points -- pytest     # replays one finding, or checks its fix
   squall test --accept -- pytest                   # tolerates today's findings
   squall test --scenario services.toml -- pytest   # with PostgreSQL beside Redis
+  squall test --mode direct -- pytest              # without the simulator, as on macOS
 
 Exit status: 0 no new findings, 1 new findings, 2 invalid options or files, 7 inconclusive (the suite
 fails without faults, or too little of it could be judged); 4 to 6 as for `squall run`.";
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Mode {
+    /// The simulator where it can run, and otherwise the direct mode.
+    Auto,
+    /// Isolated and exactly repeatable. It needs Linux on x86-64, ptrace and user namespaces.
+    Simulator,
+    /// As ordinary processes. Your tests run many times with real files, SQL and network, but reach no real Redis.
+    Direct,
+}
 
 #[derive(Args)]
 #[command(after_help = RULES_AND_EXAMPLES)]
@@ -72,7 +83,7 @@ pub struct TestArguments {
     #[arg(long, value_name = "PERCENT", default_value_t = DEFAULT_MIN_JUDGED_PERCENT)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
     min_judged: u8,
-    /// Number of tests at the same time. The findings do not depend on it.
+    /// Number of tests at the same time. In the direct mode, they share your files and your SQL database.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: u16,
     /// The same suite and seed give the same findings.
@@ -89,6 +100,9 @@ pub struct TestArguments {
     #[arg(long, value_name = "COMMAND", help_heading = "Tolerating findings")]
     repair: Option<String>,
 
+    /// How the tests run. The faults and the rules are the same in each mode.
+    #[arg(long, value_enum, default_value_t = Mode::Auto, help_heading = "Surroundings")]
+    mode: Mode,
     /// Use this binary as the server, such as redis-server.
     #[arg(long, value_name = "BINARY", help_heading = "Surroundings")]
     server: Option<String>,
@@ -119,7 +133,7 @@ pub fn run(arguments: &TestArguments) -> ExitCode {
 }
 
 fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
-    let worlds: Arc<dyn Worlds> = Arc::new(arguments.worlds()?);
+    let worlds = arguments.worlds()?;
     let accepted = read_accepted(&arguments.accepted)?;
     let to_accept = Some(&arguments.accepted).filter(|_| arguments.accept);
     for path in arguments.junit.iter().chain(&arguments.report).chain(to_accept) {
@@ -127,9 +141,7 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
     }
     let options = arguments.options()?;
     let begun = Instant::now();
-    let mut bar = Bar { line: StatusLine::default(), logged: begun };
-    let mut outcome = campaign::run(&options, &worlds, &mut |progress| bar.show(progress));
-    bar.line.clear();
+    let (mode, mut outcome) = arguments.run_in_some_mode(&options, &worlds)?;
     if outcome.halt == Some(HaltKind::CannotRun) {
         return Err(outcome.inconclusive.unwrap_or_default());
     }
@@ -144,7 +156,9 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
         project: PathBuf::from("."),
     };
     if arguments.json {
-        print_text(&format!("{:#}\n", report.to_json()));
+        let mut json = report.to_json();
+        json["mode"] = mode.name().into();
+        print_text(&format!("{json:#}\n"));
     } else {
         print_text(
             &report.to_text(std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()),
@@ -163,7 +177,42 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
     }))
 }
 
+fn run_campaign(options: &Options, worlds: Arc<dyn Worlds>) -> Outcome {
+    let mut bar = Bar { line: StatusLine::default(), logged: Instant::now() };
+    let outcome = campaign::run(options, &worlds, &mut |progress| bar.show(progress));
+    bar.line.clear();
+    outcome
+}
+
+impl Mode {
+    fn name(self) -> Option<String> {
+        self.to_possible_value().map(|value| value.get_name().to_owned())
+    }
+}
+
 impl TestArguments {
+    /// Also returns the mode that was used. Only an attempt tells whether this computer can run the simulator.
+    fn run_in_some_mode(&self, options: &Options, worlds: &SuiteWorlds) -> Result<(Mode, Outcome), String> {
+        let direct = DirectWorlds::new(worlds);
+        let mut cause = "";
+        if self.mode != Mode::Direct {
+            let outcome = run_campaign(options, Arc::new(worlds.clone()));
+            if self.mode == Mode::Simulator || outcome.halt != Some(HaltKind::CannotRun) || direct.is_err() {
+                return Ok((Mode::Simulator, outcome));
+            }
+            cause = ", since the simulator cannot run here (--mode simulator says why)";
+        }
+        let direct = direct.map_err(|reason| format!("--mode direct: {reason}"))?;
+        let warning =
+            format!("direct mode{cause}: your tests run many times, with real files, SQL and network\n");
+        if self.json {
+            eprint!("{warning}");
+        } else {
+            print_text(&warning);
+        }
+        Ok((Mode::Direct, run_campaign(options, Arc::new(direct))))
+    }
+
     fn worlds(&self) -> Result<SuiteWorlds, String> {
         // One word with spaces is a line for the shell, as --exec takes it.
         let command = match &self.command[..] {
@@ -210,7 +259,9 @@ impl TestArguments {
 
     fn options_for_replay(&self) -> Vec<String> {
         let seed = Some(self.seed.to_string()).filter(|_| self.seed != DEFAULT_SEED);
+        let mode = self.mode.name().filter(|_| self.mode != Mode::Auto);
         let mut options = vec![
+            ("--mode", &mode),
             ("--seed", &seed),
             ("--server", &self.server),
             ("--scenario", &self.scenario),

@@ -1,0 +1,133 @@
+"""Follows the programs that a Python process starts: they get the plugins, are vetted, and end with their run."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Mapping
+from typing import Any
+
+from squall_settings import FOLDER, SETTINGS
+
+# The processes of the current run that may lead a process group. The keeper reads it too.
+GROUPS = os.path.join(FOLDER, "groups")
+SERVER = re.compile(r"\b(redis|valkey)-server\b")
+SHELL = "/bin/sh"
+# The position of `env` among the arguments of Popen that follow the command.
+ENVIRONMENT_POSITION = 9
+# It has the attribute `is_vetting` while a thread runs the script that vets.
+THREAD = threading.local()
+RealPopen = subprocess.Popen
+
+
+class Children:
+    is_in_run = False
+    # The servers of Redis that this process has started. They get no commands, so nobody waits for their work.
+    servers: list[subprocess.Popen[Any]] = []
+    has_others = False
+    started_on_import: list[subprocess.Popen[Any]] = []
+
+
+def decoded(environment: Mapping[Any, Any] | None) -> dict[str, str]:
+    given = os.environ if environment is None else environment
+    return {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
+
+
+def with_plugins(environment: Mapping[Any, Any] | None) -> dict[str, str]:
+    """Puts back the variables that a wrapper such as tox has dropped."""
+    result = {"PATH": os.defpath, **decoded(environment)}
+    for name, separator, value in SETTINGS["variables"]:
+        own = result.setdefault(name, value)
+        if separator and own.split(separator)[0] != value and (name == "PYTHONPATH" or value not in own):
+            result[name] = value + separator + own if own else value
+    return result
+
+
+def vet(words: list[Any], folder: Any, environment: Mapping[Any, Any] | None) -> None:
+    given = decoded(environment)
+    # Only Popen has had its variables put back. For the script, any others look like an assignment before the program.
+    lost = [f"{name}=" for name in ("PYTHONPATH", "NODE_OPTIONS") if FOLDER not in given.get(name, "")]
+    command = [SHELL, os.path.join(FOLDER, "vet.sh"), str(SETTINGS["occupied_port"]), *lost, *words]
+    THREAD.is_vetting = True
+    try:
+        status = RealPopen(command, cwd=folder, env=given).wait()
+    finally:
+        del THREAD.is_vetting
+    if status != 0:
+        raise PermissionError(f"squall test cannot keep {words} away from the real Redis")
+
+
+def audit(event: str, arguments: tuple[Any, ...]) -> None:
+    if event == "subprocess.Popen":
+        program, words, folder, environment = arguments
+    elif event in ("os.exec", "os.posix_spawn"):
+        program, words, environment = arguments
+        folder = None
+    elif event == "os.system":
+        program, words, folder, environment = SHELL, [SHELL, "-c", arguments[0]], None, None
+    else:
+        # multiprocessing starts its interpreters without any of these events.
+        is_spawning = event == "import" and arguments[0].startswith("multiprocessing.popen_")
+        Children.has_others |= is_spawning or event == "os.fork" and Children.is_in_run
+        return
+    if hasattr(THREAD, "is_vetting"):
+        return
+    Children.has_others |= Children.is_in_run and not SERVER.search(str(words))
+    if SETTINGS["occupied_port"]:
+        vet([program, *words[1:]], folder, environment)
+
+
+def note_process(process: int) -> None:
+    if Children.is_in_run:
+        file = os.open(GROUPS, os.O_WRONLY | os.O_APPEND)
+        os.write(file, b"%d\n" % process)
+        os.close(file)
+
+
+def begin_run() -> None:
+    Children.is_in_run = True
+    Children.has_others |= any(process.returncode is None for process in Children.started_on_import)
+    note_process(os.getpid())
+    os.setpgid(0, 0)
+
+
+def end_run(child: int) -> None:
+    """Called in the runner, with the process that it has forked for the run."""
+    os.kill(child, signal.SIGKILL)
+    with open(GROUPS, "r+") as file:
+        for leader in file:
+            # Most lead no group. On macOS, a group of zombies refuses signals.
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(int(leader), signal.SIGKILL)
+        file.truncate(0)
+
+
+def stop_own_server(address: str) -> None:
+    """Stands for SHUTDOWN, which is not sent: a real server may have had that port before the test's own."""
+    named = [server for server in Children.servers if address in str(server.args)]
+    for server in named or Children.servers:
+        server.terminate()
+
+
+def install() -> None:
+    original: Any = RealPopen.__init__
+
+    def start(process: Any, args: Any, *arguments: Any, **options: Any) -> None:
+        if len(arguments) <= ENVIRONMENT_POSITION and not hasattr(THREAD, "is_vetting"):
+            options["env"] = with_plugins(options.get("env"))
+        original(process, args, *arguments, **options)
+        note_process(process.pid)
+        if SERVER.search(str(args)):
+            Children.servers.append(process)
+        elif not Children.is_in_run:
+            running = [other for other in Children.started_on_import if other.returncode is None]
+            Children.started_on_import = [*running, process]
+
+    RealPopen.__init__ = start  # type: ignore[method-assign, assignment]
+    os.register_at_fork(after_in_child=lambda: note_process(os.getpid()))
+    sys.addaudithook(audit)

@@ -1,0 +1,98 @@
+"""Gives Python the date of the tester's server, and adds the time that was skipped to its monotonic clocks."""
+
+from __future__ import annotations
+
+import datetime
+import gc
+import mmap
+import os
+import sys
+import time
+from collections.abc import Callable
+from types import MethodType, ModuleType
+from typing import Any
+
+from squall_imports import after_import
+from squall_settings import FOLDER
+
+REAL: dict[str, Any] = dict(vars(time))
+# The attributes of a built-in class cannot be assigned. A subclass in its place would break `type(x) is datetime`.
+DATETIME_ATTRIBUTES: dict[str, Any] = gc.get_referents(vars(datetime.datetime))[0]
+REAL_OF_DATETIME = {name: DATETIME_ATTRIBUTES[name] for name in ("now", "utcnow")}
+
+
+class Clock:
+    """The replacements are bound methods. Like the originals, they get no `self` if a class keeps them."""
+
+    def __init__(self) -> None:
+        with open(os.path.join(FOLDER, "clock"), "rb") as file:
+            self.offset = mmap.mmap(file.fileno(), 8, access=mmap.ACCESS_READ)
+        self.skipped_nanos = 0
+        self.replacements: dict[str, Callable[..., Any]] = {
+            "time": self.time,
+            "time_ns": self.time_ns,
+            "monotonic": self.monotonic,
+            "monotonic_ns": self.monotonic_ns,
+            "perf_counter": self.monotonic,
+            "perf_counter_ns": self.monotonic_ns,
+            "strftime": self.strftime,
+            **{name: MethodType(self.convert, name) for name in ("gmtime", "localtime", "ctime")},
+        }
+
+    def time_ns(self) -> int:
+        # The tester may be in the middle of writing it.
+        while (offset := self.offset[:]) != self.offset[:]:
+            pass
+        return int(REAL["time_ns"]()) + 1000 * int.from_bytes(offset, "little", signed=True)
+
+    def time(self) -> float:
+        return self.time_ns() / 1e9
+
+    def monotonic_ns(self) -> int:
+        return int(REAL["monotonic_ns"]()) + self.skipped_nanos
+
+    def monotonic(self) -> float:
+        return self.monotonic_ns() / 1e9
+
+    def convert(self, name: str, seconds: float | None = None) -> Any:
+        return REAL[name](self.time() if seconds is None else seconds)
+
+    def strftime(self, pattern: str, moment: Any = None) -> Any:
+        return REAL["strftime"](pattern, moment or self.convert("localtime"))
+
+    def install(self) -> None:
+        def now(kind: Any, /, tz: Any = None) -> Any:
+            return kind.fromtimestamp(self.time(), tz)
+
+        def utcnow(kind: Any, /) -> Any:
+            return now(kind, datetime.timezone.utc).replace(tzinfo=None)
+
+        vars(time).update(self.replacements)
+        # The interpreter's caches hold no references of their own, so these have to stay alive.
+        self.of_datetime: dict[str, Any] = {"now": classmethod(now), "utcnow": classmethod(utcnow)}
+        set_datetime_attributes(self.of_datetime)
+        # These modules have taken the function before it was replaced.
+        for module, name in (("threading", "_time"), ("queue", "time"), ("subprocess", "_time")):
+            if module in sys.modules:
+                setattr(sys.modules[module], name, self.monotonic)
+        after_import("_time_machine", self.give_way_to)
+
+    def give_way_to(self, time_machine: ModuleType) -> None:
+        """time-machine writes into the memory of the built-in functions, and would crash on any others."""
+        name = "patch" if hasattr(time_machine, "patch") else "patch_if_needed"
+        patch = getattr(time_machine, name)
+
+        def restore_and_patch() -> None:
+            vars(time).update({name: REAL[name] for name in self.replacements})
+            set_datetime_attributes(REAL_OF_DATETIME)
+            patch()
+
+        setattr(time_machine, name, restore_and_patch)
+
+
+def set_datetime_attributes(attributes: dict[str, Any]) -> None:
+    DATETIME_ATTRIBUTES.update(attributes)
+    (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
+
+
+CLOCK = Clock()
