@@ -124,11 +124,11 @@ class Findings(Project):
     def test_python_has_the_time_of_the_server_behind_a_wrapper(self) -> None:
         self.write("app.py", LOST_UPDATE)
         tests = """
-            import app, datetime, time
+            import app, datetime, pickle, time
             def test_add():
                 app.add(5)
                 app.db.set("brief", 1, ex=200)
-                time.sleep(201)
+                pickle.loads(pickle.dumps(time.sleep))(201)
                 assert not app.db.exists("brief")
                 for now in (time.time(), datetime.datetime.now().timestamp()):
                     assert abs(app.db.time()[0] - now) < 100
@@ -257,6 +257,8 @@ class Processes(Project):
             import os, signal, socket, subprocess
             line = socket.create_connection(("127.0.0.1", int(os.environ["WITNESS"])))
             subprocess.run("sleep 900 &", shell=True, stdout=line, start_new_session=True)
+            daemon = "redis-server --port 0 --unixsocket own.sock --pidfile own.pid --daemonize yes"
+            subprocess.run(daemon.split(), check=True, pass_fds=[line.fileno()])
             def test_wait():
                 subprocess.Popen(["env", "-i", "sleep", "900"], stdout=line, start_new_session=True)
                 line.sendall(b"!")
@@ -299,6 +301,8 @@ def main() -> None:
         shutil.copytree(EXAMPLES, Path(home) / "examples")
         modules = [os.path.abspath(folder) for folder in os.environ.get("NODE_PATH", "").split(os.pathsep)]
         os.environ |= {"HOME": home, "NODE_PATH": os.pathsep.join(modules)}
+        # Without bytecode, each start of pytest would take seconds.
+        os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
         if os.getuid() == 0:
             subprocess.run(["chown", "-R", str(NOBODY), home], check=True)
             share_python(Path(home) / "python")

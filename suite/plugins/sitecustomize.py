@@ -35,6 +35,18 @@ def take_over_unittest(unittest: ModuleType) -> None:
     unittest.TextTestRunner.run = run_given_suite
 
 
+def enter_direct_mode() -> None:
+    """Python would only print an error of this module and go on, and its clients could then reach a real Redis."""
+    try:
+        importlib.import_module("squall_direct")
+    except Exception as error:
+        try:
+            with open(os.path.join(os.path.dirname(__file__), "refusal"), "w") as file:
+                file.write(f"the direct mode needs CPython 3.8 or later, and fails in {sys.executable}: {error!r}")
+        finally:
+            os._exit(1)
+
+
 def run_hidden_module() -> None:
     """This module hides any other of its name, such as the one that a Linux distribution installs."""
     own_folder = os.path.dirname(__file__)
@@ -44,7 +56,7 @@ def run_hidden_module() -> None:
 
 
 if os.path.exists(os.path.join(os.path.dirname(__file__), "direct.json")):
-    importlib.import_module("squall_direct")
+    enter_direct_mode()
 if os.environ.get("SQUALL_PLUGIN"):
     import squall_imports
 

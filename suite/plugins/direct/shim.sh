@@ -22,4 +22,9 @@ while case $PATH in *":$squall_shims:"*) true ;; *) false ;; esac do
 done
 PATH=${PATH#:}
 PATH=${PATH%:}
+
+# The servers of Redis have a shim too. As a daemon, one would overwrite the environment by which the keeper finds it.
+case ${0##*/} in *-server)
+    if { echo "$*"; [ ! -f "${1-}" ] || cat "$1"; } | grep -qi 'daemonize  *yes'; then set -- "$@" --set-proc-title no; fi ;;
+esac
 exec "${0##*/}" "$@"

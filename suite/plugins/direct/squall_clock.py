@@ -39,6 +39,10 @@ class Clock:
             **{name: MethodType(self.convert, name) for name in ("gmtime", "localtime", "ctime")},
         }
 
+    def __reduce__(self) -> str:
+        """A job for a queue or a pool may be `time.time` itself, which is then pickled."""
+        return "CLOCK"
+
     def time_ns(self) -> int:
         # The tester may be in the middle of writing it.
         while (offset := self.offset[:]) != self.offset[:]:
@@ -67,15 +71,28 @@ class Clock:
         def utcnow(kind: Any, /) -> Any:
             return now(kind, datetime.timezone.utc).replace(tzinfo=None)
 
-        vars(time).update(self.replacements)
         # The interpreter's caches hold no references of their own, so these have to stay alive.
         self.of_datetime: dict[str, Any] = {"now": classmethod(now), "utcnow": classmethod(utcnow)}
-        set_datetime_attributes(self.of_datetime)
+        self.replace_originals()
         # These modules have taken the function before it was replaced.
         for module, name in (("threading", "_time"), ("queue", "time"), ("subprocess", "_time")):
             if module in sys.modules:
                 setattr(sys.modules[module], name, self.monotonic)
+        sys.addaudithook(self.audit)
         after_import("_time_machine", self.give_way_to)
+
+    def replace_originals(self) -> None:
+        vars(time).update(self.replacements)
+        set_datetime_attributes(self.of_datetime)
+
+    def restore_originals(self) -> None:
+        vars(time).update({name: REAL[name] for name in self.replacements})
+        set_datetime_attributes(REAL_OF_DATETIME)
+
+    def audit(self, event: str, arguments: tuple[Any, ...]) -> None:
+        # time-machine looks the functions up while it is loaded. The event for that has the path of its file.
+        if event == "import" and arguments[0] == "_time_machine" and arguments[1]:
+            self.restore_originals()
 
     def give_way_to(self, time_machine: ModuleType) -> None:
         """time-machine writes into the memory of the built-in functions, and would crash on any others."""
@@ -83,11 +100,11 @@ class Clock:
         patch = getattr(time_machine, name)
 
         def restore_and_patch() -> None:
-            vars(time).update({name: REAL[name] for name in self.replacements})
-            set_datetime_attributes(REAL_OF_DATETIME)
+            self.restore_originals()
             patch()
 
         setattr(time_machine, name, restore_and_patch)
+        self.replace_originals()
 
 
 def set_datetime_attributes(attributes: dict[str, Any]) -> None:

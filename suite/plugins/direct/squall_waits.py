@@ -44,6 +44,10 @@ class Waits:
         self.idle: dict[int, float] = {}
         self.skipping = allocate_lock()
 
+    def __reduce__(self) -> str:
+        """A job for a queue or a pool may be `time.sleep` itself, which is then pickled."""
+        return "WAITS"
+
     def begin_run(self, tester: Any) -> None:
         self.tester = tester
         self.process = os.getpid()

@@ -62,8 +62,8 @@ vet() {
     case $name in
         cd) cd "${2-}" 2> /dev/null || refuse "$*" "there is no such folder"; return ;;
         # Test runners and the standard libraries start these, and none of them is a client of Redis.
-        cat | cp | echo | esbuild | file | find | getconf | git | hg | ldconfig | ldd | ls | mkdir | redis-server | rm | \
-            sl | sleep | sw_vers | sysctl | true | uname | valkey-server | watchman | which) return ;;
+        cat | cp | echo | esbuild | file | find | gcc | getconf | git | hg | ld | ldconfig | ldd | ls | mkdir | objdump | \
+            redis-server | rm | sl | sleep | sw_vers | sysctl | true | uname | valkey-server | watchman | which) return ;;
     esac
     case $1 in *\**) refuse "$1" "it hides which program starts" ;; esac
     # A program that does not exist fails by itself.

@@ -45,7 +45,7 @@ const FILES: &[(&str, &str)] = direct_files![
     "squall_network.cjs",
 ];
 const KEEPER: &str = include_str!("../../plugins/direct/keeper.sh");
-const SHIMS: [&str; 4] = ["node", "pytest", "python", "python3"];
+const SHIMS: [&str; 6] = ["node", "pytest", "python", "python3", "redis-server", "valkey-server"];
 const SHELL: &str = "/bin/sh";
 
 /// On macOS, a process can inherit the pipe that another thread is just creating. That keeper would never see its end.
