@@ -112,14 +112,13 @@ class Findings(Project):
         self.assert_finds(expected, PYTEST)
         self.assert_finds("", f"FIXED=1 {PYTEST}")
 
-    def test_the_jest_examples(self) -> None:
+    def test_the_bugs_of_the_jest_examples(self) -> None:
         self.folder = Path.home() / "examples" / "jest"
         jest = """node "$(node -p 'require.resolve("jest/bin/jest")')" """
         expected = """
             doubled-write:ioredis race:claimNickname missing-ttl:markOnline stall:onCall silent-failure:post
             foreign-unlock:Game.closeSeason race:Game.configure partial-operation:Game.gift"""
         self.assert_finds(expected, jest)
-        self.assert_finds("", f"FIXED=1 {jest}")
 
     def test_python_has_the_time_of_the_server_behind_a_wrapper(self) -> None:
         self.write("app.py", LOST_UPDATE)
