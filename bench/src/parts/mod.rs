@@ -20,7 +20,7 @@ mod search;
 mod series_and_filters;
 mod site_expiry;
 pub mod site_pauses;
-mod sites;
+pub mod sites;
 mod snapshot;
 mod soak;
 mod tails;
