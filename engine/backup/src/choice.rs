@@ -106,13 +106,14 @@ pub(crate) async fn choose<H: Host, T: Target>(
     Err(too_busy(repository))
 }
 
-/// The other heads, and the last backup if its history was given up.
+/// The other heads, the contenders, and the last backup if its history was given up.
 fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
     if request.point != RestorePoint::Newest || request.timeline.is_some() {
         return Alternatives::new();
     }
     let order = Order::of(catalog.summaries());
-    let candidates = order.heads.iter().copied().chain(catalog.summaries().next_back());
+    let candidates =
+        order.heads.iter().copied().chain(order.contenders()).chain(catalog.summaries().next_back());
     candidates
         .filter_map(|(name, _)| Some((name.text.clone(), order.passed_over.get(name)?.clone())))
         .filter(|(_, why)| !matches!(why.reason, Reason::FewerWrites | Reason::NoDataset))

@@ -11,7 +11,7 @@ use crate::copy::{Copier, begins_with, is_same_base};
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, Dataset, FORMAT, Sharding, Span, StoredFile, log_through};
 use crate::names::IndexName;
-use crate::order::{Order, PassedOver};
+use crate::order::{Order, PassedOver, replacing_timeline};
 use crate::origin::{Origin, group_of};
 use crate::pace::Pace;
 use crate::repository::Repository;
@@ -172,6 +172,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         }
         backup.standing.inherit_ids(&self.catalog.standings());
         backup.standing.last_change = Some(self.last_change(&backup, sequence));
+        backup.standing.replaced_on =
+            self.catalog.newest().and_then(|(_, newest)| replacing_timeline(&Summary::of(&backup), newest));
 
         let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };
         let mut made = Made::of(&name, &backup, &mut self.catalog, self.uploader.written_bytes.take());

@@ -12,10 +12,11 @@
 //!   them has to count as the newest, but that is a guess, so retention keeps them all.
 //! - A **contender** is a backup of a replaced history or timeline that clients may still be using.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
+use squall_node::rank_of_history;
 
 use crate::names::IndexName;
 use crate::standing::Standing;
@@ -88,11 +89,18 @@ impl<'a> Order<'a> {
     ///
     /// 1. A replica is promoted by mistake, or a copy is restored, and then dies. The primary goes on taking writes.
     /// 2. The cron job beside the dead server would rotate the primary's backups out.
+    ///
+    /// If that server lives, its files change without any client, through saves and expiries. So the last backup of a server
+    /// that was backed up after it had been replaced stays in any case, until an operator begins another timeline.
     pub fn contenders(&self) -> Vec<Entry<'a>> {
         let Some((_, newest)) = self.newest() else { return Vec::new() };
         let mut by_timeline: BTreeMap<u32, Vec<Entry<'a>>> = BTreeMap::new();
+        let last_of_server: BTreeMap<&str, &IndexName> =
+            self.all.iter().map(|(name, summary)| (&summary.standing.server[..], *name)).collect();
         for (name, summary) in self.all.iter().copied() {
-            if may_be_in_use(&summary.standing, &newest.standing) {
+            let has_gone_on = summary.standing.replaced_on == Some(newest.standing.timeline.number)
+                && last_of_server[&summary.standing.server[..]] == name;
+            if has_gone_on || may_be_in_use(&summary.standing, &newest.standing) {
                 by_timeline.entry(summary.standing.timeline.number).or_default().push((name, summary));
             }
         }
@@ -174,6 +182,13 @@ fn may_be_in_use(other: &Standing, newest: &Standing) -> bool {
     has_parted && changes.is_some_and(|(other, newest)| !other.precedes(newest))
 }
 
+/// The timeline of the newest state, if that has replaced the history or the timeline of a new backup.
+pub(crate) fn replacing_timeline(new: &Summary, newest: &Summary) -> Option<u32> {
+    let is_replaced =
+        matches!(why_not_newer(new, newest), Some(Reason::ReplacedHistory | Reason::EarlierTimeline));
+    is_replaced.then_some(newest.standing.timeline.number)
+}
+
 /// None if `later`, which has the higher number, is known to succeed `earlier` or to have the same state.
 fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let own = &later.standing;
@@ -251,7 +266,26 @@ fn replaces(one: &Standing, other: &Standing) -> bool {
     let (restored_at, _) = other_rank;
     let hides_restore =
         other.has_begun_timeline() && (restored_at == 0 || restored_at < other.timeline.restored_at);
-    has_left || (own_rank > other_rank && !hides_restore)
+    has_left || (own_rank > other_rank && !hides_restore && !has_missed_promotion(one, other))
+}
+
+/// Whether `other` comes from a promotion that is no part of the history of `one`. The numbers of their promotions then say
+/// nothing about their order:
+///
+/// 1. While the replica C is down, A hands over to B, and B back to A. That history has seen two promotions.
+/// 2. A and B die, and C is promoted. Its history is the one in use, and has seen only one.
+fn has_missed_promotion(one: &Standing, other: &Standing) -> bool {
+    let Some((restored_at, promotions @ 1..)) = other.rank() else { return false };
+    let ids_after = |standing: &Standing, promotions: u32| -> BTreeSet<String> {
+        standing.ids().filter(|id| rank_of_history(id) == Some((restored_at, promotions))).cloned().collect()
+    };
+    // A restore replaces all earlier histories, whether it knows them or not.
+    let has_same_restore = one.rank().is_some_and(|(own, _)| own == restored_at);
+    // Without an id from before its promotion, `other` may be an ancestor that has only restarted under a new id.
+    let shows_its_promotion = !ids_after(other, promotions - 1).is_empty();
+    let ancestors = ids_after(one, promotions);
+    let has_other_ancestor = !ancestors.is_empty() && ancestors.is_disjoint(&ids_after(other, promotions));
+    has_same_restore && shows_its_promotion && has_other_ancestor
 }
 
 /// Whether both backups seem to be of one server without replicas, whose machine has another name now. A container may get

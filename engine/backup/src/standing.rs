@@ -54,6 +54,9 @@ pub struct Standing {
     /// When the files of its server have changed last. None in the backups of release 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change: Option<Change>,
+    /// If its history or timeline had been replaced when it was made: the timeline that had the newest state then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_on: Option<u32>,
     /// The id of its server's group. A restored group has a new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
@@ -256,6 +259,7 @@ impl Standing {
             written: header.created.max(log.newest),
             shards: Vec::new(),
             last_change: None,
+            replaced_on: None,
             group: None,
         }
     }

@@ -299,6 +299,48 @@ fn a_promoted_replica_that_has_died_does_not_remove_the_last_backup_of_its_prima
 }
 
 #[test]
+fn a_replaced_primary_that_was_backed_up_since_keeps_its_last_backup_until_it_rejoins() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        let promoted = Server::start(&machine, "promoted");
+        let promoted_id = id_after_promotions("b", 1);
+        promoted.write(&promoted_id, 101);
+        promoted.cron().await;
+        primary.write(&id_after_promotions("a", 0), 500);
+        let last = primary.back_up(false).await.name;
+        for offset in 102..106 {
+            promoted.write(&promoted_id, offset);
+            promoted.cron().await;
+        }
+        let listed = squall_backup::list(&machine.repository(machine.target())).await.unwrap();
+        assert!(listed.iter().any(|backup| backup.name == last));
+
+        primary.write(&promoted_id, 105);
+        primary.cron().await;
+        assert_eq!(machine.list().await.len(), 1);
+    });
+}
+
+#[test]
+fn a_replica_that_has_missed_two_promotions_leads_after_its_own() {
+    on_machine(async |machine| {
+        let dead = Server::start(&machine, "dead");
+        let survivor = Server::start(&machine, "survivor");
+        survivor.write(&id_after_promotions("a", 0), 100);
+        dead.write(&id_after_promotions("a", 0), 100);
+        dead.write(&id_after_promotions("b", 1), 200);
+        dead.write(&id_after_promotions("c", 2), 300);
+        dead.cron().await;
+        for offset in 101..104 {
+            survivor.write(&id_after_promotions("d", 1), offset);
+            assert_eq!(survivor.cron().await, None);
+        }
+        assert_eq!(dead.cron().await, Some(Reason::UnknownOrder));
+        assert_eq!(last_restored_write(&machine).await, 103);
+    });
+}
+
+#[test]
 fn a_dead_member_of_a_restored_group_stays_behind_a_later_term() {
     let id_of_term = |term: u64| format!("{term:016x}{}", "b".repeat(24));
     for has_written in [true, false] {
