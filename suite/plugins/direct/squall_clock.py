@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import datetime
 import gc
 import mmap
@@ -15,6 +16,8 @@ from typing import Any
 from squall_imports import after_import
 from squall_settings import FOLDER
 
+# While the monotonic clock is read all the time, a longer gap between two readings counts only as this much.
+GAP_NANOS_MAX = 3_000_000
 REAL: dict[str, Any] = dict(vars(time))
 # The attributes of a built-in class cannot be assigned. A subclass in its place would break `type(x) is datetime`.
 DATETIME_ATTRIBUTES: dict[str, Any] = gc.get_referents(vars(datetime.datetime))[0]
@@ -28,6 +31,11 @@ class Clock:
         with open(os.path.join(FOLDER, "clock"), "rb") as file:
             self.offset = mmap.mmap(file.fileno(), 8, access=mmap.ACCESS_READ)
         self.skipped_nanos = 0
+        self.lost_nanos = 0
+        self.last_reading: int = REAL["monotonic_ns"]()
+        self.is_read_all_the_time: Callable[[], bool] = bool
+        self.renew_lock()
+        os.register_at_fork(after_in_child=self.renew_lock)
         self.replacements: dict[str, Callable[..., Any]] = {
             "time": self.time,
             "time_ns": self.time_ns,
@@ -43,6 +51,9 @@ class Clock:
         """A job for a queue or a pool may be `time.time` itself, which is then pickled."""
         return "CLOCK"
 
+    def renew_lock(self) -> None:
+        self.lock = _thread.RLock()
+
     def time_ns(self) -> int:
         # The tester may be in the middle of writing it.
         while (offset := self.offset[:]) != self.offset[:]:
@@ -53,7 +64,14 @@ class Clock:
         return self.time_ns() / 1e9
 
     def monotonic_ns(self) -> int:
-        return int(REAL["monotonic_ns"]()) + self.skipped_nanos
+        """On a busy computer, a test's short sleep must not end before its consumer has had the processor."""
+        with self.lock:
+            previous = self.last_reading
+            self.last_reading = int(REAL["monotonic_ns"]())
+            excess = self.last_reading - previous - GAP_NANOS_MAX
+            if excess > 0 and self.is_read_all_the_time():
+                self.lost_nanos += excess
+            return self.last_reading + self.skipped_nanos - self.lost_nanos
 
     def monotonic(self) -> float:
         return self.monotonic_ns() / 1e9

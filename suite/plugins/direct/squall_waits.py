@@ -42,6 +42,7 @@ class Waits:
         self.process = 0
         # The deadline of each thread that has waited in vain. Each event replaces the whole dictionary.
         self.idle: dict[int, float] = {}
+        self.waiting: set[int] = set()
         self.skipping = allocate_lock()
 
     def __reduce__(self) -> str:
@@ -51,6 +52,12 @@ class Waits:
     def begin_run(self, tester: Any) -> None:
         self.tester = tester
         self.process = os.getpid()
+        CLOCK.is_read_all_the_time = self.is_polling
+
+    def is_polling(self) -> bool:
+        """Whether a thread makes short attempts, or this one runs an event loop that will soon make the next."""
+        running_loop = getattr(sys.modules.get("asyncio"), "_get_running_loop", bool)
+        return self.may_skip() and bool(self.waiting or hasattr(running_loop(), "_selector"))
 
     def may_skip(self) -> bool:
         """A test may sleep to give another process or server time, and that one would not get it."""
@@ -63,7 +70,8 @@ class Waits:
 
     def wait(self, attempt: Callable[[float], Result], timeout: float | None) -> Result:
         """`attempt` waits for at most the given seconds, and returns something false if that was in vain."""
-        deadline = math.inf if timeout is None else CLOCK.monotonic() + timeout
+        deadline = CLOCK.monotonic() + (math.inf if timeout is None else timeout)
+        self.waiting.add(_thread.get_ident())
         try:
             while True:
                 idle = self.idle
@@ -83,6 +91,9 @@ class Waits:
                         self.skipping.release()
         finally:
             self.idle = {}
+            # A gap during the last attempt has to be noticed while this thread still counts as waiting.
+            CLOCK.monotonic()
+            self.waiting.discard(_thread.get_ident())
 
     def skip_if_all_wait(self, idle: dict[int, float]) -> None:
         all_wait = all(thread in idle or is_parked(frame) for thread, frame in sys._current_frames().items())
