@@ -3,7 +3,7 @@
 
 usage: .ci/direct.py SQUALL [-k PATTERN]
 
-It needs redis-server and the packages of examples/suites. NODE_PATH has to lead to ioredis, redis and jest.
+It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH has to lead to ioredis, redis and jest.
 No test names the mode, so each also shows that it is chosen by itself. `.ci/weekly` compares it with the simulator.
 """
 
@@ -223,9 +223,15 @@ class RealServers(Project):
             }
             test('add', () => require('./app').add(client(USUAL), 5));
             test('unknown client', () => ping(USUAL).then(() => assert.rejects(ping(OTHER))));
+            test('thread with its own variables', () => {
+              const { Worker } = require('worker_threads');
+              return once(new Worker('./thread.js', { env: { USUAL } }), 'exit');
+            });
             test('no server', () => assert.rejects(client(OTHER).ping()));
             test('shutdown', () => assert.rejects(client(OTHER).shutdown()));
         """
+        thread = r"require('net').connect(process.env.USUAL, '127.0.0.1').end('PING\r\n', () => process.exit());"
+        self.write("thread.js", thread)
         self.write("app.js", app)
         self.write("app.test.js", tests)
         self.write("package.json", '{"scripts": {"test": "NODE_OPTIONS=--no-warnings node --test"}}')
@@ -245,7 +251,8 @@ class RealServers(Project):
         self.write("flush.py", f"import subprocess\nsubprocess.run({self.client.split()})\n")
         self.write("flush.js", f"try {{ require('child_process').execSync('{self.client}') }} catch {{}}")
         self.write("package.json", json.dumps({"scripts": {"test": self.client}}))
-        for command in (PYTEST, "python3 flush.py", "node flush.js", "npm test"):
+        self.write("loop.py", f"import asyncio, uvloop\nuvloop.run(asyncio.create_subprocess_shell('{self.client}'))\n")
+        for command in (PYTEST, "python3 flush.py", "python3 loop.py", "node flush.js", "npm test"):
             self.assertIn("cannot keep `redis-cli` away", self.report(command, *self.options)["inconclusive"])
 
 
@@ -258,6 +265,8 @@ class Processes(Project):
             subprocess.run("sleep 900 &", shell=True, stdout=line, start_new_session=True)
             daemon = "redis-server --port 0 --unixsocket own.sock --pidfile own.pid --daemonize yes"
             subprocess.run(daemon.split(), check=True, pass_fds=[line.fileno()])
+            by_path = daemon.replace("own", "other").replace("redis-server", os.environ["SERVER"])
+            subprocess.run(by_path.split(), check=True, pass_fds=[line.fileno()])
             def test_wait():
                 subprocess.Popen(["env", "-i", "sleep", "900"], stdout=line, start_new_session=True)
                 line.sendall(b"!")
@@ -265,6 +274,7 @@ class Processes(Project):
                     signal.pause()
         """
         self.write("test_app.py", tests)
+        self.environment["SERVER"] = str(shutil.which("redis-server"))
         for ending in (None, signal.SIGINT, signal.SIGKILL):
             with self.subTest(ending), socket.create_server(("127.0.0.1", 0)) as witness:
                 self.environment |= {"WITNESS": str(witness.getsockname()[1]), "WAITS": "1" if ending else ""}

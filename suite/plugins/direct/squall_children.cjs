@@ -1,8 +1,9 @@
 'use strict';
-// Follows the programs that a process of Node.js starts: they get the plugins, and are vetted if a real Redis is running.
+// Follows the programs and threads that Node.js starts: they get the plugins, and programs are vetted if a real Redis is running.
 
 const childProcess = require('child_process');
 const { syncBuiltinESMExports } = require('module');
+const threads = require('worker_threads');
 const settings = require('./direct.json');
 
 const SHELL = '/bin/sh';
@@ -54,6 +55,13 @@ function install() {
       return name === 'execSync' ? original(program, options) : original(program, parameters, options);
     };
   }
+  // A thread with its own variables or options does not inherit the loaded plugins, but reads NODE_OPTIONS again.
+  threads.Worker = class Worker extends threads.Worker {
+    constructor(script, options = {}) {
+      const startsAfresh = (options.env || options.execArgv) && options.env !== threads.SHARE_ENV;
+      super(script, startsAfresh ? { ...options, env: withPlugins(options.env ?? process.env) } : options);
+    }
+  };
   syncBuiltinESMExports();
 }
 

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Mapping
+from types import ModuleType
 from typing import Any
 
 from squall_settings import FOLDER, SETTINGS
@@ -17,6 +18,7 @@ from squall_settings import FOLDER, SETTINGS
 # The processes of the current run that may lead a process group. The keeper reads it too.
 GROUPS = os.path.join(FOLDER, "groups")
 SERVER = re.compile(r"\b(redis|valkey)-server\b")
+DAEMONIZE = re.compile(r"daemonize +.?yes", re.IGNORECASE)
 SHELL = "/bin/sh"
 # The position of `env` among the arguments of Popen that follow the command.
 ENVIRONMENT_POSITION = 9
@@ -114,13 +116,49 @@ def stop_own_server(address: str) -> None:
         server.terminate()
 
 
+def with_plain_title(command: Any, folder: Any) -> Any:
+    """Does for a server that is named by its path what `shim.sh` does for one on PATH: a daemon keeps its variables."""
+    if not isinstance(command, (list, tuple)) or len(command) < 2:
+        return command
+    words = [os.fsdecode(word) for word in command]
+    if not SERVER.fullmatch(os.path.basename(words[0])):
+        return command
+    configuration = " ".join(words)
+    path = os.path.join(os.fsdecode(folder or "."), words[1])
+    if os.path.isfile(path):
+        with open(path, errors="replace") as file:
+            configuration += "\n" + file.read()
+    return [*words, "--set-proc-title", "no"] if DAEMONIZE.search(configuration) else command
+
+
+def follow_uvloop(uvloop: ModuleType) -> None:
+    """It starts programs without Popen, and Python reports none of them."""
+
+    def follow(name: str, launcher: list[str]) -> None:
+        original = getattr(uvloop.Loop, name)
+
+        async def start(loop: Any, protocol_factory: Any, *arguments: Any, **options: Any) -> Any:
+            words = [*launcher, *arguments]
+            options["env"] = with_plugins(options.get("env"))
+            program = options.get("executable") or words[0]
+            audit("subprocess.Popen", (program, words, options.get("cwd"), options["env"]))
+            transport, protocol = await original(loop, protocol_factory, *arguments, **options)
+            note_process(transport.get_pid())
+            return transport, protocol
+
+        setattr(uvloop.Loop, name, start)
+
+    follow("subprocess_exec", [])
+    follow("subprocess_shell", [SHELL, "-c"])
+
+
 def install() -> None:
     original: Any = RealPopen.__init__
 
     def start(process: Any, args: Any, *arguments: Any, **options: Any) -> None:
         if len(arguments) <= ENVIRONMENT_POSITION and not hasattr(THREAD, "is_vetting"):
             options["env"] = with_plugins(options.get("env"))
-        original(process, args, *arguments, **options)
+        original(process, with_plain_title(args, options.get("cwd")), *arguments, **options)
         note_process(process.pid)
         if SERVER.search(str(args)):
             Children.servers.append(process)

@@ -117,4 +117,3 @@ def install() -> None:
     for name in ("send", "sendall", "sendmsg"):
         check_first_bytes(socket.socket, name)
     after_import("ssl", guard_tls)
-    after_import("uvloop", guard_uvloop)

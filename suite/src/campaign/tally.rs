@@ -13,7 +13,7 @@ use crate::rules::Verdict;
 
 const NO_PLUGIN: &str = "no test runner has loaded its plugin, so races, doubled writes, silent failures and partial \
                          operations were not looked for. There are plugins for pytest, unittest, Django, jest from \
-                         version 23, vitest from 1.6, mocha from 6 and node:test, which load through PYTHONPATH and \
+                         version 24, vitest from 1.6, mocha from 6 and node:test, which load through PYTHONPATH and \
                          NODE_OPTIONS. For any other command, \
                          ask for the remaining rules: --only missing-ttl --only foreign-unlock --only stall";
 

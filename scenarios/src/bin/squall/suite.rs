@@ -54,6 +54,9 @@ Examples:
 Exit status: 0 no new findings, 1 new findings, 2 invalid options or files, 7 inconclusive (the suite
 fails without faults, or too little of it could be judged); 4 to 6 as for `squall run`.";
 
+const TIMING_DECIDES: &str = "without a plugin, only their timing links a write and its TTL. A pair that this computer \
+                              has delayed was not judged.";
+
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Mode {
     /// The simulator where it can run, and otherwise the direct mode.
@@ -210,7 +213,11 @@ impl TestArguments {
         } else {
             print_text(&warning);
         }
-        Ok((Mode::Direct, run_campaign(options, Arc::new(direct))))
+        let mut outcome = run_campaign(options, Arc::new(direct));
+        if outcome.runner.is_none() && outcome.coverage.commands > 0 {
+            outcome.notes.insert(TIMING_DECIDES.to_owned());
+        }
+        Ok((Mode::Direct, outcome))
     }
 
     fn worlds(&self) -> Result<SuiteWorlds, String> {
