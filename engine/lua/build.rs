@@ -16,8 +16,13 @@ const MACROS: [&str; 6] = [
     "step_658=step_655",
 ];
 
+/// Lua computes `a % b` as `a - floor(a / b) * b`. On ARM, compilers would fuse the last two steps and round only once, so
+/// that `1 % 0.1` would be negative there and 0 on x86-64.
+const NO_FUSED_ARITHMETIC: &str = "-ffp-contract=off";
+
 fn main() -> std::io::Result<()> {
-    let flags = format!("{} -D{}", std::env::var("CFLAGS").unwrap_or_default(), MACROS.join(" -D"));
+    let given_flags = std::env::var("CFLAGS").unwrap_or_default();
+    let flags = format!("{given_flags} {NO_FUSED_ARITHMETIC} -D{}", MACROS.join(" -D"));
     // SAFETY: there is no other thread yet.
     unsafe { std::env::set_var("CFLAGS", flags) };
     // Lua's own functions do not pass the checks of a debug build: a `pcall` with many results would abort.
