@@ -8,7 +8,10 @@ target=$1
 shift
 cd "$(dirname "$0")/.."
 
-echo "The program also contains Rust's standard library (MIT or Apache-2.0) and musl (MIT, Copyright Rich Felker et al.)."
+echo "The program also contains Rust's standard library (MIT or Apache-2.0)."
+if [[ $target == *-musl ]]; then
+    echo "It is linked with musl (MIT, Copyright Rich Felker et al.)."
+fi
 # Build dependencies bring the C sources of Lua.
 cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --edges normal,build --prefix none --format '{p}|{l}' |
     sed 's/ (\*)$//; s/ (proc-macro)//; /^squall-/d' | sort -u |

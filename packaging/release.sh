@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
 # Makes everything that a release consists of: the server and the testbed as static programs, Debian packages and container images;
-# all sources, bills of materials and checksums. Then it tries the files for this machine.
+# wheels and npm packages; all sources, bills of materials and checksums. Then it tries the files for this machine.
 #
 #   packaging/release.sh [FOLDER]       all of it; the default folder is target/release-files
 #   TARGETS=x86_64 packaging/release.sh one architecture (x86_64, aarch64)
 #
-# Needs rustup's targets for musl, and from PyPI `ziglang` and `cargo-zigbuild`. Images are made where
-# `buildah` is installed, bills of materials where `cargo cyclonedx` is.
+# MACOS_PROGRAMS may name a folder with both programs, built from this commit on a Mac with an ARM processor. They become a
+# wheel and an npm package, too.
+#
+# Needs Python 3 with venv, npm, rustup's targets for musl, and from PyPI `ziglang` and `cargo-zigbuild`.
+# Images are made where `buildah` is installed, bills of materials where `cargo cyclonedx` is.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -84,6 +87,12 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
         fi
     fi
 done
+
+if [ -n "${MACOS_PROGRAMS:-}" ]; then
+    licences=$work/THIRD-PARTY-LICENSES
+    packaging/licences.sh aarch64-apple-darwin squall-scenarios squall-server > "$licences"
+    packaging/testbed/language_packages.py --licences "$licences" "$MACOS_PROGRAMS" aarch64-macos "$out"
+fi
 
 packaging/crates.sh "$out"
 

@@ -1,12 +1,17 @@
 #!/usr/bin/env bash
 # Unpacks the files of a release outside the checkout, and runs the server, Sentinel, a scenario and a program from each.
+# It also installs the wheel and the npm package, and follows the guide to `squall test` with them.
 #
-#   packaging/smoke-test.sh FOLDER      the files of release.sh, or the programs of `cargo install`
+#   packaging/smoke-test.sh FOLDER                  the files of release.sh, or the programs of `cargo install`
+#   packaging/smoke-test.sh FOLDER ARCHITECTURE     programs of another architecture, which an emulator runs
 #
-# They have to name the commit of this checkout. Needs Python 3.
+# They have to name the commit of this checkout, or SQUALL_COMMIT. Needs Python 3, and for a release also venv and npm.
 set -euo pipefail
 files=$(realpath "$1")
-commit=$(git -C "$(dirname "$0")" rev-parse HEAD | cut -c1-8)
+architecture=${2:-$(uname -m)}
+packaging=$(realpath "$(dirname "$0")")
+commit=${SQUALL_COMMIT:-$(git -C "$packaging" rev-parse HEAD)}
+commit=${commit:0:8}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -16,6 +21,7 @@ import socket, sys
 
 with socket.socket(socket.AF_UNIX) as server:
     server.connect(sys.argv[1])
+    server.sendall(b'EVAL "return \'remainder \' .. ARGV[1] % 0.1" 0 1\r\n')
     server.sendall(b'EVAL "pcall(error) return redis.call(\'incrby\', KEYS[1], 42)" 1 a\r\nSAVE\r\nINFO server\r\nQUIT\r\n')
     print(server.makefile().read())
 PYTHON
@@ -29,6 +35,8 @@ try_server() (
     python3 client.py "$data/socket" > replies
     grep -qx :42 replies
     grep -qx "redis_git_sha1:$commit" replies
+    # A compiler that fuses floating-point operations, as those for ARM like to do, gives another remainder.
+    grep -qx 'remainder 0' replies
     "$1" --check-rdb "$data/dump.rdb" > /dev/null
 )
 
@@ -46,7 +54,7 @@ try_sentinel() (
 try_testbed() {
     "$1" --version | grep "+$commit"
     "$1" run primary-partition --quiet
-    if [ "$(uname -m)" = x86_64 ]; then
+    if [ "$architecture" = x86_64 ]; then
         # The program fails if it reaches no simulated server. It has to outlast the faults.
         "$1" run primary-partition --quiet --exec "python3 -c \"import socket, time; s = socket.create_connection(('a', 6379)); \
 s.sendall(b'PING' + bytes([10])); assert s.recv(5) == b'+PONG'; time.sleep(30)\""
@@ -78,4 +86,11 @@ for file in "$files"/*{"$(uname -m)"-linux.tar.gz,"$debian".deb,"$debian".image.
         *.image.tar) tar -C "$root" -xf "$file" && tar -C "$root" -xf "$root"/*.tar ;;
     esac
     try_programs "$root"
+done
+
+# npm's name
+case $(uname -m) in x86_64) cpu=x64 ;; aarch64) cpu=arm64 ;; esac
+for file in "$files"/*{linux*_"$(uname -m)".whl,-linux-"$cpu"-*.tgz}; do
+    echo "== ${file##*/}"
+    "$packaging/testbed/follow-guide.sh" "$file"
 done

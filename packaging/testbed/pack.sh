@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Packs the testbed as an archive, a Debian package and, where `buildah` is installed, an image. Each has squall-server beside
-# `squall`, where `squall real` finds it.
+# Packs the testbed as an archive, a wheel, an npm package, a Debian package and, where `buildah` is installed, an image.
+# Each has squall-server beside `squall`, where `squall real` finds it.
 #
 #   packaging/testbed/pack.sh FOLDER-OF-THE-PROGRAMS x86_64|aarch64 FOLDER
 set -euo pipefail
-programs=("$(realpath "$1")"/{squall,squall-server})
+built=$(realpath "$1")
+programs=("$built"/{squall,squall-server})
 architecture=$2
 out=$(realpath "$3")
 cd "$(dirname "$0")/../.."
@@ -21,6 +22,8 @@ name=squall-testbed-$version-$architecture-linux
 install -D -t "$work/$name" "${programs[@]}"
 install -m 644 -t "$work/$name" LICENSE-MIT LICENSE-APACHE "$licences" docs/testing/scenario.schema.json
 tar -C "$work" --owner=0 --group=0 -czf "$out/$name.tar.gz" "$name"
+
+packaging/testbed/language_packages.py --licences "$licences" "$built" "$architecture-linux" "$out"
 
 # /usr/bin/squall-server belongs to the server's package, which starts a service.
 install -D -t "$work/deb/usr/lib/squall-testbed" "${programs[@]}"
