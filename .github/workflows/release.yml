@@ -9,7 +9,22 @@ permissions:
   contents: write
 
 jobs:
+  macos:
+    runs-on: macos-15
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal
+      - run: packaging/install.sh target/programs
+        # The wheel's tag promises this version. C code would otherwise be built for that of the runner.
+        env: { MACOSX_DEPLOYMENT_TARGET: "11.0" }
+      - run: .ci/language-packages target/programs
+      - uses: actions/upload-artifact@v4
+        with: { name: macos-programs, path: target/programs }
+
   files:
+    needs: macos
+    # If the programs for macOS fail their test, the workflow fails, but the files for Linux are still released.
+    if: ${{ !cancelled() }}
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
@@ -23,7 +38,14 @@ jobs:
           echo ~/tools/bin >> "$GITHUB_PATH"
           cargo install --locked cargo-cyclonedx
           sudo apt-get update && sudo apt-get install -y buildah
+      - name: Allow user namespaces, for the smoke test of a program in the simulator
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - if: needs.macos.result == 'success'
+        uses: actions/download-artifact@v4
+        with: { name: macos-programs, path: target/macos-programs }
       - run: packaging/release.sh
+        env:
+          MACOS_PROGRAMS: ${{ needs.macos.result == 'success' && 'target/macos-programs' || '' }}
       - run: gh release create "$GITHUB_REF_NAME" --generate-notes target/release-files/*
         env:
           GH_TOKEN: ${{ github.token }}

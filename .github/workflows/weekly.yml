@@ -29,5 +29,5 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: Allow user namespaces, for the tests of guests without root
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: apt-get update && apt-get install -y procps python3-pip && rustup component add clippy rustfmt
+      - run: apt-get update && apt-get install -y procps python3-pip python3-venv && rustup component add clippy rustfmt
       - run: .ci/weekly
