@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 use squall_scenarios::run::play::record;
 use squall_scenarios::run::run_record::RunRecord;
 use squall_scenarios::{AllMeasures, MEASURES, Measures, RunOptions, Scenario};
-use squall_testkit::{in_parallel, sample};
+use squall_testkit::in_parallel;
 
 /// A scenario, and the true values of some measures in it.
 struct Calibration {
@@ -188,7 +188,9 @@ fn every_measure_reports_the_truth() {
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn every_measure_reports_the_truth_about_programs() {
     if crate::guests::has("python3 -V") {
-        let errors = in_parallel(sample(8, programs::all()), |calibration| calibration.errors()).concat();
+        let errors =
+            in_parallel(squall_testkit::sample(8, programs::all()), |calibration| calibration.errors())
+                .concat();
         assert!(errors.is_empty(), "{}", errors.join("\n"));
     }
 }
