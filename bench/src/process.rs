@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+#[cfg(target_os = "linux")]
 use rustix::thread::{CpuSet, sched_setaffinity};
 
 use crate::Failure;
@@ -95,6 +96,7 @@ fn kibibytes(path: &str, field: &str) -> Result<u64, Failure> {
 }
 
 /// Pins the calling thread to `core`. An error names the `option` with which the user chose that core.
+#[cfg(target_os = "linux")]
 pub fn pin_thread(core: usize, option: &str) -> Result<(), Failure> {
     if core >= CpuSet::MAX_CPU {
         return Err(format!("{option} {core}: there is no such core").into());
@@ -102,4 +104,9 @@ pub fn pin_thread(core: usize, option: &str) -> Result<(), Failure> {
     let mut cores = CpuSet::new();
     cores.set(core);
     sched_setaffinity(None, &cores).map_err(|error| format!("{option} {core}: {error}").into())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub fn pin_thread(core: usize, option: &str) -> Result<(), Failure> {
+    Err(format!("{option} {core}: a thread can be pinned to a core only on Linux").into())
 }

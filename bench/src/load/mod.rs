@@ -4,31 +4,25 @@
 //! The load generator must be cheaper than the server, so that the server is always busy. A server that waits for its
 //! load sleeps between batches, and the cost of waking up would count as that of the requests.
 
+mod readiness;
 mod replies;
 mod requests;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
-
-use rustix::buffer::spare_capacity;
-use rustix::event::Timespec;
-use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 
 use crate::Failure;
 use crate::interrupt::Interrupt;
 use crate::launch::Server;
 use crate::process;
 use crate::tls::Tls;
+use readiness::Readiness;
 use replies::ReplyCounter;
 use requests::Batch;
 pub use requests::LARGE_NUMBERS;
 
-/// The maximum time without any reply.
-const SILENCE_MAX: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 const READ_BYTES: usize = 64 * 1024;
-const EVENTS_MAX: usize = 64;
 
 /// The requests of a load.
 pub struct Load<'a> {
@@ -113,7 +107,7 @@ fn measure(mut run: Run, pid: u32, interrupt: &Interrupt) -> Result<LoadResult, 
 struct Run {
     clients: Vec<Client>,
     /// Reports the clients with new replies.
-    epoll: OwnedFd,
+    readiness: Readiness,
     batch: Batch,
     /// Batches that have not been sent yet.
     unsent: u64,
@@ -138,12 +132,12 @@ impl Run {
     fn prepare(load: &Load<'_>, port: u16, batch: Batch, reply_bytes: Option<usize>) -> Result<Run, Failure> {
         let batches = load.requests.div_ceil(u64::from(load.pipeline));
         let port = load.tls.map_or(port, Tls::port);
-        let epoll = epoll::create(CreateFlags::CLOEXEC)?;
+        let readiness = Readiness::new()?;
         let mut clients = Vec::new();
         for number in 0..u64::from(load.clients).min(batches) {
             let socket = TcpStream::connect(("127.0.0.1", port))?;
             socket.set_nodelay(true)?;
-            epoll::add(&epoll, &socket, EventData::new_u64(number), EventFlags::IN)?;
+            readiness.watch(&socket, number)?;
             let stream: Box<dyn Stream> = match load.tls {
                 Some(tls) => Box::new(tls.connect(socket)?),
                 None => Box::new(socket),
@@ -151,7 +145,13 @@ impl Run {
             let replies = ReplyCounter::new(reply_bytes);
             clients.push(Client { stream, replies, unanswered: 0, sent_at: Instant::now() });
         }
-        Ok(Run { clients, epoll, batch, unsent: batches, latencies: Vec::with_capacity(batches as usize) })
+        Ok(Run {
+            clients,
+            readiness,
+            batch,
+            unsent: batches,
+            latencies: Vec::with_capacity(batches as usize),
+        })
     }
 
     /// Runs until every batch has been answered.
@@ -161,17 +161,10 @@ impl Run {
         }
         self.unsent -= self.clients.len() as u64;
         let (mut busy, mut bytes) = (self.clients.len(), vec![0; READ_BYTES]);
-        let mut events: Vec<Event> = Vec::with_capacity(EVENTS_MAX);
         while busy > 0 {
             interrupt.check()?;
-            events.clear();
-            match epoll::wait(&self.epoll, spare_capacity(&mut events), Some(&SILENCE_MAX)) {
-                Ok(0) => return Err("the server does not answer any more".into()),
-                Ok(_) | Err(rustix::io::Errno::INTR) => {}
-                Err(error) => return Err(error.into()),
-            }
-            for event in &events {
-                let client = &mut self.clients[event.data.u64() as usize];
+            for number in self.readiness.wait()? {
+                let client = &mut self.clients[number];
                 if !client.receive(&mut bytes)? {
                     continue;
                 }
