@@ -3,7 +3,7 @@
 
 usage: .ci/direct.py SQUALL [-k PATTERN]
 
-It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH has to lead to ioredis, redis and jest.
+It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH is the folder with ioredis, redis and jest.
 No test names the mode, so each also shows that it is chosen by itself. `.ci/weekly` compares it with the simulator.
 """
 
@@ -291,30 +291,46 @@ class Processes(Project):
                 squall.wait(SECONDS_MAX)
 
 
+def is_reachable_for_others(folder: Path) -> bool:
+    return all(step.stat().st_mode & stat.S_IXOTH for step in [folder, *folder.parents])
+
+
+def shared(folder: Path, copy: Path) -> Path:
+    """Returns the folder, or makes the copy and returns that if other users cannot reach the folder."""
+    if is_reachable_for_others(folder):
+        return folder
+    # Hard links are quick, but work only within one file system.
+    if subprocess.run(["cp", "-al", folder, copy], stderr=subprocess.DEVNULL).returncode != 0:
+        shutil.rmtree(copy, ignore_errors=True)
+        subprocess.run(["cp", "-a", folder, copy], check=True)
+    subprocess.run(["find", copy, "-type", "d", "-exec", "chown", str(NOBODY), "{}", "+"], check=True)
+    return copy
+
+
 def share_python(copy: Path) -> None:
     """A Python in the home folder of root, as pyenv installs it, is out of reach for other users."""
-    if all(folder.stat().st_mode & stat.S_IXOTH for folder in Path(sys.prefix).parents):
+    if shared(Path(sys.prefix), copy) != copy:
         return
-    is_on_same_disk = os.stat(sys.prefix).st_dev == copy.parent.stat().st_dev
-    subprocess.run(["cp", "-al" if is_on_same_disk else "-a", sys.prefix, copy], check=True)
-    subprocess.run(["find", copy, "-type", "d", "-exec", "chown", str(NOBODY), "{}", "+"], check=True)
     os.environ |= {"PATH": f"{copy}/bin:{os.environ['PATH']}", "LD_LIBRARY_PATH": f"{copy}/lib"}
     sys.path[:] = [folder.replace(sys.prefix, str(copy)) for folder in sys.path]
 
 
 def main() -> None:
-    if len(sys.argv) < 2:
+    if len(sys.argv) < 2 or "NODE_PATH" not in os.environ:
         sys.exit(__doc__)
+    # The caller's own folder for temporary files may be private.
+    tempfile.tempdir = "/tmp"
     with tempfile.TemporaryDirectory(prefix="direct-") as home:
         shutil.copy(sys.argv[1], Path(home) / "squall")
         shutil.copytree(EXAMPLES, Path(home) / "examples")
-        modules = [os.path.abspath(folder) for folder in os.environ.get("NODE_PATH", "").split(os.pathsep)]
-        os.environ |= {"HOME": home, "NODE_PATH": os.pathsep.join(modules)}
+        modules = Path(os.environ["NODE_PATH"]).resolve()
+        os.environ |= {"HOME": home, "NODE_PATH": str(modules)}
         # Without bytecode, each start of pytest would take seconds.
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
         if os.getuid() == 0:
             subprocess.run(["chown", "-R", str(NOBODY), home], check=True)
             share_python(Path(home) / "python")
+            os.environ["NODE_PATH"] = str(shared(modules, Path(home) / "node_modules"))
             os.setgroups([])
             os.setgid(NOBODY)
             os.setuid(NOBODY)
