@@ -9,8 +9,9 @@ use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm, power_cut_swarm,
-    procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, threads,
+    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm,
+    power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm,
+    swarm,
 };
 use crate::measures::{AllMeasures, lack_of_program};
 use crate::report::recording::Recording;
@@ -543,11 +544,14 @@ impl Source {
             Source::File(found) => (**found).clone().with_date(),
             Source::Extended(source, additions, _) => {
                 let mut found = source.scenario_for(seed);
-                if source.file().is_none() && !additions.binaries.is_empty() {
+                if let Source::Generated(generated) = &**source
+                    && !additions.binaries.is_empty()
+                {
+                    // Real servers get none of the draws that need Squall's simulated ones.
+                    found.scenario = (generated.draw)(seed);
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
-                    threads::remove(&mut found.scenario);
                 }
                 let unknown = Rehearsal::default();
                 let rehearsal = self.rehearse(None).unwrap_or(&unknown);
@@ -555,7 +559,7 @@ impl Source {
             }
             Source::Generated(generated) => {
                 let mut scenario = (generated.draw)(seed);
-                threads::add(seed, &mut scenario);
+                add_shared_draws(seed, &mut scenario);
                 LoadedScenario {
                     name: generated.name.to_owned(),
                     text: scenario.to_toml(&AllMeasures),

@@ -100,6 +100,11 @@ impl Scenario {
         calm.random_faults = None;
         calm.operator.clear();
         calm.backups.clear();
+        // No order sets a parameter now, and no permanent fault takes a node away.
+        calm.recovery.parameters.clear();
+        if calm.fault_phase.permanent {
+            calm.recovery.without.clear();
+        }
         calm
     }
 

@@ -353,11 +353,14 @@ pub struct RecoveryPhase {
     /// Nodes that need not agree.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
+    /// What CONFIG GET must return at each of the other nodes in the end: `{ maxmemory = "1000000" }`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parameters: BTreeMap<String, String>,
 }
 
 impl Default for RecoveryPhase {
     fn default() -> RecoveryPhase {
-        RecoveryPhase { within: sixty_seconds(), without: Vec::new() }
+        RecoveryPhase { within: sixty_seconds(), without: Vec::new(), parameters: BTreeMap::new() }
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) fn scenario_of(seed: u64, mut draft: ClusterDraft) -> Scenario {
         cluster: Some(draft.spec),
         links: draft.links,
         expectations: draft.expectations.into_iter().map(unspanned).collect(),
-        recovery: RecoveryPhase { within, without: draft.without },
+        recovery: RecoveryPhase { within, without: draft.without, ..RecoveryPhase::default() },
         ..scenario_of_course(seed, draft.clients, draft.faults, draft.operator, draft.lasting, within)
     };
     scenario.add_cluster_nodes();
@@ -355,7 +355,7 @@ pub(super) fn cancelled_slot_transfer(
 }
 
 /// A command that is sent once, whatever the reply.
-fn send_once(at_ms: u64, node: String, words: &[&str]) -> OperatorStep {
+pub(super) fn send_once(at_ms: u64, node: String, words: &[&str]) -> OperatorStep {
     let words = words.iter().map(|word| (*word).to_owned()).collect();
     OperatorStep { at: Span::from_millis(at_ms), order: Order::SendOnce { node, words } }
 }

@@ -1,5 +1,5 @@
-//! Faults that last, for all swarms: disks, links and processors that stay slow to the end of the run, nodes that
-//! return empty at their address, and rolling restarts that wait for the readiness probe.
+//! Faults that last, for all swarms: disks, links and processors that stay slow to the end of the run, primaries that
+//! never return, nodes that return empty at their address, and rolling restarts that wait for the readiness probe.
 //!
 //! The recovery phase is the check of liveness. Slow faults are permanent, so a primary has to be elected and serve
 //! writes in spite of them. Disks may be far slower than any timeout. Links and processors stay within the timeout of
@@ -10,8 +10,9 @@ use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
-use super::correlated;
+use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, unspanned};
+use super::{correlated, own_setup};
 
 /// When the slow faults begin.
 const SLOW_FROM_MS: u64 = 500;
@@ -46,10 +47,27 @@ pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
             None if !scenario.sentinels.is_empty() => correlated::with_sentinels(variant, &mut scenario),
             None => {}
         },
+        12..14 if !has_sites => lost_primary(seed, variant, &mut scenario),
         _ => {}
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
     scenario
+}
+
+/// A primary vanishes or is cut off for good, under the scenario's own clients and configuration.
+fn lost_primary(seed: u64, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    // By then some writes are so old that no failover may lose them.
+    let at_ms = EVERY_SECOND_MS + 1_000 + below(variant, 2_000);
+    if !own_setup::replace_course_by_lost_primary(scenario, seed, at_ms) {
+        return;
+    }
+    if !has_groups(scenario) {
+        // The earlier expectations may have counted on a primary that is never replaced.
+        let expectations = [oldest_lost_write(EVERY_SECOND_MS), expect_zero("memory-limit-violations")];
+        scenario.expectations = expectations.map(unspanned).into();
+    } else if !scenario.expects("lost-writes") {
+        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
+    }
 }
 
 /// Primaries fail for good while everything is slow. Each has to be replaced.

@@ -10,6 +10,7 @@ pub mod backup_swarm;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;
+mod features;
 pub mod group_swarm;
 mod lasting;
 pub(crate) mod loss_age;
@@ -26,3 +27,13 @@ pub mod site_swarm;
 pub mod swarm;
 mod templates;
 pub(crate) mod threads;
+
+use squall_scenario_format::file::Scenario;
+
+/// Adds to the scenario of a swarm's seed what all swarms share, and what needs Squall's simulated servers.
+pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
+    threads::add(seed, scenario);
+    if scenario.sites.is_empty() {
+        features::add_newest_commands(seed, scenario);
+    }
+}

@@ -6,7 +6,7 @@ use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, pick, unspanned};
-use super::{cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, sentinel_swarm};
+use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
@@ -23,6 +23,8 @@ pub fn draw(seed: u64) -> Scenario {
         (work.proxy, work.replica_reads) = (true, false);
     }
     add_plain_clients(seed, &mut scenario);
+    features::add_cross_slot_transactions(seed, &mut scenario);
+    features::add_shared_parameters(seed, &mut scenario);
     scenario
 }
 

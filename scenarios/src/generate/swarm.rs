@@ -116,7 +116,7 @@ pub(super) fn scenario_of_course(
         random_faults: None,
         operator: operator.into_iter().map(unspanned).collect(),
         fault_phase: FaultPhase { duration: lasting, ..FaultPhase::default() },
-        recovery: RecoveryPhase { within: recovers_within, without: Vec::new() },
+        recovery: RecoveryPhase { within: recovers_within, ..RecoveryPhase::default() },
         ..Scenario::default()
     }
 }

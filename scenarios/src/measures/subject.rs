@@ -3,8 +3,8 @@
 
 use squall_scenario_format::file::Scenario;
 use squall_sim::WorkKind::{
-    self, Counters, FencedLocks, Queues, RateLimits, Registers, ReliableQueues, Scripts, Streams,
-    Transactions,
+    self, Counters, CrossSlotTransactions, FencedLocks, Queues, RateLimits, Registers, ReliableQueues,
+    Scripts, Streams, Transactions,
 };
 
 #[derive(Clone, Copy)]
@@ -23,7 +23,7 @@ pub(crate) enum Subject {
 }
 
 fn counts(kind: WorkKind) -> bool {
-    matches!(kind, Counters | Transactions | Scripts | WorkKind::CompareAndSwap)
+    matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkKind::CompareAndSwap)
 }
 
 impl Subject {
@@ -34,7 +34,8 @@ impl Subject {
     pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
-    pub(crate) const PAIRS: Subject = Subject::Work(|kind| matches!(kind, Transactions | Scripts));
+    pub(crate) const PAIRS: Subject =
+        Subject::Work(|kind| matches!(kind, Transactions | CrossSlotTransactions | Scripts));
     pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkKind::ListAppend);
     pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
@@ -48,6 +49,8 @@ impl Subject {
                 | WorkKind::Sessions
                 | WorkKind::Namesakes
                 | WorkKind::Successors
+                | WorkKind::Members
+                | CrossSlotTransactions
         )
     });
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);

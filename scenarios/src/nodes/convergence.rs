@@ -5,8 +5,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use squall_clock::Mono;
 use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
+use squall_sim::{Action, History};
 
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::SLOT_COUNT;
@@ -15,6 +17,22 @@ use crate::nodes::roles::SLOT_COUNT;
 pub(crate) fn nodes_to_agree(scenario: &Scenario) -> BTreeSet<String> {
     let without = |name: &String| !scenario.recovery.without.contains(name);
     scenario.nodes.iter().map(|node| node.get_ref().name.clone()).filter(without).collect()
+}
+
+/// Whether a node that has survived the permanent faults has acknowledged a write that began after `since`. A primary that
+/// is cut off for good may go on serving its own clients, which must not pass for the recovery of the others. It is also
+/// true if no client has ever tried to write at a survivor.
+pub(crate) fn have_survivors_written(scenario: &Scenario, history: &History, since: Mono) -> bool {
+    let lost = &scenario.recovery.without;
+    if !scenario.fault_phase.permanent || lost.is_empty() {
+        return true;
+    }
+    history.inspect(|operations| {
+        let writes = operations.iter().rev().filter(|operation| operation.action != Action::Read);
+        let mut at_survivors = writes.filter(|write| !lost.contains(&write.node)).peekable();
+        at_survivors.peek().is_none()
+            || at_survivors.any(|write| write.invoked > since && write.is_acknowledged())
+    })
 }
 
 /// The reason why the nodes do not agree, if there is one.
@@ -130,7 +148,7 @@ pub fn agree_on_views(states: &[&(String, NodeState)]) -> Result<(), String> {
         first.get_or_insert(view);
     }
     let first = first.ok_or("no node has joined the cluster")?;
-    let observed = ObservedView { at: squall_clock::Mono(0), node: String::new(), view: first.clone() };
+    let observed = ObservedView { at: Mono(0), node: String::new(), view: first.clone() };
     replicas_of_replicas(&[observed])
         .is_empty()
         .then_some(())

@@ -54,6 +54,7 @@ impl FinalState {
         let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
         check_at_rest(scenario, &states)?;
+        check_parameters(scenario, &mut nodes).await?;
         let mut datasets = Vec::new();
         // A server with shards has no one offset. Its sampler compares the digests of each shard.
         let has_replicas = states.iter().any(|(_, state)| !state.is_primary);
@@ -124,6 +125,24 @@ impl FinalState {
         });
         Ok(FinalState { datasets, data, lists, differences, views: views.collect(), stray_keys, excuses })
     }
+}
+
+/// Every node must have the values that `parameters` of `[recovery]` names.
+async fn check_parameters<H: TestbedHost>(
+    scenario: &Scenario,
+    nodes: &mut [NodeClient<H>],
+) -> Result<(), String> {
+    for NodeClient { node, client, .. } in nodes {
+        for (name, expected) in &scenario.recovery.parameters {
+            let reply = client.call(&[b"CONFIG", b"GET", name.as_bytes()]).await;
+            let value = reply.ok().and_then(|reply| reply_text(array(reply).pop()?));
+            let value = value.ok_or_else(|| format!("{node} does not return its parameter {name}"))?;
+            if value != *expected {
+                return Err(format!("{node} has {name} {value} instead of {expected}"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Raises each offset to the end of its history: digests are compared at equal offsets, and a PING changes no data.

@@ -26,9 +26,11 @@ impl Model {
         match kind {
             WorkKind::ListAppend => Some(Model::ListAppend),
             WorkKind::Registers => Some(Model::Register),
-            WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
-                Some(Model::Counter)
-            }
+            WorkKind::Counters
+            | WorkKind::Transactions
+            | WorkKind::CrossSlotTransactions
+            | WorkKind::Scripts
+            | WorkKind::CompareAndSwap => Some(Model::Counter),
             _ if kind.is_append_only() => Some(Model::Set),
             _ => None,
         }

@@ -34,6 +34,8 @@ pub struct Rehearsal {
     pub(crate) commands: Vec<RehearsedCommand>,
     /// How long after that moment the first program ended. `None` if the traffic lasts as long as the faults do.
     pub(crate) ends_after: Option<Nanos>,
+    /// Whether a program sends WAIT or WAITAOF, and may therefore need every replica.
+    pub(crate) waits_for_replicas: bool,
 }
 
 /// One command of a program.
@@ -79,6 +81,8 @@ impl Rehearsal {
             }
             let keys = program.traffic.commands.iter().flat_map(|command| &command.keys);
             rehearsal.slots.extend(keys.map(|key| slot_of(key)));
+            rehearsal.waits_for_replicas |=
+                program.traffic.commands.iter().any(|command| matches!(command.name, "wait" | "waitaof"));
         }
         // The testbed has machines of its own, such as the Sentinel that it plays, and no fault may name them.
         let machines = scenario.machine_names();

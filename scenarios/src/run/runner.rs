@@ -24,7 +24,7 @@ use crate::backups::Backups;
 use crate::guests::Guests;
 use crate::measures::checked_run::LINKS_RECOVER_WITHIN;
 use crate::nodes::binary::ServerProgram;
-use crate::nodes::convergence::{disagreement, nodes_to_agree};
+use crate::nodes::convergence::{disagreement, have_survivors_written, nodes_to_agree};
 use crate::nodes::final_state::FinalState;
 use crate::nodes::node_client::{
     NodeClient, POLL_INTERVAL, READ_TIMEOUT, TIMEOUT, next_poll, query_roles, query_states,
@@ -570,7 +570,9 @@ impl<W: Testbed> Runner<W> {
                 let since = host.world().now();
                 loop {
                     let served = served.as_ref().is_none_or(|(history, since)| {
-                        history.has_write_since(*since) && have_all_sites_written(&scenario, history, *since)
+                        history.has_write_since(*since)
+                            && have_all_sites_written(&scenario, history, *since)
+                            && have_survivors_written(&scenario, history, *since)
                     });
                     // The directly sampled states avoid useless requests, but only the nodes' replies count.
                     let seen = samples.roles.states();

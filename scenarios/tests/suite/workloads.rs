@@ -44,6 +44,7 @@ fn every_workload_runs_without_violations() {
                     | WorkKind::Sessions
                     | WorkKind::Namesakes
                     | WorkKind::Successors
+                    | WorkKind::Members
                     | WorkKind::Queries
                     | WorkKind::CompareAndSwap
             );

@@ -16,7 +16,7 @@ use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{WorkKind, WorkSpec, Workload, WriteConfirmation};
-use super::{list_append, merging, mixed_commands, namesakes, successors, user};
+use super::{cross_slot, list_append, members, merging, mixed_commands, namesakes, successors, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
@@ -303,6 +303,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
             WorkKind::Namesakes => return vec![namesakes::request(&mut self.rng, &self.workload, key, id.0)],
             WorkKind::Successors => {
                 return vec![successors::request(&mut self.rng, &self.workload, key, id.0)];
+            }
+            WorkKind::Members => return vec![members::request(&mut self.rng, key)],
+            WorkKind::CrossSlotTransactions if action == Action::Increment => {
+                return cross_slot::requests(key, id.0);
             }
             WorkKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];

@@ -6,9 +6,11 @@
 //! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
 
 mod client;
+mod cross_slot;
 mod items;
 mod keys;
 mod list_append;
+mod members;
 mod merging;
 mod mixed_commands;
 mod namesakes;
@@ -206,6 +208,10 @@ pub enum WorkKind {
     Namesakes,
     /// Scripts that prolong keys, delete them and create them again, and check that a new key keeps its own time.
     Successors,
+    /// As `transactions`, with further writes to keys of other slots in each MULTI.
+    CrossSlotTransactions,
+    /// Scripts that let members of sets expire, move members of sorted sets and bless keys, and check the results.
+    Members,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -386,6 +392,8 @@ impl WorkKind {
         WorkKind::ListAppend,
         WorkKind::Namesakes,
         WorkKind::Successors,
+        WorkKind::CrossSlotTransactions,
+        WorkKind::Members,
         WorkKind::Appends,
         WorkKind::Lists,
         WorkKind::Sets,
@@ -480,6 +488,14 @@ impl WorkKind {
                 "successors",
                 "scripts prolong keys and fields, delete them, and create keys of the same names: a new key keeps its own TTL, a deleted field stays gone",
             ),
+            WorkKind::CrossSlotTransactions => (
+                "cross-slot-transactions",
+                "MULTI and EXEC increment two counters of one slot, and write keys of two others: atomicity in a slot, each reply in its place",
+            ),
+            WorkKind::Members => (
+                "members",
+                "scripts send SADDEX, SPEXPIRE, ZMOVE, BLESS and related commands: expiry times, members and blessings stay as they were set",
+            ),
             WorkKind::Queries => (
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
@@ -531,6 +547,7 @@ impl WorkKind {
             | WorkKind::Sessions
             | WorkKind::Namesakes
             | WorkKind::Successors
+            | WorkKind::Members
             | WorkKind::Queries
             | WorkKind::MixedCommands => Action::Change,
             WorkKind::Queues if reads => Action::Pop,
@@ -539,9 +556,11 @@ impl WorkKind {
             _ if reads => Action::Read,
             WorkKind::Registers => Action::Write,
             WorkKind::ListAppend => Action::Change,
-            WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
-                Action::Increment
-            }
+            WorkKind::Counters
+            | WorkKind::Transactions
+            | WorkKind::CrossSlotTransactions
+            | WorkKind::Scripts
+            | WorkKind::CompareAndSwap => Action::Increment,
             WorkKind::Appends | WorkKind::Lists | WorkKind::Sets | WorkKind::Streams => Action::Append,
         }
     }
@@ -561,7 +580,8 @@ impl WorkKind {
         match self {
             WorkKind::Registers => "register",
             WorkKind::Counters | WorkKind::CompareAndSwap => "counter",
-            WorkKind::Transactions => "pair",
+            WorkKind::Transactions | WorkKind::CrossSlotTransactions => "pair",
+            WorkKind::Members => "members",
             WorkKind::Scripts => "script",
             WorkKind::Appends => "ledger",
             WorkKind::Lists => "list",

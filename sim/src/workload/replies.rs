@@ -2,8 +2,8 @@
 
 use squall_resp::Value;
 
-use super::WorkKind;
 use super::values::leading_number;
+use super::{WorkKind, cross_slot};
 use crate::history::{Action, Answer, LIMIT_REACHED, LOCK_TAKEN, Outcome};
 
 /// The element that a claim returned, and the receipt that confirms it.
@@ -20,7 +20,8 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
             | WorkKind::Caches
             | WorkKind::Sessions
             | WorkKind::Namesakes
-            | WorkKind::Successors,
+            | WorkKind::Successors
+            | WorkKind::Members,
             _,
             Value::Bulk(broken),
         ) => Outcome::Refused(broken.escape_ascii().to_string()),
@@ -34,8 +35,11 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
         (WorkKind::RateLimits, _, Value::Integer(_)) => Outcome::Done(Answer::Acknowledged),
         (WorkKind::RateLimits, _, Value::Null) => Outcome::Refused(LIMIT_REACHED.to_owned()),
         (_, Action::Acquire, Value::Null) => Outcome::Refused(LOCK_TAKEN.to_owned()),
+        (WorkKind::CrossSlotTransactions, Action::Increment, Value::Array(replies)) => {
+            cross_slot::outcome(replies)
+        }
         (
-            WorkKind::Transactions | WorkKind::Scripts,
+            WorkKind::Transactions | WorkKind::CrossSlotTransactions | WorkKind::Scripts,
             Action::Increment | Action::Read,
             Value::Array(both),
         ) => pair_outcome(both),
@@ -112,7 +116,7 @@ fn first_entry(entries: &[Value]) -> Option<Option<TakenElement>> {
 }
 
 /// The reply of a transaction or script over a pair: one count if both halves are equal.
-fn pair_outcome(both: &[Value]) -> Outcome {
+pub(super) fn pair_outcome(both: &[Value]) -> Outcome {
     let count = |value: &Value| match value {
         Value::Integer(count) => Some(*count),
         Value::Null => Some(0),

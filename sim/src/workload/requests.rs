@@ -69,7 +69,8 @@ impl OperationSpec<'_> {
     pub(super) fn requests(&self) -> Vec<Request> {
         let key = self.key;
         match (self.action, self.kind) {
-            (Action::Read | Action::Increment, WorkKind::Transactions) => {
+            (Action::Read | Action::Increment, WorkKind::Transactions)
+            | (Action::Read, WorkKind::CrossSlotTransactions) => {
                 let word = if self.action == Action::Read { "GET" } else { "INCR" };
                 vec![words(&["MULTI"]), words(&[word, key]), words(&[word, &pair_key(key)]), words(&["EXEC"])]
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{Condition, FailoverMode, Order, Setting};
-use squall_sim::random::{below, chance};
+use squall_sim::random::chance;
 use squall_sim::{Fault, Latency, LinkChange, Span};
 
 use super::plan::Plan;
@@ -21,23 +21,49 @@ const RESYNC_MS: u64 = 7_000;
 /// The slowest link with which a short test is stretched. Common timeouts of clients are well above it.
 const STRETCHED_LATENCY_MAX_MS: u64 = 200;
 
+/// The ways in which a primary fails.
+#[derive(Clone, Copy)]
+pub(super) enum Failure {
+    Crash,
+    PowerLoss,
+    Pause,
+    /// It is cut off together with one client, which goes on writing to it.
+    SplitBrain,
+    /// It is cut off from the other servers, and all its clients go on writing to it.
+    CutFromServers,
+    Isolation,
+}
+
 /// Adds a failover of this set. `kinds` decides which kind.
 pub(super) fn fail_over(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
     let successor = pick(&mut plan.rng, &set.successors).clone();
     // A test that ends before the failure is noticed meets that failover only if it waits for its server.
     let failure_share = if plan.has_time_for(set.detection_ms) { 0.6 } else { 0.25 };
     if chance(kinds, failure_share) {
-        fail_primary(plan, kinds, set, &successor);
+        use Failure::{Crash, Isolation, Pause, PowerLoss, SplitBrain};
+        let failure = *pick(kinds, &[Crash, Crash, PowerLoss, PowerLoss, Pause, SplitBrain, Isolation]);
+        fail_primary(plan, failure, set, &successor);
     } else if chance(kinds, 0.35) && plan.has_time_for(RESYNC_MS * set.members.len() as u64) {
         restart_in_turn(plan, set, &successor);
     } else {
         stretch_short_test(plan);
         hand_over(plan, set, &successor);
     }
+    finish_failover(plan, set, &successor);
+}
+
+/// Adds a failover of this set after the given failure, from which the primary returns.
+pub(super) fn fail_over_after(plan: &mut Plan<'_>, set: &ReplicaSet, failure: Failure) {
+    let successor = pick(&mut plan.rng, &set.successors).clone();
+    fail_primary(plan, failure, set, &successor);
+    finish_failover(plan, set, &successor);
+}
+
+fn finish_failover(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &String) {
     plan.roles_have_changed = true;
-    if matches!(set.leadership, Leadership::Operator) && !can_follow_to(plan, &successor) {
+    if matches!(set.leadership, Leadership::Operator) && !can_follow_to(plan, successor) {
         plan.now += plan.between(1_000, 3_000);
-        hand_over_by_operator(plan, set, &successor, &set.members[0]);
+        hand_over_by_operator(plan, set, successor, &set.members[0]);
         plan.now += RESYNC_MS;
     }
 }
@@ -50,51 +76,74 @@ fn can_follow_to(plan: &Plan<'_>, successor: &String) -> bool {
 }
 
 /// The primary is away for longer than the set-up needs to replace it.
-fn fail_primary(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet, successor: &str) {
-    let kind = below(kinds, 7);
-    let replaced_after = match set.leadership {
-        Leadership::Operator => plan.between(500, set.detection_ms),
-        _ => set.detection_ms + PROMOTION_MS,
-    };
+fn fail_primary(plan: &mut Plan<'_>, failure: Failure, set: &ReplicaSet, successor: &str) {
+    let replaced_after = replacement_time(plan, set);
     // Without a role that names the primary, only a failure of each member in turn is sure to hit it.
     let is_primary_unknown = set.elects_first_primary && set.primary_role.is_none();
     let victims = if is_primary_unknown { set.members.clone() } else { vec![set.primary()] };
     for victim in victims {
         let lasting = replaced_after + plan.between(1_000, 5_000);
-        let fault = failure_of(plan, kind, victim.clone());
+        let fault = fault_of(plan, failure, victim.clone());
         plan.add_fault(fault, lasting);
         let returns = plan.now + lasting;
         plan.now += replaced_after;
-        match &set.leadership {
-            Leadership::Operator => {
-                plan.add_order(Order::Promote { node: successor.to_owned() });
-                redirect_replicas(plan, set, successor);
-                plan.now = returns;
-                plan.add_order(Order::Replicate { node: victim, of: successor.to_owned() });
-            }
-            Leadership::Shard(shard) if shard.lacks_majority => {
-                let replica = shard.replica.clone().expect("the set has a replica");
-                plan.add_order(Order::Failover { node: replica, how: FailoverMode::Takeover });
-            }
-            _ => {}
+        order_promotion(plan, set, successor);
+        plan.now = returns;
+        if matches!(set.leadership, Leadership::Operator) {
+            plan.add_order(Order::Replicate { node: victim, of: successor.to_owned() });
         }
-        plan.now = returns + plan.between(1_000, 3_000);
+        plan.now += plan.between(1_000, 3_000);
     }
 }
 
-fn failure_of(plan: &mut Plan<'_>, kind: u64, node: String) -> Fault {
+/// Lets the time pass in which a primary that has just failed is replaced.
+pub(super) fn await_replacement(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
+    plan.now += replacement_time(plan, set);
+    order_promotion(plan, set, successor);
+}
+
+fn replacement_time(plan: &mut Plan<'_>, set: &ReplicaSet) -> u64 {
+    match set.leadership {
+        Leadership::Operator => plan.between(500, set.detection_ms),
+        _ => set.detection_ms + PROMOTION_MS,
+    }
+}
+
+/// Adds the orders that replace a failed primary, unless the set-up does that itself.
+fn order_promotion(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
+    match &set.leadership {
+        Leadership::Operator => {
+            plan.add_order(Order::Promote { node: successor.to_owned() });
+            redirect_replicas(plan, set, successor);
+        }
+        Leadership::Shard(shard) if shard.lacks_majority => {
+            let replica = shard.replica.clone().expect("the set has a replica");
+            plan.add_order(Order::Failover { node: replica, how: FailoverMode::Takeover });
+        }
+        _ => {}
+    }
+}
+
+fn fault_of(plan: &mut Plan<'_>, failure: Failure, node: String) -> Fault {
     let users = plan.users_of_nodes();
-    match kind {
-        0 | 1 => Fault::Crash { node },
-        2 | 3 => Fault::PowerLoss { node, empty_disk: false },
-        4 => Fault::Pause { node },
-        // A split brain: one client goes on writing to the old primary.
-        5 if users.len() > 1 => {
+    match failure {
+        Failure::Crash => Fault::Crash { node },
+        Failure::PowerLoss => Fault::PowerLoss { node, empty_disk: false },
+        Failure::Pause => Fault::Pause { node },
+        Failure::SplitBrain if users.len() > 1 => {
             let user = pick(&mut plan.rng, &users).clone();
             Fault::Partition { left: vec![node, user], right: vec!["*".to_owned()] }
         }
-        _ => Fault::Isolate { nodes: vec![node] },
+        Failure::CutFromServers => cut_from_servers(plan, node),
+        Failure::SplitBrain | Failure::Isolation => Fault::Isolate { nodes: vec![node] },
     }
+}
+
+/// A partition between this node and all other nodes and sentinels. Clients reach both sides.
+pub(super) fn cut_from_servers(plan: &Plan<'_>, node: String) -> Fault {
+    let mut others = [plan.nodes(), plan.sentinels()].concat();
+    others.retain(|other| *other != node);
+    Fault::Partition { left: vec![node], right: others }
 }
 
 /// The working primary gives up its role, by the command that the set-up has for that.

@@ -8,11 +8,14 @@
 //! 2. the main episode, which is usually one of the [`failovers`] if there is a replica, and else one of the [`outages`];
 //! 3. a few further faults, if the traffic lasts.
 //!
+//! Some seeds have a single episode instead, with a [`permanent`] fault.
+//!
 //! As in the swarms, the family of a seed decides the kinds of the first two, and the whole seed decides everything
 //! else. A hunt can thus try a promising kind again with other times.
 
 mod failovers;
 mod outages;
+mod permanent;
 mod plan;
 mod slot_moves;
 mod topology;
@@ -29,6 +32,10 @@ use crate::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 
 /// The share of the seeds whose main episode is a failover, if the set-up has a replica.
 const FAILOVER_SHARE: f64 = 0.85;
+/// The share of the seeds with a fault that never ends.
+const PERMANENT_SHARE: f64 = 0.2;
+/// The longest timeout with which a program counts as correct.
+const CLIENT_TIMEOUT_MAX_MS: u64 = 60_000;
 /// The traffic goes on for this time after the last episode, so that an outage which never ends can be told from a
 /// slow recovery.
 const CALM_MS: u64 = 10_000;
@@ -47,6 +54,23 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
     // The file's own faults and orders may change roles, and the drawn ones could not know who leads afterwards.
     let has_own_course =
         !setup.faults.is_empty() || !setup.operator.is_empty() || setup.random_faults.is_some();
+    let permanent_kinds = &mut seeded_rng(family_of(seed), "permanent faults for a set-up", 0);
+    if !has_own_course
+        && !plan.users_of_nodes().is_empty()
+        && !sets.is_empty()
+        && chance(permanent_kinds, PERMANENT_SHARE)
+    {
+        plan.begin_amid_traffic();
+        let set = *pick(permanent_kinds, &busiest(sets.iter().collect(), rehearsal));
+        permanent::fail_for_good(&mut plan, permanent_kinds, set);
+        // The run waits for a service whose timeout is still running. But a test that lasts as long as the faults would
+        // end right after its timeout, and seem never to have recovered.
+        if has_test(&setup) && plan.traffic_ends.is_none() {
+            plan.now += CLIENT_TIMEOUT_MAX_MS;
+        }
+        // A further fault could take the last copy of the data, or wake a program that waits without a timeout.
+        return write_into(scenario, plan);
+    }
     if has_own_course {
         plan.roles_have_changed = true;
         plan.begin_after_warm_up();
@@ -71,6 +95,28 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
     }
     add_further_faults(&mut plan);
     write_into(scenario, plan);
+}
+
+/// Replaces the faults and orders of a swarm's scenario by the permanent loss of a primary at `at_ms`. Returns false,
+/// and changes nothing, if the set-up could not recover from that.
+pub(super) fn replace_course_by_lost_primary(scenario: &mut Scenario, seed: u64, at_ms: u64) -> bool {
+    let setup = scenario.clone();
+    let sets = replica_sets(&setup);
+    // Only programs need a rehearsal.
+    let rehearsal = Rehearsal::default();
+    let mut plan = Plan::new(&setup, &rehearsal, &sets, seed);
+    let set = pick(&mut plan.rng, &sets);
+    if !permanent::can_lose_primary(&plan, set) {
+        return false;
+    }
+    plan.now = at_ms;
+    let keeps_clients = plan.chance(0.6);
+    permanent::lose_primary(&mut plan, set, keeps_clients);
+    scenario.fault_phase.duration = Span::from_millis(plan.end() + 1_000);
+    scenario.faults.clear();
+    scenario.operator.clear();
+    add_course(scenario, plan);
+    true
 }
 
 /// Whether the set-up can fail over at all.
@@ -100,8 +146,7 @@ fn add_further_faults(plan: &mut Plan<'_>) {
 }
 
 fn write_into(scenario: &mut Scenario, plan: Plan<'_>) {
-    let endpoint_delay = scenario.endpoint.map_or(0, |endpoint| endpoint.moves_after.0.as_millis());
-    let mut duration = Span::from_millis(plan.end() + endpoint_delay + CALM_MS);
+    let mut duration = Span::from_millis(plan.end() + plan.endpoint_delay() + CALM_MS);
     if has_test(scenario) {
         duration = duration.max(DURATION_OF_TESTS);
     }
@@ -121,10 +166,16 @@ fn write_into(scenario: &mut Scenario, plan: Plan<'_>) {
             *recovery = (*recovery).max(RECOVERY_OF_SENTINELS);
         }
     }
-    if plan.faults.iter().any(|step| matches!(step.fault, Fault::Blackhole { .. })) {
+    let has_blackhole = plan.faults.iter().any(|step| matches!(step.fault, Fault::Blackhole { .. }));
+    if has_blackhole || plan.lost_node.is_some() {
         *recovery = (*recovery).max(RECOVERY_FROM_SILENCE);
     }
+    add_course(scenario, plan);
+}
 
+fn add_course(scenario: &mut Scenario, plan: Plan<'_>) {
+    scenario.fault_phase.permanent |= plan.lost_node.is_some();
+    scenario.recovery.without.extend(plan.lost_node);
     scenario.faults.extend(plan.faults.into_iter().map(unspanned));
     scenario.operator.extend(plan.orders.into_iter().map(unspanned));
 }

@@ -33,6 +33,8 @@ pub(super) struct Plan<'a> {
     pub(super) traffic_ends: Option<u64>,
     /// The roles may differ from those in the file, which a node takes up again when it restarts.
     pub(super) roles_have_changed: bool,
+    /// The node that a permanent fault takes away.
+    pub(super) lost_node: Option<String>,
 }
 
 impl<'a> Plan<'a> {
@@ -54,6 +56,7 @@ impl<'a> Plan<'a> {
             first_victim: None,
             traffic_ends: rehearsal.ends_after.map(Nanos::as_millis),
             roles_have_changed: false,
+            lost_node: None,
         }
     }
 
@@ -115,6 +118,16 @@ impl<'a> Plan<'a> {
         let at = Span::from_millis(self.now);
         let lasting = (lasting > 0).then(|| Span::from_millis(lasting));
         self.faults.push(FaultStep { at, lasting, fault });
+    }
+
+    /// Adds a fault that begins now and never ends. Its victim belongs into `lost_node`.
+    pub(super) fn add_permanent_fault(&mut self, fault: Fault) {
+        self.faults.push(FaultStep { at: Span::from_millis(self.now), lasting: None, fault });
+    }
+
+    /// How long new connections still reach the old primary after a promotion.
+    pub(super) fn endpoint_delay(&self) -> u64 {
+        self.setup.endpoint.map_or(0, |endpoint| endpoint.moves_after.0.as_millis())
     }
 
     /// Adds an order that is given now, or as soon as the earlier ones have been carried out.
