@@ -256,6 +256,8 @@ impl Course {
             killed_at: None,
             stalls_at: is_late.then_some(late),
         };
+        // The late job has to begin first, so that the other one runs while it stalls: the builder 300 ms before the
+        // remover, or the remover 600 ms before the builder. The verification overlaps the remover.
         let builder_at = if is_builder_late { at + 300 } else { at + 1_200 };
         self.job(at, backup(&builder, None, false));
         self.job(builder_at, backup(&builder, None, is_builder_late));
@@ -278,12 +280,14 @@ impl Course {
         let node = self.node();
         self.job(at, plain_backup(&node, None));
         self.job(at + 1_500, plain_backup(&node, None));
+        // The power fails right after the first backup, before the next sync. The second backup finds the new end.
         self.fault(at + 100, 100, Fault::PowerLoss { node, empty_disk: false });
     }
 
     /// A replica is cut off, and is backed up after its primary.
     fn stale_replica(&mut self) {
         let at = self.time() / 2;
+        // The replica stays cut off until both backups are over.
         let lasting = self.lasting_ms + 3_000 - at;
         let replica = self.names.last().expect("there are nodes").clone();
         self.fault(at, lasting, Fault::Isolate { nodes: vec![replica.clone()] });
@@ -317,6 +321,7 @@ impl Course {
             let at = self.lasting_ms / 3 + self.time() * 2 / 3;
             let back = chance(&mut self.rng, 0.8).then(|| Span::from_secs(2 + below(&mut self.rng, 3)));
             let rots = *pick(&mut self.rng, &["", "", "", "", "base", "incr", "manifest"]);
+            // This backup makes sure that there is something to restore.
             self.job(at - 300, plain_backup("a", None));
             self.job(at, BackupJob::Restore { node: "a".to_owned(), back, rots: rots.to_owned() });
             let later = at + 500 + below(&mut self.rng, 2_000);

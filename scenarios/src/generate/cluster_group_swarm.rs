@@ -44,7 +44,8 @@ pub fn draw(seed: u64) -> Scenario {
         faults.retain(|step| {
             !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Disk { .. })
         });
-        let (at, lasting) = (Span::from_millis(2_000), Some(Span::from_millis(500)));
+        let at = Span::from_millis(2_000);
+        let lasting = Some(Span::from_millis(500));
         let fault = Fault::PowerLoss { node: "b1".to_owned(), empty_disk: true };
         faults.push(FaultStep { at, lasting, fault });
     }

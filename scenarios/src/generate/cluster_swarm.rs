@@ -204,7 +204,8 @@ pub(super) fn faults(rng: &mut ChaCha8Rng, seed: u64, spec: ClusterSpec, lasting
 
 /// In some variants disks fail, fill up or stall. None is erased, because a node without data waits for an operator.
 pub(super) fn disks(rng: &mut ChaCha8Rng, spec: ClusterSpec, lasting: Span) -> Vec<FaultStep> {
-    let (wanted, steps) = (chance(rng, 0.5), disk_faults(rng, &spec.member_names(), lasting));
+    let wanted = chance(rng, 0.5);
+    let steps = disk_faults(rng, &spec.member_names(), lasting);
     steps.into_iter().filter(|step| wanted && matches!(step.fault, Fault::Disk { .. })).collect()
 }
 
@@ -254,8 +255,10 @@ pub(super) fn slot_migration_orders(
     // Above the slots that an operator moves key by key.
     let first = slots_of_shard(spec.primaries, shard).0 + 100 + below(rng, 50) as u16;
     let range = [first.to_string(), (first + below(rng, 200) as u16).to_string()];
-    let (moves, at) = (chance(rng, 0.4), below(rng, millis / 2));
-    let (cancels, later) = (chance(rng, 0.3), 1 + below(rng, 400));
+    let moves = chance(rng, 0.4);
+    let at = below(rng, millis / 2);
+    let cancels = chance(rng, 0.3);
+    let later = 1 + below(rng, 400);
     if moves {
         let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
         give(at, primary.clone(), &words);
@@ -319,8 +322,10 @@ fn resets(rng: &mut ChaCha8Rng, spec: ClusterSpec, lasting: Span) -> Vec<Operato
     let count = if chance(rng, 0.3) { 1 + below(rng, 2) } else { 0 };
     let mut steps = Vec::new();
     for _ in 0..count {
-        let (node, leaves) = (pick(rng, replicas).clone(), *pick(rng, &LEAVES));
-        let (at, shard) = (below(rng, lasting.0.as_millis() / 2), 1 + below(rng, u64::from(spec.primaries)));
+        let node = pick(rng, replicas).clone();
+        let leaves = *pick(rng, &LEAVES);
+        let at = below(rng, lasting.0.as_millis() / 2);
+        let shard = 1 + below(rng, u64::from(spec.primaries));
         let primary = format!("{{id primary of shard {shard}}}");
         steps.push(send_once(at, node.clone(), leaves));
         steps.push(send_once(at + below(rng, 500), node.clone(), &["CLUSTER", "MEET", "{ip a1}", "6379"]));
@@ -339,12 +344,14 @@ pub(super) fn cancelled_slot_transfer(
     spec: ClusterSpec,
     lasting: Span,
 ) -> Vec<OperatorStep> {
-    let (wanted, at) = (chance(rng, 0.15), below(rng, lasting.0.as_millis() / 2));
+    let wanted = chance(rng, 0.15);
+    let at = below(rng, lasting.0.as_millis() / 2);
     let shard = 1 + below(rng, u64::from(spec.primaries)) as u16;
     // Above the slots that move.
     let number = slots_of_shard(spec.primaries, shard).0 + 400 + below(rng, 50) as u16;
     let slot = number.to_string();
-    let (primary, next) = (format!("primary of shard {shard}"), 1 + shard % spec.primaries);
+    let primary = format!("primary of shard {shard}");
+    let next = 1 + shard % spec.primaries;
     let target = format!("{{id primary of shard {next}}}");
     let words = ["CLUSTER", "SETSLOT", &slot, "STABLE"].map(str::to_owned).to_vec();
     let later = Span::from_millis(at + 100 + below(rng, 2_000));

@@ -27,6 +27,7 @@ pub(super) fn power_cut(
         others.iter().filter(|node| !wiped.contains(node) && chance(rng, share)).collect();
     let hit = wiped.iter().map(|node| (node, true)).chain(restarted.into_iter().map(|node| (node, false)));
     let step = |(node, empty_disk): (&String, bool)| FaultStep {
+        // The wiped machines fail a millisecond earlier, while the others still run and can tell who has which role.
         at: Span::from_millis(at_ms + u64::from(!empty_disk)),
         lasting: Some(Span::from_millis(2 + below(rng, DOWNTIME_MAX_MS))),
         fault: Fault::PowerLoss { node: node.clone(), empty_disk },
@@ -88,19 +89,23 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let group = scenario.sentinels[0].get_mut();
     group.config.insert("failover-timeout".to_owned(), Setting::Number(*pick(rng, &[5_000, 60_000])));
     let sentinels: Vec<String> = group.machine_names().collect();
-    let (at, wiped) =
-        (50_000 + below(rng, 1_000), &servers[..1 + below(rng, servers.len() as u64 - 1) as usize]);
+    let at = 50_000 + below(rng, 1_000);
+    let wiped = &servers[..1 + below(rng, servers.len() as u64 - 1) as usize];
     let mut faults = match chance(rng, 0.7) {
         true => power_cut(rng, at, wiped, &[servers.clone(), sentinels].concat()),
         false => {
-            let (at, lasting) = (Span::from_millis(at), Some(Span::from_millis(6_000 + below(rng, 6_000))));
+            let at = Span::from_millis(at);
+            let lasting = Some(Span::from_millis(6_000 + below(rng, 6_000)));
             let loss = Fault::PowerLoss { node: servers[0].clone(), empty_disk: true };
             [loss, Fault::Isolate { nodes: sentinels }].map(|fault| FaultStep { at, lasting, fault }).to_vec()
         }
     };
     let mut end = at + 15_000;
     if wiped.len() > 1 && chance(rng, 0.7) {
-        let (again, back) = (at + DOWNTIME_MAX_MS + 1_000 + below(rng, 3_000), 12_000 + below(rng, 3_000));
+        // The first primary crashes again after all wiped machines are back, and while the intact replicas are still
+        // down. The sentinels then have only empty replicas to choose from.
+        let second_crash_at = at + DOWNTIME_MAX_MS + 1_000 + below(rng, 3_000);
+        let downtime_ms = 12_000 + below(rng, 3_000);
         let step = |at, lasting, node: &String| FaultStep {
             at: Span::from_millis(at),
             lasting: Some(Span::from_millis(lasting)),
@@ -108,8 +113,12 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
         };
         let intact = &servers[wiped.len()..];
         faults = power_cut(rng, at, wiped, &group.machine_names().collect::<Vec<_>>());
-        faults.extend(intact.iter().map(|node| step(at, back, node)).chain([step(again, back, &servers[0])]));
-        end = again + back + 1_000;
+        faults.extend(intact.iter().map(|node| step(at, downtime_ms, node)).chain([step(
+            second_crash_at,
+            downtime_ms,
+            &servers[0],
+        )]));
+        end = second_crash_at + downtime_ms + 1_000;
     }
     scenario.faults.extend(faults.into_iter().map(unspanned));
     scenario.fault_phase.duration = Span::from_millis(end);

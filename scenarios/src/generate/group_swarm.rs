@@ -163,6 +163,7 @@ fn faults(
     if keeps_all {
         faults.extend(disk_faults(rng, names, lasting));
     }
+    // Without synced logs, only the first fault that may take data from a member is kept.
     let mut may_end = true;
     faults.retain(|step| match &step.fault {
         fault if breaks_promise(fault) => false,
@@ -174,7 +175,8 @@ fn faults(
     });
     let loses_disk = chance(rng, 0.2);
     if loses_disk && may_end && !faults.iter().any(|step| matches!(step.fault, Fault::Disk { .. })) {
-        let (at, node) = (Span::from_millis(below(rng, lasting.0.as_millis() / 2)), pick(rng, names).clone());
+        let at = Span::from_millis(below(rng, lasting.0.as_millis() / 2));
+        let node = pick(rng, names).clone();
         let lasting = Some(Span::from_millis(1 + below(rng, 2_000)));
         faults.retain(|step| {
             !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. })
@@ -191,7 +193,8 @@ fn losses(
     names: &[String],
     lasting: Span,
 ) -> Option<(Vec<FaultStep>, Vec<OperatorStep>)> {
-    let (is_wanted, millis) = (chance(rng, 0.15), lasting.0.as_millis());
+    let is_wanted = chance(rng, 0.15);
+    let millis = lasting.0.as_millis();
     let ends = |rng: &mut ChaCha8Rng, node: &String, at: u64| {
         let fault = match chance(rng, 0.3) {
             true => Fault::PowerLoss { node: node.clone(), empty_disk: true },
@@ -202,9 +205,11 @@ fn losses(
     };
     let mut faults = Vec::new();
     for _ in 0..below(rng, 4) {
-        let (node, at) = (pick(rng, names).clone(), below(rng, millis / 2));
+        let node = pick(rng, names).clone();
+        let at = below(rng, millis / 2);
         faults.push(ends(rng, &node, at));
     }
+    // Each member that has ended alone is back by then.
     let at = millis / 2 + 2_500;
     faults.extend(names.iter().map(|node| ends(rng, node, at)));
     let saves = names.iter().filter(|_| chance(rng, 0.5)).map(|node| {

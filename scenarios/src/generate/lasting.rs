@@ -148,7 +148,8 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let is_primary = chance(variant, 0.75);
     let node = if is_primary { scenario.nodes.first() } else { scenario.nodes.last() };
     let node = node.expect("a scenario has nodes").get_ref().name.clone();
-    let (at, lasting) = (2_000 + below(variant, 1_000), Some(Span::from_millis(1 + below(variant, 300))));
+    let at = 2_000 + below(variant, 1_000);
+    let lasting = Some(Span::from_millis(1 + below(variant, 300)));
     let fault = Fault::PowerLoss { node, empty_disk: true };
     scenario.faults.push(unspanned(FaultStep { at: Span::from_millis(at), lasting, fault }));
     // Until its next ping, nobody knows that the process is another one.

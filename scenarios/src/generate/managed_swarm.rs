@@ -46,7 +46,8 @@ pub fn draw(seed: u64) -> Scenario {
     clients.truncate(2);
     clients.iter_mut().for_each(|group| (group.work.rate, group.work.value) = (5.0, Size(0)));
     clients.extend(chance(family, 0.2).then(|| heavy_keys(family)));
-    let (mut server, mut links) = (server(family, spec), links(family));
+    let mut server = server(family, spec);
+    let mut links = links(family);
     // A partial mesh from the start, or as nodes come and go.
     let mesh = &mut seeded_rng(seed, "managed swarm mesh", 0);
     if chance(mesh, 0.4) {
@@ -70,14 +71,12 @@ pub fn draw(seed: u64) -> Scenario {
     }
     faults.extend(trouble);
     let operator = drains(course, spec, &nodes, &without);
-    let (lasting, expectations) =
-        (Span::from_millis(LASTING_MS), zeros.into_iter().map(expect_zero).collect());
+    let lasting = Span::from_millis(LASTING_MS);
+    let expectations = zeros.into_iter().map(expect_zero).collect();
     let mut draft =
         ClusterDraft { spec, server, links, clients, lasting, faults, operator, without, expectations };
-    let (kind, course) = (
-        &mut seeded_rng(family_of(seed), "managed swarm kind", 0),
-        &mut seeded_rng(seed, "managed swarm twist", 0),
-    );
+    let kind = &mut seeded_rng(family_of(seed), "managed swarm kind", 0);
+    let course = &mut seeded_rng(seed, "managed swarm twist", 0);
     match below(kind, 10) {
         0 | 1 if replicas > 0 => correlated_failure(course, &mut draft, &nodes),
         2 => full_cache(kind, &mut draft),
@@ -120,7 +119,8 @@ fn server(rng: &mut ChaCha8Rng, spec: ClusterSpec) -> BTreeMap<String, Setting> 
 
 /// None, or three: with nodes in turn, or at random.
 fn zones(rng: &mut ChaCha8Rng, nodes: &[String]) -> Vec<Zone> {
-    let (count, is_even) = (*pick(rng, &[0, ZONES, ZONES]), chance(rng, 0.7));
+    let count = *pick(rng, &[0, ZONES, ZONES]);
+    let is_even = chance(rng, 0.7);
     let mut zones: Vec<Zone> =
         (1..=count).map(|number| Zone { name: format!("zone{number}"), machines: Vec::new() }).collect();
     for (number, node) in nodes.iter().enumerate().filter(|_| count > 0) {
@@ -175,7 +175,8 @@ fn trouble(
     zones: &[Zone],
 ) -> (Vec<FaultStep>, Vec<String>) {
     let node = pick(rng, &spec.member_names()[1..]).clone();
-    let (any_time, formed) = (below(rng, FORMED_MS), FORMED_MS + below(rng, 4_000));
+    let any_time = below(rng, FORMED_MS);
+    let formed = FORMED_MS + below(rng, 4_000);
     let manager = || vec!["primary of shard 1".to_owned()];
     let power_loss = |node: &String, empty_disk| Fault::PowerLoss { node: node.clone(), empty_disk };
     // Plain replicas cannot replace one of fewer than three primaries.
@@ -184,6 +185,7 @@ fn trouble(
     let steps = match below(rng, 9) {
         0 => Vec::new(),
         1 => {
+            // Each zone is back for more than a second before the next one loses power.
             let outages = zones
                 .iter()
                 .zip(0..)
@@ -192,7 +194,7 @@ fn trouble(
                 .map(|(node, turn)| step(3_000 + turn * 4_300, Some(3_000), power_loss(node, false)))
                 .collect()
         }
-        // Long enough to be forgotten.
+        // The node is away for longer than `cluster-replace-after`, so the cluster forgets it.
         2 => vec![step(any_time, Some(7_000), Fault::Crash { node })],
         3 => vec![step(
             any_time,
@@ -294,8 +296,10 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
     draft.expectations = vec![limit];
 }
 
+/// The primary is away until after the node that then has its role has lost its disk.
 fn successor_returns_empty(rng: &mut ChaCha8Rng, at: u64) -> Vec<FaultStep> {
-    let (primary, later) = (|| "primary of shard 1".to_owned(), 1_000 + below(rng, 3_000));
+    let primary = || "primary of shard 1".to_owned();
+    let later = 1_000 + below(rng, 3_000);
     let absences = [Fault::Crash { node: primary() }, Fault::Isolate { nodes: vec![primary()] }];
     let absence = step(at, Some(later + 1 + below(rng, 2_000)), pick(rng, &absences).clone());
     let loss = Fault::PowerLoss { node: primary(), empty_disk: true };
@@ -316,7 +320,9 @@ fn full_cache(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft) {
 /// A node misses the change while it is drained, and joins again. All shards must have the same indexes at the end.
 fn index_dropped_during_a_drain(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[String]) {
     remove_trouble(draft);
-    let (node, primary, at) = (pick(rng, &nodes[1..]), "primary of shard 1", LASTING_MS);
+    let node = pick(rng, &nodes[1..]);
+    let primary = "primary of shard 1";
+    let at = LASTING_MS;
     let left = Order::Await { node: node.clone(), until: Condition::ClusterDown };
     draft.operator = vec![
         send(at, primary, &["FT.CREATE", "old", "SCHEMA", "t", "TAG"]),

@@ -245,16 +245,20 @@ fn send(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
 }
 
 fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec<OperatorStep> {
-    let (from, to, slots) = ("primary of shard 1", "primary of shard 2", moved_slots(spec));
+    let from = "primary of shard 1";
+    let to = "primary of shard 2";
+    let slots = moved_slots(spec);
     let at = Span::from_millis(at_ms);
     // A snapshot at either end has the keys in part, or a record of the move.
     let snapshot = chance(rng, 0.3).then(|| {
-        let (node, words) = ((*pick(rng, &[from, to])).to_owned(), vec!["BGSAVE".to_owned()]);
+        let node = (*pick(rng, &[from, to])).to_owned();
+        let words = vec!["BGSAVE".to_owned()];
         OperatorStep { at: Span::from_millis(at_ms + below(rng, 10)), order: Order::SendOnce { node, words } }
     });
     let mut steps = match how {
         Move::Atomic => {
-            let (range, target) = (slots.map(|slot| slot.to_string()), format!("{{id {to}}}"));
+            let range = slots.map(|slot| slot.to_string());
+            let target = format!("{{id {to}}}");
             let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
             let words = words.map(str::to_owned).to_vec();
             vec![OperatorStep { at, order: Order::SendOnce { node: from.to_owned(), words } }]

@@ -49,7 +49,8 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
         keys: 16,
         ..Workload::on_nodes(kind, nodes.clone(), timeout_ms)
     };
-    let (moving, keeps_users) = (moving_slots(scenario), nodes.iter().any(|node| keeps_disk(scenario, node)));
+    let moving = moving_slots(scenario);
+    let keeps_users = nodes.iter().any(|node| keeps_disk(scenario, node));
     let user = Workload { own_user: true, reads: 0.7, rate: 10.0, ..plain(WorkloadKind::Counters) };
     let channels = match chance(rng, 0.7) {
         true => Workload { keys: 2, subscribers_publish: chance(rng, 0.7), ..plain(WorkloadKind::Channels) },

@@ -76,7 +76,8 @@ fn clients(rng: &mut ChaCha8Rng, name: &str, count: u32, slots: Option<[u16; 2]>
 
 /// Handovers, and in most seeds either a move of slots or a rolling restart of one shard.
 fn orders(rng: &mut ChaCha8Rng, spec: ClusterSpec, slots: [u16; 2]) -> Vec<OperatorStep> {
-    let (from, to) = ("primary of shard 1".to_owned(), "primary of shard 2".to_owned());
+    let from = "primary of shard 1".to_owned();
+    let to = "primary of shard 2".to_owned();
     let shard = |rng: &mut ChaCha8Rng| below(rng, u64::from(spec.primaries)) as usize;
     let mut orders: Vec<Order> = (0..below(rng, 3))
         .map(|_| Order::Failover {
@@ -87,7 +88,8 @@ fn orders(rng: &mut ChaCha8Rng, spec: ClusterSpec, slots: [u16; 2]) -> Vec<Opera
     orders.push(match below(rng, 3) {
         0 => Order::Reshard { from, to, slots },
         1 => {
-            let (range, target) = (slots.map(|slot| slot.to_string()), format!("{{id {to}}}"));
+            let range = slots.map(|slot| slot.to_string());
+            let target = format!("{{id {to}}}");
             let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
             Order::SendOnce { node: from, words: words.map(str::to_owned).to_vec() }
         }

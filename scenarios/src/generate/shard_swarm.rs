@@ -60,7 +60,9 @@ fn cluster_of_one(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
 }
 
 fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
-    let (node, names, lasting) = (|| "a".to_owned(), ["a".to_owned()], Span::from_millis(LASTING_MS));
+    let node = || "a".to_owned();
+    let names = ["a".to_owned()];
+    let lasting = Span::from_millis(LASTING_MS);
     let shards = |rng: &mut ChaCha8Rng| settings([("shards", *pick(rng, &["1", "2", "3", "auto", "7"]))]);
     let is_synced = chance(rng, 0.7);
     let mut server = swarm::durability(rng);
@@ -73,7 +75,8 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     clients.push(writers(&names, None));
     clients.extend(swarm::mixed_command_clients(rng, &names));
     swarm::spread_over_databases(rng, &mut clients);
-    let (mut operator, mut faults) = (swarm::maintenance(rng, &names, lasting), Vec::new());
+    let mut operator = swarm::maintenance(rng, &names, lasting);
+    let mut faults = Vec::new();
     for round in 0..3 {
         let at = 1_000 + round * 3_500 + below(rng, 1_000);
         let order = match chance(rng, 0.8) {

@@ -223,7 +223,8 @@ pub(super) fn links(rng: &mut ChaCha8Rng) -> LinkSettings {
 
 /// In some families the machines are in two distant places.
 fn zones(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) -> (Vec<Zone>, Vec<Route>) {
-    let (apart, latency) = (chance(rng, 0.15), Span::from_millis(5 + below(rng, 40)));
+    let apart = chance(rng, 0.15);
+    let latency = Span::from_millis(5 + below(rng, 40));
     let machines = names.iter().cloned().chain(clients.iter().flat_map(ClientGroup::machine_names));
     let mut zones = ["near", "far"].map(|name| Zone { name: name.to_owned(), machines: Vec::new() });
     machines.for_each(|machine| zones[below(rng, 2) as usize].machines.push(machine));
@@ -231,7 +232,8 @@ fn zones(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) -> (Ve
         return (Vec::new(), Vec::new());
     }
     // The link must be able to carry all writes in spite of its latency.
-    let (latency, window) = (Some(Latency::Fixed(latency)), Some(Size(64 << 10)));
+    let latency = Some(Latency::Fixed(latency));
+    let window = Some(Size(64 << 10));
     let link = LinkChange { latency, window, ..Default::default() };
     let between = ["near", "far"].map(str::to_owned);
     (zones.to_vec(), vec![Route { between, link }])
@@ -289,7 +291,8 @@ fn work(rng: &mut ChaCha8Rng, kind: WorkloadKind, names: &[String]) -> Workload 
 
 /// In some families, clients send random changes of all types, and only the equality of the nodes' data is checked.
 pub(super) fn mixed_command_clients(rng: &mut ChaCha8Rng, names: &[String]) -> Option<ClientGroup> {
-    let (wanted, count) = (chance(rng, 0.4), 1 + below(rng, 3) as u32);
+    let wanted = chance(rng, 0.4);
+    let count = 1 + below(rng, 3) as u32;
     let work = Workload {
         rate: *pick(rng, &[20.0, 60.0]),
         keys: *pick(rng, &[1, 4, 50]),
@@ -330,7 +333,8 @@ pub(super) fn maintenance(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
     ];
     let count = if chance(rng, 0.3) { 1 + below(rng, 4) } else { 0 };
     let steps = (0..count).map(|_| {
-        let (at, node) = (Span::from_millis(below(rng, lasting.0.as_millis())), pick(rng, names).clone());
+        let at = Span::from_millis(below(rng, lasting.0.as_millis()));
+        let node = pick(rng, names).clone();
         let words = pick(rng, &ORDERS).iter().map(|word| (*word).to_owned()).collect();
         OperatorStep { at, order: Order::SendOnce { node, words } }
     });
@@ -357,7 +361,8 @@ fn observe(clients: &[ClientGroup]) -> Observe {
 /// Some clients wait until replicas or disks have their writes.
 pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut WorkSpec) {
     let wants = chance(rng, 0.4);
-    let (replicas, on_disks) = (1 + below(rng, 2), chance(rng, 0.3));
+    let replicas = 1 + below(rng, 2);
+    let on_disks = chance(rng, 0.3);
     let in_script = work.kind == WorkKind::Appends && chance(rng, 0.2);
     let within = Span::from_millis(work.timeout.0.as_millis() * 3 / 4);
     let writes = [
@@ -391,9 +396,11 @@ pub(super) fn disk_faults(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
     }
     let millis = lasting.0.as_millis();
     for _ in 0..1 + below(rng, 3) {
-        let (node, at) = (pick(rng, names).clone(), below(rng, millis / 2));
+        let node = pick(rng, names).clone();
+        let at = below(rng, millis / 2);
         let mut step = |at: u64, lasting: u64, fault| {
-            let (at, lasting) = (Span::from_millis(at), Some(Span::from_millis(lasting)));
+            let at = Span::from_millis(at);
+            let lasting = Some(Span::from_millis(lasting));
             steps.push(FaultStep { at, lasting, fault });
         };
         let lasting = 50 + below(rng, 4_000);
@@ -413,7 +420,10 @@ pub(super) fn disk_faults(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
             }
             _ => {
                 let files = ["dump.rdb", "appendonlydir/appendonly.aof.1.incr.aof"];
-                let (path, offset) = ((*pick(rng, &files)).to_owned(), below(rng, 600));
+                let path = (*pick(rng, &files)).to_owned();
+                let offset = below(rng, 600);
+                // The crash makes the server read the damaged file. It may refuse to start, so it gets a new disk
+                // later.
                 step(at, 0, Fault::FlipBit { node: node.clone(), path, offset });
                 step(at + 1, 100, Fault::Crash { node: node.clone() });
                 step(at + 2_500, 500, Fault::PowerLoss { node, empty_disk: true });
@@ -430,7 +440,8 @@ fn corrupt_transfers(
     names: &[String],
     lasting: Span,
 ) -> Vec<FaultStep> {
-    let (damages, replica) = (chance(rng, 0.05), pick(rng, &names[1..]).clone());
+    let damages = chance(rng, 0.05);
+    let replica = pick(rng, &names[1..]).clone();
     if !damages {
         return Vec::new();
     }
@@ -442,8 +453,10 @@ fn corrupt_transfers(
         fault: Fault::Disk { node: node.clone(), state: state.clone() },
     };
     let mut steps: Vec<FaultStep> = names.iter().map(rotten).collect();
+    // The replica loses its data while all disks corrupt snapshots, so its full sync meets one.
     let lost = Fault::PowerLoss { node: replica, empty_disk: true };
-    let (at, lasting) = (Span::from_millis(2_000), Some(Span::from_millis(500)));
+    let at = Span::from_millis(2_000);
+    let lasting = Some(Span::from_millis(500));
     steps.push(FaultStep { at, lasting, fault: lost });
     steps
 }
@@ -485,7 +498,8 @@ fn operator(
     let millis = lasting.0.as_millis();
     let mut times: Vec<u64> = (0..failovers).map(|_| below(rng, millis * 4 / 5)).collect();
     times.sort_unstable();
-    let (mut steps, mut given_up) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut given_up = Vec::new();
     let mut chosen = names[0].clone();
     for at in times {
         if chance(rng, 0.3) {

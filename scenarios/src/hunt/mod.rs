@@ -101,6 +101,8 @@ pub fn hunt(
         |seed| try_seed(source, seed, seed == range.seeds.first, &signals.cancel),
         |result| {
             let Some(result) = result else { return };
+            // A real server may lack a directive that one seed of a swarm draws, so that seed is skipped and counted.
+            // If it refuses every seed, or the user's own file, the hunt has to report that instead.
             let is_hopeless = summary.seeds == 0 && summary.skipped >= SKIPPED_AT_START_MAX;
             if result.halt == Some(HaltKind::CannotRun) && source.file().is_none() && !is_hopeless {
                 summary.skipped += 1;
@@ -120,6 +122,8 @@ pub fn hunt(
 #[allow(clippy::disallowed_methods, reason = "how long a run takes is measured outside of its world")]
 fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> Option<SeedResult> {
     let begun = Instant::now();
+    // A second run doubles the cost. The first seed shows whether the programs replay at all, and a failure is only
+    // useful if it does.
     let replay_check = if is_first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
     let detail = Detail::Anomalies;
     let options =
@@ -136,6 +140,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
         }
     };
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
+    // A run that has tested nothing gives the reason as its last failure. A hunt counts that apart from findings.
     let inconclusive = report.nothing_tested.and_then(|reason| Some((reason, failures.pop()?)));
     let mut anomalies = BTreeMap::new();
     if report.halt.is_none() {

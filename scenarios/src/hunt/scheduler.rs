@@ -54,6 +54,7 @@ impl SeedScheduler {
         rarity * 0.8_f64.powi(i32::try_from(family.variant).unwrap_or(i32::MAX))
     }
 
+    /// Notes the events of a seed. If there are too many families, only the more promising half is kept.
     pub fn record(&mut self, result: &SeedResult) {
         let mut events = result.coverage.behaviours.clone();
         events.extend(result.probes.iter().map(|probe| probe.name().to_owned()));

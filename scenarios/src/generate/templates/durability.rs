@@ -62,20 +62,21 @@ pub(super) fn power_losses(
     let usual = DiskFault { latency, torn_tail, ..DiskFault::default() };
     let mut faults = vec![step(0, lasting.0.as_millis(), disk(primary, usual))];
     let ends = 1 + below(variant, ENDS_MAX);
-    let apart = lasting.0.as_millis() / (ends + 1);
+    let interval_ms = lasting.0.as_millis() / (ends + 1);
     for number in 1..=ends {
-        let at = number * apart + below(variant, apart / 2);
+        let ends_at = number * interval_ms + below(variant, interval_ms / 2);
         if coin_flip(variant) {
             let error = error(variant, policy, torn_tail);
-            let begins = at.saturating_sub(if error.capacity.is_some() { 1_500 } else { 100 });
-            faults.push(step(begins, at + 50 - begins, disk(primary, error)));
+            // The error lasts until just after the process has ended. A disk that fills up needs longer to take effect.
+            let error_at = ends_at.saturating_sub(if error.capacity.is_some() { 1_500 } else { 100 });
+            faults.push(step(error_at, ends_at + 50 - error_at, disk(primary, error)));
         }
         let node = primary.clone();
         let end = match loses_power {
             true => Fault::PowerLoss { node, empty_disk: false },
             false => Fault::Crash { node },
         };
-        faults.push(step(at, 100 + below(variant, 500), end));
+        faults.push(step(ends_at, 100 + below(variant, 500), end));
     }
     let mut operator = Vec::new();
     promote_and_repoint(

@@ -79,25 +79,29 @@ fn lost_data(_family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, names: &[String
     let (loser, mut away) = others(variant, names);
     let mut staying = away.split_off(names.len() / 2);
     staying.push(names[0].clone());
-    let (begin, alone) = (1_000 + below(variant, 1_000), 1_000 + below(variant, 2_000));
-    let back = begin + 500 + below(variant, 2_000);
-    let kept = *pick(variant, &[None, Some("everysec"), Some("always")]);
+    let cut_at = 1_000 + below(variant, 1_000);
+    let second_cut_ms = 1_000 + below(variant, 2_000);
+    let loss_at = cut_at + 500 + below(variant, 2_000);
+    let appendfsync = *pick(variant, &[None, Some("everysec"), Some("always")]);
     let empty_disk = coin_flip(variant);
-    let loss = match kept {
+    let loss = match appendfsync {
         None => Fault::Crash { node: loser.clone() },
         Some(_) => Fault::PowerLoss { node: loser.clone(), empty_disk },
     };
+    // The first partition lets the loser complete the majority that commits writes. The second begins at the moment of
+    // its loss, and joins it with those that were away. They are a majority too, but none of them has the writes.
     let with = |others: &[String]| [others, std::slice::from_ref(&loser)].concat();
     let mut faults = vec![
-        apart(begin, back - begin, &away, &with(&staying)),
-        apart(back, alone, &staying, &with(&away)),
-        step(back, 1 + below(variant, 300), loss),
+        apart(cut_at, loss_at - cut_at, &away, &with(&staying)),
+        apart(loss_at, second_cut_ms, &staying, &with(&away)),
+        step(loss_at, 1 + below(variant, 300), loss),
     ];
-    if kept.is_some() && !empty_disk {
-        faults.push(slow_disk(begin, back - begin, &loser, 20 + below(variant, 60)));
+    if appendfsync.is_some() && !empty_disk {
+        // A slow disk leaves writes unsynced when the power fails.
+        faults.push(slow_disk(cut_at, loss_at - cut_at, &loser, 20 + below(variant, 60)));
     }
     let clients = vec![client_group("w", 8, appends(names, 60.0, 0, 500))];
-    Draft { server: persistence(kept), clients, faults, ..Draft::default() }
+    Draft { server: persistence(appendfsync), clients, faults, ..Draft::default() }
 }
 
 /// Clients read at the first primary, and others can write elsewhere as soon as there is another one.
@@ -108,7 +112,9 @@ fn reads_of_the_past(
     _lasting: Span,
 ) -> Draft {
     let (candidate, voters) = others(variant, names);
-    let (primary, candidate, all) = (&names[..1], std::slice::from_ref(&candidate), &names[1..]);
+    let primary = &names[..1];
+    let candidate = std::slice::from_ref(&candidate);
+    let all = &names[1..];
     let work = |names: &[String], reads, timeout_ms| Workload {
         rate: 80.0,
         reads,
@@ -119,6 +125,8 @@ fn reads_of_the_past(
         vec![client_group("r", 4, work(names, 1.0, 500)), client_group("w", 3, work(&elsewhere, 0.0, 40))];
     let writers: Vec<String> = clients[1].machine_names().collect();
     let at = 2_500 + below(variant, 1_000);
+    // The writers are kept from the first primary during all faults below. So they write at its successor at once, and
+    // each read that the first primary still serves is stale.
     let mut faults = vec![apart(1_000, 6_000, primary, &writers)];
     let mut operator = Vec::new();
     match below(variant, 4) {
@@ -128,7 +136,7 @@ fn reads_of_the_past(
             faults.push(slow(1_500, 5_000, &voters, primary, latency));
             faults.push(apart(at, 3_000, primary, candidate));
         }
-        // They start again when the candidate asks.
+        // The voters restart just as the candidate's timeout ends. They must not forget the lease that they have granted.
         1 => {
             let restart = at + TIMEOUT_MS + below(variant, TIMEOUT_MS / 2);
             faults.push(apart(at, 3_000, primary, candidate));
@@ -141,7 +149,7 @@ fn reads_of_the_past(
             faults.push(slow(1_500, 4_000, all, primary, 50 + below(variant, 150)));
             operator.push(attempt(at, &names[0], &["FAILOVER"]));
         }
-        // The answers to its last beats come late.
+        // The answers to the primary's last heartbeats come late. Its lease must count from when it sent them.
         _ => {
             faults.push(slow(1_500, 5_000, all, primary, TIMEOUT_MS * 3 / 4));
             faults.push(apart(at, 3_000, primary, all));
@@ -160,19 +168,21 @@ fn longest_log(
 ) -> Draft {
     let (failing, _) = others(variant, names);
     let (rate, value) = *pick(variant, &[(4.0, 4_000), (50.0, VALUE_BYTES)]);
-    let patience = *pick(variant, &[500, 20_000]);
+    let timeout_ms = *pick(variant, &[500, 20_000]);
     let clients = vec![
-        client_group("h", 8, appends(names, 50.0, value, patience)),
+        client_group("h", 8, appends(names, 50.0, value, timeout_ms)),
         client_group("w", 2, appends(&names[1..], rate, VALUE_BYTES, 500)),
     ];
     let machines = |group: &ClientGroup| group.machine_names().collect::<Vec<String>>();
     let near = [&names[..1], &machines(&clients[0])].concat();
     let far = [&names[1..], &machines(&clients[1])].concat();
-    let (begin, lasting) = (1_500 + below(variant, 1_000), 1_500 + below(variant, 2_000));
-    let fails = begin + lasting + *pick(variant, &[0, 500]);
+    let cut_at = 1_500 + below(variant, 1_000);
+    let cut_ms = 1_500 + below(variant, 2_000);
+    // The member fails as the partition heals or just after, so the old primary takes part in the next election.
+    let crash_at = cut_at + cut_ms + *pick(variant, &[0, 500]);
     let faults = vec![
-        apart(begin, lasting, &near, &far),
-        step(fails, 500 + below(variant, 1_500), Fault::Crash { node: failing }),
+        apart(cut_at, cut_ms, &near, &far),
+        step(crash_at, 500 + below(variant, 1_500), Fault::Crash { node: failing }),
     ];
     Draft { server: persistence(Some("everysec")), clients, faults, ..Draft::default() }
 }
@@ -185,21 +195,24 @@ fn forgotten_votes(
     _lasting: Span,
 ) -> Draft {
     let (candidate, voters) = others(variant, names);
-    let (primary, winner) = (&names[..1], std::slice::from_ref(&candidate));
+    let primary = &names[..1];
+    let winner = std::slice::from_ref(&candidate);
     let order = [winner, &voters[..], primary].concat();
-    let begin = 2_000 + below(variant, 500);
-    let fails = begin + TIMEOUT_MS * 3 / 2 + below(variant, TIMEOUT_MS / 2);
+    let cut_at = 2_000 + below(variant, 500);
+    // The election takes place about one and a half timeouts after the cut. The voters crash around that time, and from
+    // then on reach the old primary instead of the winner.
+    let crash_at = cut_at + TIMEOUT_MS * 3 / 2 + below(variant, TIMEOUT_MS / 2);
     let mut faults = vec![
         slow(1_000, 6_000, &voters, winner, 20),
         slow(1_000, 6_000, winner, &voters, 20),
-        apart(begin, fails - begin, primary, &names[1..]),
-        apart(fails, 3_000, winner, &[primary, &voters[..]].concat()),
+        apart(cut_at, crash_at - cut_at, primary, &names[1..]),
+        apart(crash_at, 3_000, winner, &[primary, &voters[..]].concat()),
     ];
     let has_slow_disks = coin_flip(variant);
     for node in &voters {
-        faults.push(step(fails, 1, Fault::Crash { node: node.clone() }));
+        faults.push(step(crash_at, 1, Fault::Crash { node: node.clone() }));
         if has_slow_disks {
-            faults.push(slow_disk(begin, 2_000, node, 60));
+            faults.push(slow_disk(cut_at, 2_000, node, 60));
         }
     }
     let clients = vec![client_group("w", 8, appends(&order, 50.0, VALUE_BYTES, 500))];
@@ -226,6 +239,7 @@ fn removals_without_a_majority(
     let address = |name: &String| format!("{name}:6379");
     let mut operator = Vec::new();
     for (number, name) in names[1..].iter().enumerate() {
+        // The removals come just after the cut, while the primary still has its lease and accepts them.
         operator.push(attempt(at + 20 + 10 * number as u64, &names[0], &["GROUP", "REMOVE", &address(name)]));
     }
     for (number, name) in names.iter().enumerate() {

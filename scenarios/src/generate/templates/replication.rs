@@ -50,6 +50,8 @@ pub(super) fn large_datasets(
     let before = LinkChange { loss: Some(0.0), ..Default::default() };
     let mut faults =
         vec![step(0, millis / 4, path(&names[0], before)), step(millis / 4, millis, path(&names[0], narrow))];
+    // The dataset grows during the first quarter of the run. Replicas lose their disks in the second quarter, and the
+    // breaks begin a little later, so that they hit transfers that are under way.
     let losses = below(variant, 3);
     let breaks = if coin_flip(family) { below(variant, 6) } else { 0 };
     for _ in 0..losses {
@@ -57,7 +59,8 @@ pub(super) fn large_datasets(
         faults.push(step(millis / 4 + below(variant, millis / 4), 300, lost));
     }
     for _ in 0..breaks {
-        let (at, node) = (millis / 3 + below(variant, millis / 2), pick(variant, &names[1..]).clone());
+        let at = millis / 3 + below(variant, millis / 2);
+        let node = pick(variant, &names[1..]).clone();
         let reset = Fault::Reset { from: vec![node.clone()], to: names[..1].to_vec() };
         faults.push(match chance(variant, 0.7) {
             true => step(at, 0, reset),
@@ -153,14 +156,17 @@ pub(super) fn empty_primary_restart(
         ("min-replicas-to-write", None),
         ("repl-diskless-sync-delay", Some(Setting::Number(0))),
     ];
-    let (first, heir) = (&names[0], pick(family, &names[1..]));
-    let at = lasting.0.as_millis() * 2 / 3 + below(variant, 1_000);
-    let faults = vec![step(at, 50 + below(variant, 500), Fault::Crash { node: first.clone() })];
+    let first = &names[0];
+    let successor = pick(family, &names[1..]);
+    // The crash comes so late that losing the whole dataset exceeds the limit of `lost-window`. The primary is back
+    // before the promotion, so the replicas have time to sync from it by mistake.
+    let crash_at = lasting.0.as_millis() * 2 / 3 + below(variant, 1_000);
+    let faults = vec![step(crash_at, 50 + below(variant, 500), Fault::Crash { node: first.clone() })];
     let mut operator = Vec::new();
     promote_and_repoint(
         &mut operator,
-        Span::from_millis(at + 1_000 + below(variant, 500)),
-        heir,
+        Span::from_millis(crash_at + 1_000 + below(variant, 500)),
+        successor,
         names.iter().collect(),
     );
     Draft {
@@ -200,32 +206,40 @@ pub(super) fn confirmed_writes(
         let state = DiskFault { torn_tail: TornTail::Lost, ..DiskFault::default() };
         faults.extend(names.iter().map(|node| step(0, millis, disk(node, state.clone()))));
     }
-    let (mut operator, mut leader) = (Vec::new(), names[0].clone());
-    let rounds = 1 + below(variant, 3);
-    for round in 1..=rounds {
-        let at = round * millis / (rounds + 1);
-        let others: Vec<&String> = names.iter().filter(|node| **node != leader).collect();
-        let heir = (*pick(variant, &others)).clone();
-        // The replicas lag when the failover happens.
+    let mut operator = Vec::new();
+    let mut primary = names[0].clone();
+    let failovers = 1 + below(variant, 3);
+    for number in 1..=failovers {
+        let cut_at = number * millis / (failovers + 1);
+        let others: Vec<&String> = names.iter().filter(|node| **node != primary).collect();
+        let successor = (*pick(variant, &others)).clone();
+        // The successor's link is narrow from well before the cut until just after it. So the successor lags at the cut,
+        // and lacks any write that WAIT has confirmed too early.
+        let narrow_from = cut_at - 1_500;
+        let narrow_until = cut_at + 100;
+        let promoted_at = cut_at + 400;
         let bandwidth = Some(Rate::from_kilobits(*pick(variant, &[300, 700, 30_000])));
         let narrow = LinkChange { bandwidth, ..Default::default() };
-        let link = Fault::Link { from: vec![leader.clone()], to: vec![heir.clone()], change: narrow };
-        faults.push(step(at - 1_500, 1_600, link));
-        let apart = Fault::Partition { left: vec![leader.clone()], right: vec!["*".to_owned()] };
-        faults.push(step(at, 500 + below(variant, 2_500), apart));
+        let link = Fault::Link { from: vec![primary.clone()], to: vec![successor.clone()], change: narrow };
+        faults.push(step(narrow_from, narrow_until - narrow_from, link));
+        let apart = Fault::Partition { left: vec![primary.clone()], right: vec!["*".to_owned()] };
+        faults.push(step(cut_at, 500 + below(variant, 2_500), apart));
         if on_disks {
-            let lost = Fault::PowerLoss { node: heir.clone(), empty_disk: false };
-            faults.push(step(at + 10, 100, lost));
+            // The successor restarts between the cut and its promotion, so it has only what it had synced.
+            let lost = Fault::PowerLoss { node: successor.clone(), empty_disk: false };
+            faults.push(step(cut_at + 10, 100, lost));
         }
         if coin_flip(variant) {
-            operator.push(attempt(at - 1_000, &heir, &["CLIENT", "PAUSE", "60000", "WRITE"]));
-            operator.push(attempt(at + 300, &heir, &["CLIENT", "UNPAUSE"]));
+            // The successor is paused across the cut. What it confirms meanwhile has to survive its promotion.
+            operator.push(attempt(cut_at - 1_000, &successor, &["CLIENT", "PAUSE", "60000", "WRITE"]));
+            operator.push(attempt(promoted_at - 100, &successor, &["CLIENT", "UNPAUSE"]));
         }
-        let followers = names.iter().filter(|node| **node != leader).chain([&leader]).collect();
-        promote_and_repoint(&mut operator, Span::from_millis(at + 400), &heir, followers);
-        leader = heir;
+        let followers = names.iter().filter(|node| **node != primary).chain([&primary]).collect();
+        promote_and_repoint(&mut operator, Span::from_millis(promoted_at), &successor, followers);
+        primary = successor;
     }
-    promote_and_repoint(&mut operator, Span::from_millis(millis + 500), &leader, names.iter().collect());
+    // A restarted node has the role of its configuration, so all roles are set again after the faults.
+    promote_and_repoint(&mut operator, Span::from_millis(millis + 500), &primary, names.iter().collect());
     Draft {
         server,
         clients: confirmed(family, names, on_disks),
@@ -263,12 +277,14 @@ pub(super) fn flushed_datasets(
     let server = vec![("appendonly", coin_flip(family).then_some(Setting::Flag(true)))];
     let mut operator = Vec::new();
     for _ in 0..2 + below(variant, 6) {
-        let (at, how) = (below(variant, millis), *pick(variant, &["ASYNC", "SYNC"]));
+        let at = below(variant, millis);
+        let how = *pick(variant, &["ASYNC", "SYNC"]);
         // Replicas refuse it.
         operator.extend(names.iter().map(|node| attempt(at, node, &["FLUSHALL", how])));
     }
     let faults = (0..below(variant, 6)).map(|_| {
-        let (at, node) = (below(variant, millis), pick(variant, &names[1..]).clone());
+        let at = below(variant, millis);
+        let node = pick(variant, &names[1..]).clone();
         match coin_flip(variant) {
             true => step(at, 0, Fault::Reset { from: vec![node], to: vec!["*".to_owned()] }),
             false => step(at, 100 + below(variant, 500), Fault::Crash { node }),
@@ -291,7 +307,8 @@ pub(super) fn one_sided_failures(
     names: &[String],
     _lasting: Span,
 ) -> Draft {
-    let (first, replica) = (&names[0], pick(variant, &names[1..]));
+    let first = &names[0];
+    let replica = pick(variant, &names[1..]);
     // Datasets are compared twice a second. Both writes lie between two comparisons, on links without delay.
     let at = 600 + 500 * below(variant, 12);
     let write = |node: &String, command: &[&str]| {

@@ -12,7 +12,8 @@ use crate::generate::swarm::{expect_zero, pick};
 /// Less than half of the primaries lose power at once, and some bus messages are delayed. Each shard soon has one new
 /// primary with all acknowledged writes, because a primary sends each write to its replicas before its reply.
 pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
-    let (primaries, replicas) = (*pick(family, &[3, 3, 4, 5, 7, 11]), *pick(family, &[1, 1, 2]));
+    let primaries = *pick(family, &[3, 3, 4, 5, 7, 11]);
+    let replicas = *pick(family, &[1, 1, 2]);
     let mut draft = ClusterDraft::new(family, primaries, replicas);
     let timeout = draft.timeout();
     let count = 1 + below(variant, u64::from(primaries - 1) / 2) as u16;
@@ -21,14 +22,18 @@ pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha
     for shard in &dead {
         draft.add_fault(at, 5 * timeout, power_loss(&format!("a{shard}")));
     }
-    let (everybody, beats) = (vec!["*".to_owned()], [BusMessage::Ping, BusMessage::Pong]);
+    let everybody = vec!["*".to_owned()];
+    let beats = [BusMessage::Ping, BusMessage::Pong];
     let alive = (1..=primaries).filter(|shard| !dead.contains(shard));
     let voters: Vec<_> = alive.map(|shard| format!("a{shard}")).collect();
     match below(variant, 4) {
+        // The candidates' heartbeats are late throughout the election, but not so late that they seem to have failed.
         0 => {
             let heirs: Vec<_> = dead.iter().map(|shard| format!("b{shard}")).collect();
             draft.add_fault(at, 3 * timeout, bus_delay(&heirs, &everybody, &beats, Some(timeout * 45 / 100)));
         }
+        // The voters miss the announcement of the failure, and hear late from each other. So a candidate may ask for
+        // their votes before they know of the failure.
         1 => {
             draft.add_fault(at, 3 * timeout / 2, bus_delay(&everybody, &voters, &[BusMessage::Fail], None));
             // Two voters cannot declare each other failed, however late their messages are.
@@ -56,10 +61,12 @@ pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha
 /// Two replicas of a failed primary get each other's messages late, as do the voters. Exactly one of them takes over.
 pub(super) fn competing_replicas(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 2);
-    let (shard, timeout) = (draft.shards(variant, 1)[0], draft.timeout());
+    let shard = draft.shards(variant, 1)[0];
+    let timeout = draft.timeout();
     let at = 2_000 + below(variant, 1_000);
     draft.add_fault(at, 5 * timeout, power_loss(&format!("a{shard}")));
-    let (everybody, beats) = (["*".to_owned()], [BusMessage::Ping, BusMessage::Pong]);
+    let everybody = ["*".to_owned()];
+    let beats = [BusMessage::Ping, BusMessage::Pong];
     // With a longer delay, the replicas would be declared failed themselves.
     let delay = timeout * (30 + below(variant, 15)) / 100;
     let candidates = ["b", "c"].map(|replica| format!("{replica}{shard}"));
@@ -87,7 +94,8 @@ pub(super) fn even_split(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> C
         left.push(format!("w{number}"));
         right.push(format!("v{number}"));
     }
-    let (at, lasting) = (2_000 + below(variant, 1_000), (2 + below(variant, 3)) * draft.timeout());
+    let at = 2_000 + below(variant, 1_000);
+    let lasting = (2 + below(variant, 3)) * draft.timeout();
     draft.add_fault(at, lasting, Fault::Partition { left, right });
     draft.lasting = Span::from_millis(at + lasting + 2_000);
     draft.expect_exactly("promotions", 0);
@@ -100,7 +108,8 @@ pub(super) fn even_split(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> C
 pub(super) fn empty_candidates(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 1);
     let shard = draft.shards(variant, 1)[0];
-    let (primary, replica) = (format!("a{shard}"), format!("b{shard}"));
+    let primary = format!("a{shard}");
+    let replica = format!("b{shard}");
     let writing = Workload {
         rate: 60.0,
         keys: 300,
@@ -108,15 +117,18 @@ pub(super) fn empty_candidates(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
         ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 500)
     };
     draft.clients = vec![client_group("w", 6, writing)];
-    let (at, pause) = (4_000, (1 + below(variant, 3)) * draft.timeout() + 1_000);
+    let narrow_from = 4_000;
+    let pause_ms = (1 + below(variant, 3)) * draft.timeout() + 1_000;
     // A failed node can be replaced for two node timeouts, even if it has returned.
-    let sending = (pause + 2_000).max(4 * draft.timeout() + 2_000);
+    let narrow_ms = (pause_ms + 2_000).max(4 * draft.timeout() + 2_000);
     let narrow = LinkChange { bandwidth: Some(Rate::from_kilobits(64)), ..Default::default() };
     let link = Fault::Link { from: vec![primary.clone()], to: vec![replica.clone()], change: narrow };
-    draft.add_fault(at, sending, link);
-    draft.add_fault(at + 100, 300 + below(variant, 500), power_loss(&replica));
-    draft.add_fault(at + 1_000, pause, Fault::Pause { node: primary });
-    draft.lasting = Span::from_millis(at + sending + 1_000);
+    // The replica is back, empty, before its primary stands still. The narrow link keeps its full sync from finishing
+    // for as long as it could be elected.
+    draft.add_fault(narrow_from, narrow_ms, link);
+    draft.add_fault(narrow_from + 100, 300 + below(variant, 500), power_loss(&replica));
+    draft.add_fault(narrow_from + 1_000, pause_ms, Fault::Pause { node: primary });
+    draft.lasting = Span::from_millis(narrow_from + narrow_ms + 1_000);
     draft.expect_exactly("promotions", 0);
     draft.expectations.push(expect_zero("non-linearizable-keys"));
     draft
@@ -127,13 +139,14 @@ pub(super) fn empty_candidates(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
 pub(super) fn primary_without_replicas(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 2);
     let shard = draft.shards(variant, 1)[0];
-    let at = 2_000 + below(variant, 1_000);
-    let later = at + 2 * draft.timeout() + 12_000;
-    let end = later + 4 * draft.timeout();
+    let replicas_fail_at = 2_000 + below(variant, 1_000);
+    // The cluster gets the time to notice the failures, and then to move a replica and let it sync.
+    let primary_fails_at = replicas_fail_at + 2 * draft.timeout() + 12_000;
+    let end = primary_fails_at + 4 * draft.timeout();
     for replica in ["b", "c"] {
-        draft.add_fault(at, end - at, power_loss(&format!("{replica}{shard}")));
+        draft.add_fault(replicas_fail_at, end - replicas_fail_at, power_loss(&format!("{replica}{shard}")));
     }
-    draft.add_fault(later, end - later, power_loss(&format!("a{shard}")));
+    draft.add_fault(primary_fails_at, end - primary_fails_at, power_loss(&format!("a{shard}")));
     draft.lasting = Span::from_millis(end + 1_000);
     draft.expect_exactly("promotions", 1);
     draft.expect_at_most("lost-window", 100);

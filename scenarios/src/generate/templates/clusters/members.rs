@@ -17,9 +17,11 @@ pub(super) fn rolling_restarts(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
     let count = 1 + below(variant, 3) as u16;
     let mut at = 1_000 + below(variant, 500);
     for shard in draft.shards(variant, count) {
-        let (primary, replica) = (format!("a{shard}"), format!("b{shard}"));
+        let primary = format!("a{shard}");
+        let replica = format!("b{shard}");
         if coin_flip(variant) {
             draft.add_fault(at, 100 + below(variant, 500), crash(&replica));
+            // The replica has to be in sync again before it takes over.
             at += 3_000;
         }
         draft.add_order(at, fail_over_to(&replica));
@@ -42,6 +44,7 @@ pub(super) fn unwritable_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
     let at = 1_000 + below(variant, 1_000);
     let read_only = DiskFault { read_only: true, ..DiskFault::default() };
     draft.add_fault(at, 4_000, disk(&node, read_only));
+    // The failover of another shard falls into the time of the disk fault, and changes every nodes.conf.
     draft.add_order(at + 500 + below(variant, 1_000), fail_over_to(&format!("b{changing}")));
     draft.lasting = Span::from_millis(at + 6_000);
     draft.expect_exactly("restarts", 0);
@@ -56,7 +59,8 @@ pub(super) fn new_addresses(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -
     let mut draft = ClusterDraft::new(family, 3, 1);
     draft.enable_append_log();
     let at = 2_000 + below(variant, 1_000);
-    let (names, all) = (draft.names(), coin_flip(variant));
+    let names = draft.names();
+    let all = coin_flip(variant);
     for name in &names {
         if all || coin_flip(variant) {
             draft.add_fault(
@@ -66,6 +70,7 @@ pub(super) fn new_addresses(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -
             );
         }
     }
+    // The operator comes only after the nodes have given up the old addresses.
     let met = at + 2_000 + 2 * draft.timeout();
     for name in &names[1..] {
         draft.add_order(met, command(&names[0], &["CLUSTER", "MEET", &format!("{{ip {name}}}"), "6379"]));
@@ -100,6 +105,7 @@ pub(super) fn forgotten_nodes(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
     let shard = draft.shards(variant, 1)[0];
     let gone = format!("a{shard}");
     let at = 2_000 + below(variant, 1_000);
+    // This outlasts the time of faults, so the node returns only when all others have forgotten it.
     draft.add_fault(at, 60_000, power_loss(&gone));
     let patience = [50, 4 * draft.timeout()][usize::from(coin_flip(variant))];
     for name in draft.names().into_iter().filter(|name| *name != gone) {
@@ -117,7 +123,8 @@ pub(super) fn forgotten_nodes(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
 pub(super) fn corrupt_gossip(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 1);
     let [sender, away] = draft.shards(variant, 2)[..] else { unreachable!("as many as were asked for") };
-    let (at, timeout) = (1_000 + below(variant, 1_000), draft.timeout());
+    let at = 1_000 + below(variant, 1_000);
+    let timeout = draft.timeout();
     draft.add_fault(at, 6 * timeout, crash(&format!("b{away}")));
     let sender = [format!("a{sender}")];
     let garbled = match bus_delay(&sender, &["*".to_owned()], &[BusMessage::Ping, BusMessage::Pong], None) {
@@ -126,6 +133,7 @@ pub(super) fn corrupt_gossip(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) 
         }
         other => other,
     };
+    // The gossip is garbled both while it describes the failed node and after that node's return.
     draft.add_fault(at + 1_000, 7 * timeout, garbled);
     draft.lasting = Span::from_millis(at + 9 * timeout);
     draft.expect_exactly("members", 6);
@@ -138,7 +146,8 @@ pub(super) fn corrupt_gossip(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) 
 pub(super) fn source_nat(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 1);
     let shard = draft.shards(variant, 1)[0];
-    let (from, to) = (vec![format!("b{shard}")], vec!["*".to_owned()]);
+    let from = vec![format!("b{shard}")];
+    let to = vec!["*".to_owned()];
     let lasting = 5 * draft.timeout();
     draft.add_fault(1_000, lasting, Fault::SourceNat { from: from.clone(), to: to.clone() });
     // The node has to open all connections again.
@@ -156,7 +165,8 @@ pub(super) fn source_nat(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> C
 pub(super) fn unresponsive_peers(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 1);
     let [sender, deaf] = draft.shards(variant, 2)[..] else { unreachable!("as many as were asked for") };
-    let (sender, deaf) = (format!("a{sender}"), format!("a{deaf}"));
+    let sender = format!("a{sender}");
+    let deaf = format!("a{deaf}");
     let bounded = [
         // Long enough for the buffer to grow.
         (NODE_TIMEOUT, Setting::Number(15_000)),
@@ -172,7 +182,8 @@ pub(super) fn unresponsive_peers(family: &mut ChaCha8Rng, variant: &mut ChaCha8R
         ..Workload::on_nodes(WorkloadKind::Channels, vec![sender.clone()], 500)
     };
     draft.clients.push(client_group("p", 3, publishing));
-    let (at, lasting) = (1_000 + below(variant, 1_000), 5_000 + below(variant, 2_000));
+    let at = 1_000 + below(variant, 1_000);
+    let lasting = 5_000 + below(variant, 2_000);
     draft.add_fault(at, lasting, Fault::Cut { from: vec![sender], to: vec![deaf] });
     draft.lasting = Span::from_millis(at + lasting + 1_000);
     draft.expect_exactly("promotions", 0);

@@ -16,8 +16,10 @@ pub(super) fn slot_migrations(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
     let [from, to] = draft.shards(variant, 2)[..] else { unreachable!("as many as were asked for") };
     let (first, _) = slots_of_shard(3, from);
     // One slot has most of the data, so that copying takes long enough for other events.
-    let (full, all) = ([first, first], [first, first + 99]);
-    let (rate, value) = (*pick(family, &[10.0, 50.0]), Size(*pick(family, &[0, 200])));
+    let full = [first, first];
+    let all = [first, first + 99];
+    let rate = *pick(family, &[10.0, 50.0]);
+    let value = Size(*pick(family, &[0, 200]));
     let counting = Workload { rate, keys: 40, ..Workload::on_nodes(WorkloadKind::Counters, Vec::new(), 500) };
     let filling = Workload {
         rate: 300.0,
@@ -31,22 +33,24 @@ pub(super) fn slot_migrations(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
         client_group("f", 4, Workload { slots: Some(full), ..filling }),
         client_group("l", 2, Workload { slots: Some(all), ..appending(rate) }),
     ];
-    let at = 3_000 + below(variant, 1_000);
-    let (source, target) = (format!("a{from}"), format!("a{to}"));
+    let migration_at = 3_000 + below(variant, 1_000);
+    let source = format!("a{from}");
+    let target = format!("a{to}");
     let bandwidth = Some(Rate::from_kilobits(*pick(variant, &[10_000, 30_000])));
     let narrow = LinkChange { bandwidth, ..Default::default() };
     let path = Fault::Link { from: vec![source.clone()], to: vec![target.clone()], change: narrow };
-    draft.add_fault(at - 500, 6_000, path);
+    // The link is narrow from before the migration, which stretches it over the times of the failovers below.
+    draft.add_fault(migration_at - 500, 6_000, path);
     let [low, high] = all.map(|slot| slot.to_string());
     let target = format!("{{id {target}}}");
     let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &low, &high, "NODE", &target];
-    draft.operator.push(attempt(at, &source, &words));
+    draft.operator.push(attempt(migration_at, &source, &words));
     for shard in [from, to] {
         if below(variant, 3) == 0 {
-            draft.add_order(at + below(variant, 2_000), fail_over_to(&format!("b{shard}")));
+            draft.add_order(migration_at + below(variant, 2_000), fail_over_to(&format!("b{shard}")));
         }
     }
-    draft.lasting = Span::from_millis(at + 6_000);
+    draft.lasting = Span::from_millis(migration_at + 6_000);
     draft.expectations.extend(["lost-writes", "resurrected-writes"].map(expect_zero));
     draft
 }
@@ -82,7 +86,8 @@ pub(super) fn forced_slot_claims(family: &mut ChaCha8Rng, variant: &mut ChaCha8R
     // The slot that moves holds no keys.
     draft.clients =
         vec![client_group("w", 4, Workload { slots: Some([first, last - 100]), ..appending(20.0) })];
-    let (at, heir) = (1_000 + below(variant, 2_000), format!("a{to}"));
+    let at = 1_000 + below(variant, 2_000);
+    let heir = format!("a{to}");
     let slot = last.to_string();
     draft.add_order(at, command(&heir, &["CLUSTER", "SETSLOT", &slot, "NODE", &format!("{{id {heir}}}")]));
     draft.lasting = Span::from_millis(at + 3 * draft.timeout());
