@@ -339,6 +339,13 @@ impl Checker<'_> {
                 format!("the faults last {}; the maximum is a day", self.scenario.fault_phase.duration);
             return Err(self.error_at(self.find_either("duration", "lasting"), message, None));
         }
+        let node_speeds = self.scenario.nodes.iter().filter_map(|node| node.get_ref().cpu_speed);
+        let mut speeds = self.scenario.cpu_speed.into_iter().chain(node_speeds);
+        if let Some(speed) = speeds.find(|speed| !(0.0001..=1000.0).contains(speed)) {
+            let message =
+                format!("cpu_speed is a factor from 0.0001 to 1000, not {speed}; 1.0 is an ordinary core");
+            return Err(self.error_at(self.find_text(&format!("cpu_speed = {speed}")), message, None));
+        }
         if self.scenario.min_judged_percent() > 100 {
             let message = "min_judged is a percentage, from 0 to 100".to_owned();
             return Err(self.error_at(self.find_text("min_judged"), message, None));

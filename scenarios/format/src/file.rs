@@ -79,6 +79,10 @@ pub struct Scenario {
     /// A site, which takes writes at the same time as the others.
     #[serde(default, rename = "site", skip_serializing_if = "Vec::is_empty")]
     pub sites: Vec<SiteSpec>,
+    /// Makes the work of simulated nodes take time. At 1.0 a node is about as fast as a real server, and at 0.01 about a
+    /// thousand requests a second saturate it. Default: work takes no time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_speed: Option<f64>,
     /// The time that a simulated node takes for each key or element that it writes, merges or expires, such as `"100us"`.
     /// A node that falls behind is paused until it has caught up. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -172,6 +176,9 @@ pub struct NodeSpec {
     pub config: BTreeMap<String, Setting>,
     /// A real server for this node, in place of those of `binaries`.
     pub binary: Option<String>,
+    /// The speed of this node, in place of the `cpu_speed` at the top of the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_speed: Option<f64>,
     /// The node was generated from `[cluster]`.
     #[serde(skip)]
     pub is_generated: bool,
@@ -410,6 +417,11 @@ impl Scenario {
         self.min_judged.unwrap_or(80)
     }
 
+    /// Returns the speed of a node, or `None` if its work takes no time.
+    pub fn cpu_speed_of(&self, node: &NodeSpec) -> Option<f64> {
+        node.cpu_speed.or(self.cpu_speed)
+    }
+
     /// Returns the first node that is no replica at the start.
     pub fn first_primary(&self) -> &NodeSpec {
         let mut nodes = self.nodes.iter().map(Spanned::get_ref);
@@ -472,7 +484,15 @@ impl Scenario {
                 let list = of_shard.collect::<Vec<_>>().join(" ");
                 config.insert("group-members".to_owned(), Setting::Text(list));
             }
-            let node = NodeSpec { name, replica_of: None, keys: 0, config, binary: None, is_generated: true };
+            let node = NodeSpec {
+                name,
+                replica_of: None,
+                keys: 0,
+                config,
+                binary: None,
+                cpu_speed: None,
+                is_generated: true,
+            };
             self.nodes.push(Spanned::new(0..0, node));
         }
         for group in &mut self.clients {

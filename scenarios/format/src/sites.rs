@@ -32,6 +32,7 @@ impl Scenario {
                             keys: 0,
                             config: BTreeMap::new(),
                             binary: None,
+                            cpu_speed: None,
                             is_generated: false,
                         };
                         self.nodes.push(Spanned::new(0..0, node));

@@ -85,6 +85,7 @@ pub(super) fn node(name: &str) -> NodeSpec {
         keys: 0,
         config: BTreeMap::new(),
         binary: None,
+        cpu_speed: None,
         is_generated: false,
     }
 }

@@ -195,6 +195,7 @@ fn node_named(name: &str) -> NodeSpec {
         keys: 0,
         config: BTreeMap::new(),
         binary: None,
+        cpu_speed: None,
         is_generated: false,
     }
 }

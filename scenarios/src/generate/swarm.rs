@@ -146,6 +146,7 @@ fn topology(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<NodeSpec> {
             keys: 0,
             config: BTreeMap::new(),
             binary: None,
+            cpu_speed: None,
             is_generated: false,
         }
     };

@@ -116,6 +116,7 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
                     keys: 0,
                     config: config.clone(),
                     binary: None,
+                    cpu_speed: None,
                     is_generated: false,
                 };
                 stack.scenario.nodes.push(Spanned::new(0..0, node));

@@ -1,6 +1,7 @@
 //! What the testbed knows of the nodes: their state, roles and offsets, and whether they agree.
 
 pub mod binary;
+pub mod busy_log;
 pub(crate) mod change_cost;
 pub(crate) mod contents;
 pub mod convergence;

@@ -11,6 +11,7 @@ use squall_scenario_format::file::Observe;
 use squall_sim::checkers::{DatasetSample, MemorySample};
 use squall_sim::{SimHost, Testbed, TestbedHost};
 
+use crate::nodes::busy_log::BusyLog;
 use crate::nodes::dataset_log::DatasetLog;
 use crate::nodes::exits::ServerExits;
 use crate::nodes::invariants::InvariantLog;
@@ -45,6 +46,7 @@ pub struct Samples {
     /// Set if the exact times of replication offsets are wanted.
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
+    pub(crate) busy: Rc<RefCell<BusyLog>>,
     pub(crate) datasets: DatasetLog,
     pub(crate) invariants: Rc<InvariantLog>,
     pub(crate) exits: ServerExits,
@@ -65,6 +67,7 @@ impl Samples {
             roles: RoleDirectory::default(),
             offsets: None,
             shards: ShardLog::default(),
+            busy: Rc::default(),
             datasets: DatasetLog::default(),
             invariants: Rc::default(),
             exits: ServerExits::default(),

@@ -14,6 +14,7 @@ use squall_sim::{Action, Fault, FinalData, InjectedFault, ListAccess, OpId, Oper
 
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
+use crate::nodes::busy_log::BusyLog;
 use crate::nodes::contents::ReplicaDifference;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
@@ -49,6 +50,8 @@ pub struct RunRecord {
     pub samples: Vec<StateSample>,
     /// In a simulated cluster that runs itself: each change of a node's shard, copy or slots.
     pub(crate) parts: Vec<Part>,
+    /// When each node with `cpu_speed` was computing.
+    pub busy: BusyLog,
     /// The exact times of all replication offsets, if the nodes could be observed.
     pub(crate) offsets: Option<Vec<Track>>,
     /// With programs: the datasets that each simulated node has held.

@@ -223,6 +223,7 @@ impl<W: Testbed> Runner<W> {
             subscriptions: self.history.subscriptions(),
             samples: self.samples.take_states(),
             parts: self.samples.shards.take(),
+            busy: self.samples.busy.take(),
             offsets: self.samples.offsets.as_ref().map(OffsetLog::take),
             datasets: self.samples.datasets.take(),
             digests: self.samples.digests(),
