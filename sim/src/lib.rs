@@ -115,8 +115,8 @@ pub use testbed::{Testbed, TestbedHost};
 pub use timeline::{Annotation, Message, StatusChange, Timeline};
 pub use trace::{TraceSink, TraceSummary};
 pub use workload::{
-    BROKEN_PROMISE, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT, WorkKind,
-    WorkSpec, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key, database_of,
-    is_denial, pair_key, parse_appended,
+    BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT,
+    WorkKind, WorkSpec, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key,
+    database_of, is_denial, pair_key, parse_appended,
 };
 pub use world::{Run, RunFailure, World, WorldOptions, run};

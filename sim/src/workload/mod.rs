@@ -6,6 +6,7 @@
 //! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
 
 mod client;
+mod impatience;
 mod items;
 mod keys;
 mod list_append;
@@ -33,6 +34,7 @@ use crate::testbed::{Testbed, TestbedHost};
 
 pub use client::WorkloadClient;
 
+pub use impatience::Backoff;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
@@ -58,7 +60,7 @@ pub struct WorkSpec {
     /// What the clients do.
     #[serde(default)]
     pub kind: WorkKind,
-    /// Operations per second of each client. A client runs one operation at a time.
+    /// Operations per second of each client. A client runs one operation at a time, unless it has `in_flight`.
     #[serde(default = "twenty")]
     pub rate: f64,
     /// The nodes for writes, in this order: if a node does not serve, the client turns to the next. With a cluster
@@ -123,6 +125,32 @@ pub struct WorkSpec {
     /// For `rate-limits`: how many requests each key admits in a `lease`, of all clients together.
     #[serde(default = "ten", skip_serializing_if = "is_ten")]
     pub limit: u32,
+    /// How many operations a client may have in progress. Above 1, it sends at its rate without waiting for replies,
+    /// over one connection to each node. Latency counts from the time at which an operation was due.
+    #[serde(default = "single", skip_serializing_if = "is_single")]
+    pub in_flight: u32,
+    /// With `in_flight`: each operation in progress has a connection of its own, as with a connection pool.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub pool: bool,
+    /// With `in_flight`: this many operations are due at the same moment, as in a bulk load. `rate` stays the average.
+    #[serde(default = "single", skip_serializing_if = "is_single")]
+    pub batch: u32,
+    /// The client connects for each operation or batch, sends it, and closes its sending side before it reads.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub half_close: bool,
+    /// The wait before each of the `retries`, in addition to the usual 20 ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
+    /// When the clients begin, counted like the times of faults. Together with `until`, it makes a spike of load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<Span>,
+    /// No operation is due from this time on. Default: the clients go on until the run ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Span>,
+    /// A command that is sent in front of each operation to make it heavy, such as `["KEYS", "*"]`. `{key}` stands for
+    /// the operation's key. The command must not change the keys of any workload.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub preceded_by: Vec<String>,
 }
 
 /// The WAIT after a write. If fewer replicas confirm the write, its outcome is unknown.
@@ -227,6 +255,14 @@ fn one() -> u64 {
     1
 }
 
+fn single() -> u32 {
+    1
+}
+
+fn is_single(number: &u32) -> bool {
+    *number == single()
+}
+
 fn two_seconds() -> Span {
     Span::from_secs(2)
 }
@@ -288,6 +324,14 @@ impl WorkSpec {
             value: Size(0),
             wait: None,
             limit: ten(),
+            in_flight: single(),
+            pool: false,
+            batch: single(),
+            half_close: false,
+            backoff: None,
+            from: None,
+            until: None,
+            preceded_by: Vec::new(),
         }
     }
 
@@ -372,7 +416,7 @@ impl WorkSpec {
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
-        Ok(())
+        self.check_impatience()
     }
 }
 
