@@ -50,6 +50,10 @@ pub enum Trouble {
     Crash,
     /// The primary's process stands still
     Pause,
+    /// The primary's machine vanishes, and never returns
+    Loss,
+    /// Impatient clients send more than the primary can serve
+    Overload,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,6 +71,11 @@ pub struct Answers {
 const PLACES: [&str; 3] = ["east", "west", "north"];
 const MIN_REPLICAS: &str = "server.min-replicas-to-write = 1\nserver.min-replicas-max-lag = 2\n";
 const WAIT: &str = "clients.work.wait = { replicas = 1, within = \"500ms\" }\n";
+
+/// A core this slow serves a few hundred writes a second, so that an overload is cheap to simulate.
+const OVERLOADED_CPU_SPEED: f64 = 0.01;
+const OVERLOAD_VARIANTS: &str = "\n# Each variant changes the file above, and is a row of the table.\n[variant.as-it-is]\n\n\
+    [variant.small-pool]\nclients.spike.work.in_flight = 8\n\n[variant.faster-core]\ncpu_speed = 0.1\n";
 
 impl Work {
     /// Returns the subject of the title, the fields of the workload, and the measure that should be zero.
@@ -88,18 +97,11 @@ impl Work {
 impl Answers {
     pub fn to_file(self) -> String {
         let [subject, _, measure] = self.work.parts();
-        let primary = &self.nodes()[0];
-        let (event, fault) = match self.trouble {
-            // With one data centre the file has no zones, so the partition has to name machines.
-            Trouble::Partition if self.places > 1 => {
-                ("'s data centre is cut off", "\"partition\"\nleft = [\"east\"]\nright = [\"*\"]".to_owned())
-            }
-            Trouble::Partition => (
-                " is cut off with a client",
-                format!("\"partition\"\nleft = [\"{primary}\", \"app1\"]\nright = [\"*\"]"),
-            ),
-            Trouble::Crash => (" is down", format!("\"crash\"\nnode = \"{primary}\"")),
-            Trouble::Pause => (" stands still", format!("\"pause\"\nnode = \"{primary}\"")),
+        let (event, trouble) = self.trouble_tables();
+        let speed = if self.trouble == Trouble::Overload { OVERLOADED_CPU_SPEED } else { 1.0 };
+        let without = match self.trouble {
+            Trouble::Loss => format!("without = [\"{}\"]\n", self.nodes()[0]),
+            _ => String::new(),
         };
         let kind = match (self.setup, self.servers) {
             (Setup::Group, _) => "group = true",
@@ -109,15 +111,58 @@ impl Answers {
         [
             "# `squall help format` explains every field, `squall measures` what can be expected.\n"
                 .to_owned(),
-            format!("title = \"{subject} while the primary{event} for 20 s\"\nstrict = true\n{kind}\n"),
+            format!("title = \"{subject} while the primary{event}\"\nstrict = true\n{kind}\n"),
+            format!("cpu_speed = {speed:<22?}# work takes time; 1.0 is an ordinary core\n"),
             self.server_tables(),
             self.clients_and_places(),
-            format!("\n[[fault]]\nat = \"10s\"\nfor = \"20s\"\nfault = {fault}\n"),
+            trouble,
             self.orders(),
-            format!("\n[recovery]\nwithin = \"180s\"\n\n[[expect]]\nmeasure = \"{measure}\"\nat_most = 0\n"),
+            format!("\n[recovery]\nwithin = \"180s\"\n{without}\n[[expect]]\nmeasure = \"{measure}\"\nat_most = 0\n"),
             self.variants(),
         ]
         .concat()
+    }
+
+    /// Returns the end of the title, and the tables that bring the trouble about.
+    fn trouble_tables(self) -> (&'static str, String) {
+        let primary = &self.nodes()[0];
+        let passing = |fault: &str| format!("\n[[fault]]\nat = \"10s\"\nfor = \"20s\"\nfault = {fault}\n");
+        match self.trouble {
+            // With one data centre the file has no zones, so the partition has to name machines.
+            Trouble::Partition if self.places > 1 => (
+                "'s data centre is cut off for 20 s",
+                passing("\"partition\"\nleft = [\"east\"]\nright = [\"*\"]"),
+            ),
+            Trouble::Partition => (
+                " is cut off with a client for 20 s",
+                passing(&format!("\"partition\"\nleft = [\"{primary}\", \"app1\"]\nright = [\"*\"]")),
+            ),
+            Trouble::Crash => (" is down for 20 s", passing(&format!("\"crash\"\nnode = \"{primary}\""))),
+            Trouble::Pause => {
+                (" stands still for 20 s", passing(&format!("\"pause\"\nnode = \"{primary}\"")))
+            }
+            Trouble::Loss => (
+                " is lost for good",
+                format!(
+                    "\n[[fault]]\nat = \"10s\"\nfault = \"power-loss\"\nnode = \"{primary}\"\n\n\
+                     [faults]\npermanent = true\n"
+                ),
+            ),
+            Trouble::Overload => (
+                " is overloaded for 3 s",
+                format!(
+                    "\n[[clients]]\nname = \"spike\"\nwork = {{ kind = \"appends\", rate = 1500, from = \"10s\", \
+                     until = \"13s\", in_flight = 500, pool = true, retries = 2{} }}\n\n\
+                     [faults]\nduration = \"30s\"\n\n[[expect]]\nmeasure = \"metastable-failures\"\nat_most = 0\n",
+                    self.slots()
+                ),
+            ),
+        }
+    }
+
+    /// Returns the field that puts the keys of a cluster's clients into the shard that the trouble hits.
+    fn slots(self) -> &'static str {
+        if self.setup == Setup::Cluster { ", slots = [0, 5000]" } else { "" }
     }
 
     /// Returns the names of the nodes. The first one is the primary that the fault hits.
@@ -153,8 +198,7 @@ impl Answers {
     /// Writes the clients and the places. The first place has the primary and one sentinel, so that the others can do
     /// without it.
     fn clients_and_places(self) -> String {
-        // The keys of a cluster lie in the shard that the fault hits.
-        let slots = if self.setup == Setup::Cluster { ", slots = [0, 5000]" } else { "" };
+        let slots = self.slots();
         let clients = |name: &str| {
             format!(
                 "\n[[clients]]\nname = \"{name}\"\ncount = 4\nwork = {{ kind = {}, rate = 20{slots} }}\n",
@@ -186,12 +230,13 @@ impl Answers {
     }
 
     fn orders(self) -> String {
-        // The other set-ups fail over without an operator.
-        if self.setup != Setup::Replicas {
+        // The other set-ups fail over without an operator, and nobody replaces a primary for being busy.
+        if self.setup != Setup::Replicas || self.trouble == Trouble::Overload {
             return String::new();
         }
         let mut text = "\n[[operator]]\nat = \"15s\"\ndo = \"promote\"\nnode = \"b\"\n".to_owned();
-        for (at, node) in self.nodes()[2..].iter().map(|node| (15, node.as_str())).chain([(31, "a")]) {
+        let old_primary = (self.trouble != Trouble::Loss).then_some((31, "a"));
+        for (at, node) in self.nodes()[2..].iter().map(|node| (15, node.as_str())).chain(old_primary) {
             let _ = write!(
                 text,
                 "\n[[operator]]\nat = \"{at}s\"\ndo = \"replicate\"\nnode = \"{node}\"\nof = \"b\"\n"
@@ -201,7 +246,10 @@ impl Answers {
     }
 
     fn variants(self) -> String {
-        // The variants are remedies for asynchronous replication, which a group does not use.
+        if self.trouble == Trouble::Overload {
+            return OVERLOAD_VARIANTS.to_owned();
+        }
+        // The other variants are remedies for asynchronous replication, which a group does not use.
         if self.setup == Setup::Group {
             return String::new();
         }

@@ -54,6 +54,32 @@ pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
     scenario
 }
 
+/// In a tenth of the seeds, the connections of one client fall silent for good. The servers keep their ends of them, with
+/// whatever these wait for, and have to serve all others and the client's new connections.
+pub(super) fn silence_a_client(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(seed, "swarm silent client", 0);
+    // A limit of the outage does not allow for the client's timeouts.
+    if !chance(rng, 0.1) || scenario.clients.is_empty() || scenario.expects("longest-outage") {
+        return;
+    }
+    let group = pick(rng, &scenario.clients).get_ref();
+    // A subscriber would never notice, and the run would have to wait for a long timeout.
+    if group.work.kind.is_pubsub() || group.work.timeout > Span::from_secs(5) {
+        return;
+    }
+    let from: Vec<String> = group.machine_names().take(1).collect();
+    // Writes that follow a fault have no age for `oldest-lost-write`. An earlier time would thus excuse what the other
+    // faults lose.
+    let last_fault = scenario.faults.iter().map(|step| step.get_ref().at).max();
+    let at = last_fault
+        .unwrap_or_default()
+        .max(Span::from_millis(scenario.fault_phase.duration.0.as_millis() / 2));
+    for answers in [false, true] {
+        let fault = Fault::Blackhole { from: from.clone(), to: vec!["*".to_owned()], answers };
+        scenario.faults.push(unspanned(FaultStep { at, lasting: Some(Span::default()), fault }));
+    }
+}
+
 /// A primary vanishes or is cut off for good, under the scenario's own clients and configuration.
 fn lost_primary(seed: u64, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     // By then some writes are so old that no failover may lose them.

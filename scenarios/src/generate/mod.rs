@@ -4,9 +4,11 @@
 //! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
 //! [`backup_swarm`] with backups, [`procedure_swarm`] with an operator who follows the manual.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
-//! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads.
+//! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
+//! and impatient clients, and `features` the features that need clients or orders of their own.
 
 pub mod backup_swarm;
+mod busy;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;
@@ -35,5 +37,7 @@ pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
     threads::add(seed, scenario);
     if scenario.sites.is_empty() {
         features::add_newest_commands(seed, scenario);
+        busy::add(seed, scenario);
+        lasting::silence_a_client(seed, scenario);
     }
 }

@@ -218,7 +218,13 @@ fn false_suspicions<'v>(views: &'v [ObservedView], record: &RunRecord, grace: Na
     let reconnected =
         record.injected_faults.iter().filter_map(|fault| fault.until).max().map(|end| end + grace);
     let later = views.iter().filter(|observed| record.recovered.is_some_and(|at| observed.at > at));
-    let silent = later.flat_map(|observed| {
+    // A node that is cut off for good, and takes no part in the recovery, rightly suspects all others.
+    let is_cut_off = |node: &String| {
+        let mut permanent = record.injected_faults.iter().filter(|fault| fault.until.is_none());
+        permanent.any(|fault| fault.machines.contains(node))
+            && record.final_views.iter().all(|last| last.node != *node)
+    };
+    let silent = later.filter(|observed| !is_cut_off(&observed.node)).flat_map(|observed| {
         let is_connected = reconnected.is_none_or(|at| observed.at > at);
         observed
             .view

@@ -51,6 +51,9 @@ impl Story<'_> {
 
     fn fault(&self, injected: &InjectedFault) -> String {
         let when = match injected.until.unwrap_or(self.record.phase_end) {
+            _ if injected.until.is_none() && self.scenario.fault_phase.permanent => {
+                format!("From {} on", self.at(injected.from))
+            }
             until if until <= injected.from => format!("At {}", self.at(injected.from)),
             until => format!("From {} to {}", self.at(injected.from), self.at(until)),
         };

@@ -166,6 +166,29 @@ fn a_test_without_sleeps_meets_a_failover() {
 }
 
 #[test]
+fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
+    // The first set-up loses its primary for good. The second cannot do without it, and loses only its connections.
+    let setups = [&[PAIR, "endpoint = {}"][..], &["node = [{ name = 'a' }]"]];
+    for setup in setups.into_iter().filter(|_| has("python3 -c pass")) {
+        let service = "program = [{ background = true, run = 'python3 -S writer.py' }]";
+        let folder = project(&[setup, &[service]].concat());
+        let writer = include_str!("../guests/writer.py");
+        let path = folder.path().join("writer.py");
+        std::fs::write(&path, writer.replace("TIMEOUT = 30", "TIMEOUT = None")).expect("a file");
+        let (status, summary) = hunt(&folder, &["--seeds", "1..20", "--strict", "--until-found"]);
+        assert_eq!(
+            (status, &summary["harm"][0]["measure"]),
+            (Some(1), &json!("unended-outages")),
+            "{summary}"
+        );
+
+        std::fs::write(&path, writer).expect("a file");
+        let (status, summary) = hunt(&folder, &["--seeds", &format!("1..{}", summary["seeds"]), "--strict"]);
+        assert_eq!(status, Some(0), "{summary}");
+    }
+}
+
+#[test]
 fn the_bugs_of_the_example_applications_are_found_without_their_placed_faults() {
     let bugs = [
         ("double_charge", "py", "python3 -c 'import redis'", "the account has b'51'"),

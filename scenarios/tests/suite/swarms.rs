@@ -1,11 +1,12 @@
 //! Scenarios generated from a seed.
 
+use squall_scenarios::catalog::{GENERATED_SCENARIOS, SITE_SWARM, Source, find_source};
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
     cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, sentinel_swarm,
     site_swarm, swarm,
 };
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{AllMeasures, RunOptions, Scenario, play};
 
 /// Every generated scenario is valid, and survives being written to a file and read back.
 fn a_file_can_hold_each_of(seeds: u64, draw: fn(u64) -> Scenario) {
@@ -55,4 +56,45 @@ fn seeds_of_a_family_share_their_cluster() {
     assert_eq!(first.cluster, second.cluster);
     assert_eq!(format!("{:?}", first.server), format!("{:?}", second.server));
     assert_ne!(format!("{:?}", first.faults), format!("{:?}", second.faults));
+}
+
+/// The first seeds of the swarm are valid files, and each of these texts is in one of them.
+fn assert_draws(swarm: &Source, wanted: &[&str]) {
+    let texts: Vec<String> = (1..=60).map(|seed| swarm.scenario_for(seed).text).collect();
+    for text in &texts {
+        Scenario::read("swarm.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
+    }
+    for word in wanted {
+        assert!(texts.iter().any(|text| text.contains(word)), "{} never draws {word}", swarm.name());
+    }
+}
+
+#[test]
+fn swarms_draw_busy_servers_and_impatient_clients() {
+    for swarm in GENERATED_SCENARIOS.iter().filter(|swarm| swarm.name != SITE_SWARM) {
+        assert_draws(&Source::Generated(swarm), &["cpu_speed", "preceded_by", "in_flight", "late-replies"]);
+    }
+}
+
+#[test]
+fn the_proxy_swarm_draws_the_features_of_the_proxy() {
+    let features = ["cluster-whole-databases", "proxy-split-transactions", "[recovery.parameters]"];
+    assert_draws(&find_source("proxy-swarm").expect("it is built in"), &features);
+}
+
+#[test]
+fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
+    for (order, is_shared) in [("send-to-proxy", true), ("send", false)] {
+        let text = format!(
+            "node = [{{ name = 'a' }}, {{ name = 'b', replica_of = 'a' }}]
+             server.proxy-port = 6380
+             operator = [{{ at = '1s', do = '{order}', node = 'a', words = ['CONFIG', 'SET', 'slowlog-max-len', '7'] }}]
+             recovery.parameters.slowlog-max-len = '7'"
+        );
+        let scenario = Scenario::read("shared.toml", &text, &AllMeasures).expect("it is valid");
+        let report =
+            play("shared", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+        assert_eq!(report.passed(), is_shared, "{report}");
+        assert_eq!(report.to_string().contains("b has slowlog-max-len 128 instead of 7"), !is_shared);
+    }
 }

@@ -45,6 +45,7 @@ impl WorkSpec {
             WorkKind::Registers
             | WorkKind::Counters
             | WorkKind::Transactions
+            | WorkKind::CrossSlotTransactions
             | WorkKind::Scripts
             | WorkKind::ListAppend
             | WorkKind::RateLimits

@@ -6,7 +6,8 @@
 //!
 //! 1. sometimes a lost reply, or a move of slots;
 //! 2. the main episode, which is usually one of the [`failovers`] if there is a replica, and else one of the [`outages`];
-//! 3. a few further faults, if the traffic lasts.
+//! 3. a few further faults, if the traffic lasts;
+//! 4. sometimes a heavy request on a slow core, as [`load`].
 //!
 //! Some seeds have a single episode instead, with a [`permanent`] fault.
 //!
@@ -14,6 +15,7 @@
 //! else. A hunt can thus try a promising kind again with other times.
 
 mod failovers;
+mod load;
 mod outages;
 mod permanent;
 mod plan;
@@ -27,6 +29,7 @@ use squall_sim::{Fault, Span};
 
 use self::plan::Plan;
 use self::topology::{Leadership, ReplicaSet, replica_sets};
+use super::busy;
 use super::swarm::{family_of, pick, unspanned};
 use crate::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 
@@ -94,7 +97,19 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
         }
     }
     add_further_faults(&mut plan);
+
+    let load_kinds = &mut seeded_rng(family_of(seed), "load for a set-up", 0);
+    // Real servers take no computing time in the simulator.
+    let can_be_busy = !has_own_course && !sets.is_empty() && setup.real_servers().is_empty();
+    let is_busy = can_be_busy && chance(load_kinds, busy::BUSY_SHARE);
+    if is_busy {
+        let set = *pick(load_kinds, &busiest(sets.iter().collect(), rehearsal));
+        scenario.cpu_speed = Some(load::stall_primary(&mut plan, set));
+    }
     write_into(scenario, plan);
+    if is_busy && let Some(work) = busy::burst(&mut seeded_rng(seed, "burst for a set-up", 0), scenario) {
+        busy::add_client(scenario, "burst", work);
+    }
 }
 
 /// Replaces the faults and orders of a swarm's scenario by the permanent loss of a primary at `at_ms`. Returns false,
