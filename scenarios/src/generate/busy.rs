@@ -22,7 +22,7 @@ const UTILISATION_MAX: f64 = 0.25;
 const SECONDS_PER_REQUEST: f64 = 40e-6;
 const SECONDS_PER_BYTE: f64 = 10e-9;
 /// An empty loop of Lua makes so many iterations in a millisecond at `cpu_speed = 1.0`.
-const ITERATIONS_PER_MS: f64 = 200_000.0;
+const ITERATIONS_PER_MS: f64 = 170_000.0;
 /// The simulation really runs the loop, so a long stall is affordable only on a slow core.
 const ITERATIONS_MAX: u64 = 6_000_000;
 
@@ -30,6 +30,8 @@ const ITERATIONS_MAX: u64 = 6_000_000;
 /// adds to the cost of a seed.
 const BURST_SHARE: f64 = 0.2;
 const BURST_OPERATIONS: [f64; 2] = [32.0, 500.0];
+/// An overload counts as metastable only if the set-up has carried its own clients before. This time shows that.
+const EARLY_MS: u64 = 300;
 /// Clients with larger values are not copied. Their scenario has sized its links and buffers for them.
 const COPIED_VALUE_BYTES_MAX: u64 = 2 << 10;
 
@@ -157,11 +159,11 @@ fn copy_of_a_workload(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<WorkS
     (!works.is_empty()).then(|| pick(rng, &works).clone())
 }
 
-/// Half of the clients work at the very beginning, where liveness is judged because no fault has happened yet. The others
+/// Half of the clients work early, where liveness is judged because hardly any fault has happened yet. The others
 /// may meet the faults.
 fn limit_in_time(rng: &mut ChaCha8Rng, scenario: &Scenario, work: &mut WorkSpec, lasting_ms: u64) {
     let latest_ms = scenario.fault_phase.duration.0.as_millis().saturating_sub(lasting_ms);
-    let from_ms = if chance(rng, 0.5) { 0 } else { below(rng, latest_ms + 1) };
+    let from_ms = if chance(rng, 0.5) { EARLY_MS.min(latest_ms) } else { below(rng, latest_ms + 1) };
     work.from = Some(Span::from_millis(from_ms));
     work.until = Some(Span::from_millis(from_ms + lasting_ms));
 }
