@@ -82,7 +82,7 @@ impl<'a> Prefetch<'a> {
                 seen ^= u64::from(bytes.last().copied().unwrap_or(0));
             }
         }
-        let (members, seen_of_members) = prefetch_members(&entries, &self.members);
+        let (members, seen_of_members) = prefetch_members(&entries[..self.count], &self.members);
         black_box(seen ^ seen_of_members);
         members > 1 || locations.iter().any(|location| location.hash != locations[0].hash)
     }

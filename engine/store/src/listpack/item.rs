@@ -80,16 +80,57 @@ pub(crate) fn unframed_len(item: Item<'_>) -> usize {
 /// Appends an element without its length for reading backwards.
 #[inline]
 pub(crate) fn write_unframed(out: &mut Vec<u8>, item: Item<'_>) {
-    let encoded = Encoded::of(item);
-    out.extend_from_slice(&encoded.head[..encoded.head_len]);
-    out.extend_from_slice(encoded.text);
+    // The two most common forms have a head of one byte, which is appended without a call.
+    match item {
+        Item::Int(n @ 0..=127) => out.push(n as u8),
+        Item::Bytes(text) if text.len() < 64 => {
+            out.push(0x80 | text.len() as u8);
+            out.extend_from_slice(text);
+        }
+        _ => {
+            let encoded = Encoded::of(item);
+            out.extend_from_slice(&encoded.head[..encoded.head_len]);
+            out.extend_from_slice(encoded.text);
+        }
+    }
+}
+
+/// Appends the backwards length of an element whose head and text have `len` bytes.
+#[inline]
+pub(super) fn write_backlen(out: &mut Vec<u8>, len: usize) {
+    if len < 0x80 {
+        return out.push(len as u8);
+    }
+    let (back, back_len) = backlen(len);
+    out.extend_from_slice(&back[..back_len]);
 }
 
 /// The element that [`write_unframed`] has written at the beginning of `bytes`, and what follows it.
-#[inline]
+#[inline(always)]
 pub(crate) fn split_item(bytes: &[u8]) -> (Item<'_>, &[u8]) {
+    match *bytes {
+        [byte @ 0..0x80, ref rest @ ..] => (Item::Int(i64::from(byte)), rest),
+        [byte @ 0x80..0xc0, ref rest @ ..] => {
+            let (text, rest) = rest.split_at(usize::from(byte & 0x3f));
+            (Item::Bytes(text), rest)
+        }
+        _ => split_item_with_long_head(bytes),
+    }
+}
+
+fn split_item_with_long_head(bytes: &[u8]) -> (Item<'_>, &[u8]) {
     let (head, text) = head_and_text_len(bytes).expect("an element starts here");
-    (decode(bytes), &bytes[head + text..])
+    let (element, rest) = bytes.split_at(head + text);
+    // Numbers of 13 and 24 bits are put at the top of a wider one, so that the shift back extends their sign.
+    let item = match *element {
+        [high @ 0xc0..0xe0, low] => Item::Int((i16::from_be_bytes([high, low]) << 3 >> 3).into()),
+        [0xf1, a, b] => Item::Int(i16::from_le_bytes([a, b]).into()),
+        [0xf2, a, b, c] => Item::Int((i32::from_le_bytes([0, a, b, c]) >> 8).into()),
+        [0xf3, a, b, c, d] => Item::Int(i32::from_le_bytes([a, b, c, d]).into()),
+        [0xf4, ref number @ ..] => Item::Int(i64::from_le_bytes(number.try_into().expect("eight bytes"))),
+        _ => Item::Bytes(&element[head..]),
+    };
+    (item, rest)
 }
 
 fn int_len(n: i64) -> usize {
@@ -169,7 +210,8 @@ fn put_int(head: &mut [u8; HEAD_BYTES_MAX], n: i64) -> usize {
         5 => 0xf3,
         _ => 0xf4,
     };
-    head[1..len].copy_from_slice(&n.to_le_bytes()[..len - 1]);
+    // The bytes beyond `len` are never read.
+    head[1..].copy_from_slice(&n.to_le_bytes());
     len
 }
 
@@ -189,7 +231,7 @@ fn put_text_head(head: &mut [u8; HEAD_BYTES_MAX], len: usize) -> usize {
 
 /// The backwards length of an element whose head and text have `len` bytes.
 #[inline]
-pub(super) fn backlen(len: usize) -> ([u8; BACK_BYTES_MAX], usize) {
+fn backlen(len: usize) -> ([u8; BACK_BYTES_MAX], usize) {
     let mut back = [0; BACK_BYTES_MAX];
     let count = backlen_bytes(len);
     for (index, byte) in back[..count].iter_mut().enumerate() {
@@ -245,19 +287,5 @@ pub(super) fn head_and_text_len(bytes: &[u8]) -> Option<(usize, usize)> {
 /// The element at the beginning of `bytes`, which has to be complete.
 #[inline]
 pub(super) fn decode(bytes: &[u8]) -> Item<'_> {
-    let (head, text) = head_and_text_len(bytes).expect("an element starts here");
-    match bytes[0] {
-        byte @ 0..0x80 => Item::Int(i64::from(byte)),
-        0x80..0xc0 | 0xe0..=0xf0 => Item::Bytes(&bytes[head..head + text]),
-        byte @ 0xc0..0xe0 => {
-            let bits = i64::from(byte & 0x1f) << 8 | i64::from(bytes[1]);
-            Item::Int(bits << 51 >> 51)
-        }
-        _ => {
-            let width = head - 1;
-            let mut number = [0; 8];
-            number[8 - width..].copy_from_slice(&bytes[1..head]);
-            Item::Int(i64::from_le_bytes(number) >> (64 - 8 * width))
-        }
-    }
+    split_item(bytes).0
 }

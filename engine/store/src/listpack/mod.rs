@@ -21,7 +21,10 @@ use std::ops::Deref;
 use squall_base::allocation::{Buffer, allocation_bytes};
 
 use crate::defrag::Defrag;
-use item::{Encoded, backlen, backlen_bytes, decode, encoded_len, head_and_text_len, read_backlen};
+use item::{
+    Encoded, backlen_bytes, decode, encoded_len, head_and_text_len, read_backlen, unframed_len,
+    write_backlen, write_unframed,
+};
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
 /// are created at once may have more.
@@ -60,9 +63,9 @@ impl Listpack {
 
     /// An empty listpack that can grow to this length without an allocation.
     pub(crate) fn with_capacity(bytes: usize) -> Listpack {
-        let mut listpack = Listpack::empty();
-        listpack.make_room(bytes);
-        listpack
+        let mut buffer = Vec::with_capacity(allocation_bytes(bytes));
+        buffer.extend_from_slice(&[EMPTY_BYTES as u8, 0, 0, 0, 0, 0, END]);
+        Listpack { bytes: buffer }
     }
 
     /// Checks every byte of a listpack from another server, and makes it canonical if necessary.
@@ -87,9 +90,7 @@ impl Listpack {
     /// A listpack of these elements, in one allocation.
     pub(crate) fn of_items(items: &[Item<'_>]) -> Listpack {
         let len = EMPTY_BYTES + items.iter().map(|item| encoded_len(*item)).sum::<usize>();
-        let mut bytes = Vec::with_capacity(allocation_bytes(len));
-        bytes.extend_from_slice(&[EMPTY_BYTES as u8, 0, 0, 0, 0, 0, END]);
-        let mut listpack = Listpack { bytes };
+        let mut listpack = Listpack::with_capacity(len);
         listpack.extend(items.iter().copied());
         listpack
     }
@@ -111,13 +112,7 @@ impl Listpack {
         while let Some((head, text)) = head_and_text_len(elements) {
             let (element, rest) = elements.split_at(head + text);
             buffer.extend_from_slice(element);
-            match u8::try_from(element.len()) {
-                Ok(len @ ..0x80) => buffer.push(len),
-                _ => {
-                    let (back, back_len) = backlen(element.len());
-                    buffer.extend_from_slice(&back[..back_len]);
-                }
-            }
+            write_backlen(&mut buffer, element.len());
             (elements, count) = (rest, count + 1);
         }
         buffer.push(END);
@@ -154,11 +149,10 @@ impl Listpack {
         let mut count = self.len();
         self.bytes.pop();
         for item in items {
-            let encoded = Encoded::of(item);
-            let (start, end) = (self.bytes.len(), self.bytes.len() + encoded.len());
-            self.make_room(end + 1);
-            self.bytes.resize(end, 0);
-            encoded.write(&mut self.bytes[start..]);
+            let len = unframed_len(item);
+            self.make_room(self.bytes.len() + len + backlen_bytes(len) + 1);
+            write_unframed(&mut self.bytes, item);
+            write_backlen(&mut self.bytes, len);
             count += 1;
         }
         self.bytes.push(END);
@@ -296,29 +290,44 @@ fn validate(bytes: &[u8]) -> Result<(usize, bool), Malformed> {
     if announced as usize != bytes.len() || bytes.len() > LISTPACK_BYTES_MAX {
         return Err(Malformed);
     }
-    let (mut at, mut count, mut canonical) = (HEADER_BYTES, 0, true);
-    loop {
-        let rest = &bytes[at..];
-        if rest == [END] {
-            break;
-        }
-        let (head, text) = head_and_text_len(rest).ok_or(Malformed)?;
-        let len = head + text;
-        let end = at + len + backlen_bytes(len);
-        // The end byte must follow, so an element cannot reach the end of the bytes.
-        if end >= bytes.len() || read_backlen(&bytes[at..end]) != Some((len, backlen_bytes(len))) {
-            return Err(Malformed);
-        }
-        canonical &= match rest[0] {
-            0..0x80 => true,
-            0x80..0xc0 => matches!(Item::of(&rest[head..len]), Item::Bytes(_)),
-            _ => match decode(rest) {
-                Item::Bytes(text) if matches!(Item::of(text), Item::Int(_)) => false,
-                item => encoded_len(item) == end - at,
-            },
-        };
-        (at, count) = (end, count + 1);
+    // The end byte is split off first, so that no element can reach into it.
+    let mut rest = bytes[HEADER_BYTES..].strip_suffix(&[END]).ok_or(Malformed)?;
+    let mut count = 0;
+    let mut canonical = true;
+    while !rest.is_empty() {
+        let (len, is_canonical) = validate_element(rest).ok_or(Malformed)?;
+        canonical &= is_canonical;
+        count += 1;
+        rest = &rest[len..];
     }
     let is_count_valid = announced_count == count || announced_count == usize::from(u16::MAX);
     if is_count_valid { Ok((count, canonical)) } else { Err(Malformed) }
+}
+
+/// Checks the element at the beginning of `bytes`. Returns its whole length, and whether it is canonical: in the shortest
+/// form, and stored as a number if its text is one.
+#[inline]
+fn validate_element(bytes: &[u8]) -> Option<(usize, bool)> {
+    let is_no_number = |text| matches!(Item::of(text), Item::Bytes(_));
+    // In the two most common forms, the head and the backwards length have one byte each.
+    match *bytes {
+        [0..0x80, 1, ..] => Some((2, true)),
+        [head @ 0x80..0xc0, ..] => {
+            let len = 1 + usize::from(head & 0x3f);
+            (usize::from(*bytes.get(len)?) == len).then(|| (len + 1, is_no_number(&bytes[1..len])))
+        }
+        _ => {
+            let (head, text) = head_and_text_len(bytes)?;
+            let len = head + text;
+            let element = bytes.get(..len + backlen_bytes(len))?;
+            if read_backlen(element)? != (len, backlen_bytes(len)) {
+                return None;
+            }
+            let is_canonical = match decode(element) {
+                Item::Bytes(text) if !is_no_number(text) => false,
+                item => encoded_len(item) == element.len(),
+            };
+            Some((element.len(), is_canonical))
+        }
+    }
 }

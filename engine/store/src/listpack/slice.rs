@@ -1,6 +1,6 @@
 //! Reading a listpack, wherever its bytes are.
 
-use super::item::{Encoded, backlen_bytes, decode, head_and_text_len, read_backlen};
+use super::item::{Encoded, backlen_bytes, decode, head_and_text_len, read_backlen, split_item};
 use super::{
     COMPARED_ITEMS_MAX, ELEMENT_OVERHEAD_BYTES, END, HEADER_BYTES, Item, LISTPACK_BYTES_MAX,
     LISTPACK_ELEMENTS_MAX, Position,
@@ -217,9 +217,10 @@ impl<'a> Iterator for Iter<'a> {
             return None;
         }
         let rest = &self.bytes[self.front..];
-        let (head, text) = head_and_text_len(rest).expect("an element starts here");
-        self.front += head + text + backlen_bytes(head + text);
-        Some(decode(rest))
+        let (item, behind) = split_item(rest);
+        let len = rest.len() - behind.len();
+        self.front += len + backlen_bytes(len);
+        Some(item)
     }
 }
 

@@ -6,7 +6,7 @@
 //! 111OOOOO LLLLLLLL OOOOOOOO             copy L + 9 bytes from O + 1 bytes back
 //! ```
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 
 const LITERALS_MAX: usize = 32;
 const COPY_BYTES_MIN: usize = 3;
@@ -63,7 +63,7 @@ fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut Byt
             at += 1;
             continue;
         }
-        put_literals(&input[literals_from..at], out);
+        put_literals(&input[literals_from..], at - literals_from, out);
         put_copy(at + 1 - candidate, matched, out);
         if out.len() > len_max {
             return false;
@@ -77,7 +77,7 @@ fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut Byt
         }
     }
     // The last bytes are too few for a copy.
-    put_literals(&input[literals_from..], out);
+    put_literals(&input[literals_from..], input.len() - literals_from, out);
     out.len() <= len_max
 }
 
@@ -149,29 +149,51 @@ fn copy_within(out: &mut Vec<u8>, from: usize, count: usize) {
     }
 }
 
-fn put_literals(literals: &[u8], out: &mut BytesMut) {
-    for run in literals.chunks(LITERALS_MAX) {
-        out.put_u8(run.len() as u8 - 1);
+/// Appends the first `count` bytes of `input` as they are.
+#[inline(always)]
+fn put_literals(input: &[u8], count: usize, out: &mut BytesMut) {
+    const SHORT_RUN: usize = 16;
+    // Most runs between two copies are short, and copying a constant length needs no call.
+    if (1..=SHORT_RUN).contains(&count)
+        && out.capacity() - out.len() > SHORT_RUN
+        && let Some(run) = input.first_chunk::<SHORT_RUN>()
+    {
+        let end = out.len() + 1 + count;
+        out.extend_from_slice(&[count as u8 - 1]);
+        out.extend_from_slice(run);
+        return out.truncate(end);
+    }
+    for run in input[..count].chunks(LITERALS_MAX) {
+        out.extend_from_slice(&[run.len() as u8 - 1]);
         out.extend_from_slice(run);
     }
 }
 
+#[inline(always)]
 fn put_copy(distance: usize, bytes: usize, out: &mut BytesMut) {
-    let (offset, code) = (distance - 1, bytes - 2);
-    let high = (offset >> 8) as u8;
+    let [high, low] = (distance as u16 - 1).to_be_bytes();
+    let code = bytes - 2;
     if code < 7 {
-        out.put_u8((code as u8) << 5 | high);
+        out.extend_from_slice(&[(code as u8) << 5 | high, low]);
     } else {
-        out.put_u8(7 << 5 | high);
-        out.put_u8((code - 7) as u8);
+        out.extend_from_slice(&[7 << 5 | high, (code - 7) as u8, low]);
     }
-    out.put_u8(offset as u8);
 }
 
 /// Length of the common prefix, at most that of the longest copy.
+#[inline(always)]
 fn matching(earlier: &[u8], here: &[u8]) -> usize {
-    let limit = here.len().min(COPY_BYTES_MAX);
-    earlier.iter().zip(&here[..limit]).take_while(|(a, b)| a == b).count()
+    let here = &here[..here.len().min(COPY_BYTES_MAX)];
+    let mut matched = 0;
+    for (one, other) in earlier.as_chunks::<8>().0.iter().zip(here.as_chunks::<8>().0) {
+        let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        if difference != 0 {
+            // The lowest bit that is set lies in the first byte that differs.
+            return matched + difference.trailing_zeros() as usize / 8;
+        }
+        matched += 8;
+    }
+    matched + earlier[matched..].iter().zip(&here[matched..]).take_while(|(a, b)| a == b).count()
 }
 
 fn hash(bytes: &[u8]) -> usize {

@@ -18,7 +18,9 @@ pub fn prefetch_keys(db: &Db, input: &[u8]) -> usize {
         }
         seen = reader.position();
     }
-    prefetch.load();
+    if seen > 0 {
+        prefetch.load();
+    }
     seen.max(1)
 }
 
@@ -32,6 +34,16 @@ fn next_key<'a>(reader: &mut Reader<'a>) -> Result<Option<&'a [u8]>, ReadError> 
         // Values that are stored as one string.
         TYPE_STRING | 9..=13 | 16 | 17 | 20 => {
             let key = reader.text()?;
+            reader.skip_string()?;
+            Ok(key)
+        }
+        // A short list has one node: the kind of its container, and one string.
+        18 => {
+            let key = reader.text()?;
+            if reader.length()? != 1 {
+                return Err(ReadError::NeedBytes(0));
+            }
+            reader.length()?;
             reader.skip_string()?;
             Ok(key)
         }

@@ -17,7 +17,9 @@ impl Block {
         let counts = [self.live_len(), self.total_len() - self.live_len(), self.names().len() as u64];
         let counts = counts.map(|count| Item::Int(count as i64));
         listpack.extend(counts.into_iter().chain(self.names()).chain([Item::Int(0)]));
-        let mut items = Vec::new();
+        // Most entries have the block's fields, and four numbers around their values. An element takes at least two bytes.
+        let expected_items = self.total_len() as usize * (self.names().len() + 4);
+        let mut items = Vec::with_capacity(expected_items.min(self.byte_len() / 2));
         for entry in self.slots() {
             let (ms, seq) =
                 (entry.id.ms.wrapping_sub(self.first().ms), entry.id.seq.wrapping_sub(self.first().seq));
