@@ -1,5 +1,9 @@
-//! Edits: changes of one place within a document, a series or another type of a module. A handler reports them while it
-//! changes the value. They borrow from it, so the observer's consumer encodes them at once.
+//! Edits: changes of one place within a JSON document, a time series, a filter, a sketch, a vector set or an array.
+//!
+//! A site sends edits to the other sites instead of the whole value, so that concurrent changes of different places
+//! all survive. A command handler reports each edit while it changes the value. An edit borrows from that value, so it
+//! is encoded at once, by a function that the site has given to the observer. Other servers have no such function, and
+//! ignore the reports.
 
 use std::ops::Range;
 
@@ -10,46 +14,65 @@ use squall_store::{Array, VectorSet};
 
 use crate::Dataset;
 
-/// After a command that would make more edits by a range or a wildcard, the whole value counts as changed.
+/// The most places that one range or wildcard may change by separate edits. Beyond that, the whole value is sent.
 pub const MATCHES_MAX: usize = 4096;
 
-/// Removals and the edits of documents are reported before the change, the others after it.
+/// One change within a value.
+///
+/// The encoder may read the value that an edit refers to. So a handler reports a removal or an edit of a document
+/// before it makes the change, and any other edit that refers to the value afterwards. A series is mutable because the
+/// encoder aligns the state of its compaction rules with its samples, as the receiving sites do.
 pub enum Edit<'a> {
-    /// An edit at this location.
-    Document(&'a Document, &'a [u32], DocumentEdit<'a>),
-    /// The sample with this time. The consumer may align the state of a series' rules with its samples.
-    PutSample(&'a mut TimeSeries, u64),
-    RemoveSamples(&'a TimeSeries, u64, u64),
-    /// Follows the removal, with the number of samples.
-    RemovedSamples(&'a mut TimeSeries, usize),
-    /// Anything but samples and the retention.
-    PutSettings(&'a mut TimeSeries),
-    AddToFilter(&'a BloomFilter, &'a [u8]),
-    Count(&'a [u8], u64),
-    /// With the EF of VADD.
-    PutVector(&'a VectorSet, &'a [u8], usize),
-    SetAttributes(&'a [u8], &'a [u8]),
-    RemoveVector(&'a [u8]),
-    PutInArray(u64, &'a [u8]),
-    RemoveFromArray(&'a Array, u64, u64),
-    PutLastInserted(&'a Array),
+    /// The JSON value at `location`, which lists the position of a child for each level, is about to change.
+    Document { document: &'a Document, location: &'a [u32], edit: DocumentEdit<'a> },
+    /// The sample at `time` has been added or overwritten.
+    PutSample { series: &'a mut TimeSeries, time: u64 },
+    /// The samples with times in `from..=to` are about to be removed.
+    RemoveSamples { series: &'a TimeSeries, from: u64, to: u64 },
+    /// The removal that `RemoveSamples` announced is done, and has removed `count` samples.
+    RemovedSamples { series: &'a mut TimeSeries, count: usize },
+    /// The labels, the rules or an option other than the retention have changed.
+    PutSettings { series: &'a mut TimeSeries },
+    /// An item has been added to the last layer of a Bloom filter.
+    AddToFilter { filter: &'a BloomFilter, item: &'a [u8] },
+    /// The count of an item in a count-min sketch grows by `amount`.
+    Count { item: &'a [u8], amount: u64 },
+    /// A vector has been added or replaced. `candidates` is the option EF of VADD.
+    PutVector { set: &'a VectorSet, name: &'a [u8], candidates: usize },
+    /// The attributes of a vector are replaced.
+    SetAttributes { name: &'a [u8], attributes: &'a [u8] },
+    /// A vector is removed.
+    RemoveVector { name: &'a [u8] },
+    /// An element of an array is added or overwritten.
+    PutInArray { index: u64, value: &'a [u8] },
+    /// The elements with indexes in `from..=to` are about to be removed.
+    RemoveFromArray { array: &'a Array, from: u64, to: u64 },
+    /// [`Array::last_inserted`] has changed.
+    PutLastInserted { array: &'a Array },
 }
 
+/// What happens to one value within a JSON document.
 pub enum DocumentEdit<'a> {
+    /// The value is replaced by this one.
     Replace(&'a Document),
+    /// A number grows by `amount`, and becomes `sum`.
     Increment { amount: Number, sum: Number },
-    Splice(Range<usize>, &'a [(&'a [u8], Document)]),
+    /// In an array or an object, `children` take the place of those at the positions `replaced`. Each new child comes
+    /// with the name that it gets in an object.
+    Splice { replaced: Range<usize>, children: &'a [(&'a [u8], Document)] },
 }
 
+/// Adds the encoding of an edit to [`Edits::list`], or calls [`Edits::give_up`].
 pub type EditEncoder = fn(&mut Edits, Edit<'_>);
 
 /// What a command has changed within one value.
 #[derive(Default)]
 pub struct Edits {
     encoder: Option<EditEncoder>,
-    /// `None` if nobody needs them, or if the whole value counts as changed.
+    /// The encoded edits, in order. `None` if there is no encoder, or if the whole value has to be sent.
     pub list: Option<Vec<Vec<u8>>>,
-    /// They are right only for the value that the command has changed, not for a concurrent one.
+    /// Whether the edits are right only for the very value that the command has changed. If sites have created
+    /// concurrent values under this key, the whole value is then sent instead.
     pub fit_one_value: bool,
 }
 
@@ -59,6 +82,7 @@ impl Edits {
         Edits { encoder, list: encoder.map(|_| Vec::new()), fit_one_value: false }
     }
 
+    /// Encodes an edit, unless no list of edits is being kept.
     #[inline(always)]
     pub fn report(&mut self, edit: Edit<'_>) {
         if let (Some(encode), Some(_)) = (self.encoder, &self.list) {
@@ -66,12 +90,13 @@ impl Edits {
         }
     }
 
-    /// The change is such that edits cannot tell it.
+    /// Has the whole value sent, because edits cannot express the change.
     pub fn give_up(&mut self) {
         self.list = None;
     }
 
-    /// Whether so many matches have to be changed one by one, so that each is an edit.
+    /// Whether the caller has to report an edit for each of its matches. If not, it may change them all in one step.
+    /// With more than [`MATCHES_MAX`] matches, this gives up on edits.
     pub fn need_each_of(&mut self, matches: usize) -> bool {
         self.list.take_if(|_| matches > MATCHES_MAX);
         self.list.is_some()
@@ -79,13 +104,16 @@ impl Edits {
 }
 
 impl Dataset {
-    /// Where a handler reports its edits of one value. It gives them to [`Dataset::record_edits`].
+    /// Begins a list for a handler's edits of one value. The handler passes it to [`Dataset::record_edits`] afterwards.
     #[inline]
     pub fn edits(&self) -> Edits {
         Edits::new(self.observer.edit_encoder)
     }
 
-    /// A command that calls this for a key has to tell all its changes of that key so.
+    /// Adds edits to those that the observer has for this key.
+    ///
+    /// Once a command records one edit of a key, it must record every change of that key as an edit. Other sites
+    /// receive only the edits, so they would miss any other change.
     #[inline]
     pub fn record_edits(&mut self, db: usize, key: &[u8], edits: Edits) {
         if let encoder @ Some(_) = self.observer.edit_encoder {

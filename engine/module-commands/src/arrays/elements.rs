@@ -39,7 +39,7 @@ fn set_all<'v>(
 ) -> CommandResult {
     let (db, key, changes) = (context.db, context.arg(1), elements.len() as u64);
     let mut edits = context.data.edits();
-    let elements = elements.inspect(|(index, value)| edits.report(Edit::PutInArray(*index, value)));
+    let elements = elements.inspect(|(index, value)| edits.report(Edit::PutInArray { index: *index, value }));
     let new = context.data.edit_or_create(db, key, |array: &mut Array, _| {
         elements.map(|(index, value)| u64::from(array.set(index, value))).sum::<u64>()
     })?;
@@ -150,7 +150,7 @@ fn delete_ranges(
     let mut edits = context.data.edits();
     let deleted = context.data.edit(db, key, |array: &mut Array, _| {
         let remove = |(from, to)| {
-            edits.report(Edit::RemoveFromArray(array, from, to));
+            edits.report(Edit::RemoveFromArray { array, from, to });
             array.remove(from, to)
         };
         ranges.map(remove).sum::<u64>()

@@ -18,10 +18,10 @@ pub(super) fn arinsert(context: &mut DataContext<'_>) -> CommandResult {
         let last = first.checked_add(values.len() as u64 - 1).filter(|last| *last < u64::MAX)?;
         for (index, value) in (first..=last).zip(values) {
             array.set(index, value);
-            edits.report(Edit::PutInArray(index, value));
+            edits.report(Edit::PutInArray { index, value });
         }
         array.last_inserted = Some(last);
-        edits.report(Edit::PutLastInserted(array));
+        edits.report(Edit::PutLastInserted { array });
         Some(last)
     })?;
     let last = last.ok_or(CommandError::line("ERR insert index overflow"))?;
@@ -45,10 +45,10 @@ pub(super) fn arring(context: &mut DataContext<'_>) -> CommandResult {
         for value in values {
             let index = array.last_inserted.map_or(0, |last| last.wrapping_add(1)) % size;
             array.set(index, value);
-            edits.report(Edit::PutInArray(index, value));
+            edits.report(Edit::PutInArray { index, value });
             array.last_inserted = Some(index);
         }
-        edits.report(Edit::PutLastInserted(array));
+        edits.report(Edit::PutLastInserted { array });
         array.last_inserted.expect("there is at least one value")
     })?;
     context.data.record_edits(db, key, edits);
@@ -73,7 +73,7 @@ pub(super) fn arseek(context: &mut DataContext<'_>) -> CommandResult {
     let mut edits = context.data.edits();
     let found = context.data.edit(db, key, |array: &mut Array, _| {
         array.last_inserted = index.checked_sub(1);
-        edits.report(Edit::PutLastInserted(array));
+        edits.report(Edit::PutLastInserted { array });
     })?;
     context.data.record_edits(db, key, edits);
     context.data.record_write(db, key, u64::from(found.is_some()), EventClass::Array, "arseek");

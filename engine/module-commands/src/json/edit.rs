@@ -49,20 +49,28 @@ impl<'a> Editor<'a> {
 
     /// As [`Document::replace`].
     pub fn replace(&mut self, location: &[u32], value: Document) {
-        self.edits.report(Edit::Document(self.document, location, DocumentEdit::Replace(&value)));
+        self.edits.report(Edit::Document {
+            document: self.document,
+            location,
+            edit: DocumentEdit::Replace(&value),
+        });
         self.document.replace(location, value);
     }
 
     /// Replaces a number by `sum`, which is `amount` more.
     pub fn increment(&mut self, location: &[u32], amount: Number, sum: Number) {
-        self.edits.report(Edit::Document(self.document, location, DocumentEdit::Increment { amount, sum }));
+        self.edits.report(Edit::Document {
+            document: self.document,
+            location,
+            edit: DocumentEdit::Increment { amount, sum },
+        });
         self.document.replace(location, Document::number(sum));
     }
 
     /// As [`Document::splice`]. New members go to the end of their object.
     pub fn splice(&mut self, location: &[u32], replaced: Range<usize>, children: Vec<(&[u8], Document)>) {
-        let splice = DocumentEdit::Splice(replaced.clone(), &children);
-        self.edits.report(Edit::Document(self.document, location, splice));
+        let splice = DocumentEdit::Splice { replaced: replaced.clone(), children: &children };
+        self.edits.report(Edit::Document { document: self.document, location, edit: splice });
         self.document.splice(location, replaced, children);
     }
 }

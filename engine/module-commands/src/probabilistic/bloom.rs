@@ -165,7 +165,7 @@ fn add_items(
         for item in items.iter() {
             results.push(filter.add(item));
             match results.last() {
-                Some(Ok(true)) => edits.report(Edit::AddToFilter(filter, item)),
+                Some(Ok(true)) => edits.report(Edit::AddToFilter { filter, item }),
                 Some(Ok(false)) => {}
                 _ => break,
             }

@@ -73,7 +73,7 @@ pub(super) fn incrby(context: &mut DataContext<'_>) -> CommandResult {
         increments.push((pairs.at(at), by));
     }
     let mut edits = context.data.edits();
-    increments.iter().for_each(|(item, by)| edits.report(Edit::Count(item, *by)));
+    increments.iter().for_each(|(item, by)| edits.report(Edit::Count { item, amount: *by }));
     let increment = |sketch: &mut CountMinSketch, _: &_| {
         charge_rows(context.budget, increments.len(), sketch.depth() as usize).map(|()| {
             increments.into_iter().map(|(item, by)| sketch.increment(item, by)).collect::<Vec<u32>>()

@@ -147,10 +147,10 @@ fn add_sample(
         let adopts = may_adopt && series.options.duplicates.is_none() && matches!(added, Added::Done(_));
         if adopts {
             series.options.duplicates = Some(configured);
-            edits.report(Edit::PutSettings(series));
+            edits.report(Edit::PutSettings { series });
         }
         if matches!(added, Added::Done(_)) {
-            edits.report(Edit::PutSample(series, sample.time));
+            edits.report(Edit::PutSample { series, time: sample.time });
         }
         Ok::<_, CommandError>((added, is_last, adopts))
     };

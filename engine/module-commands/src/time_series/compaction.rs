@@ -31,7 +31,7 @@ pub(super) fn apply(data: &mut Dataset, db: usize, key: &[u8], compacted: Compac
             // Nobody else's samples are expected here, and a target has no rules of its own.
             Compacted::Sample(sample) => {
                 if let Ok(Added::Done(_)) = series.add(sample, DuplicatePolicy::Last) {
-                    edits.report(Edit::PutSample(series, sample.time));
+                    edits.report(Edit::PutSample { series, time: sample.time });
                 }
             }
             Compacted::Deleted(from, to) => drop(delete_samples(&mut edits, series, from, to)),
@@ -54,9 +54,9 @@ pub(super) fn delete_samples(
     from: u64,
     to: u64,
 ) -> (usize, CompactedTargets) {
-    edits.report(Edit::RemoveSamples(series, from, to));
+    edits.report(Edit::RemoveSamples { series, from, to });
     let deleted = series.delete(from, to);
-    edits.report(Edit::RemovedSamples(series, deleted.0));
+    edits.report(Edit::RemovedSamples { series, count: deleted.0 });
     deleted
 }
 
@@ -72,7 +72,7 @@ pub(super) fn alter(
         let retention = series.options.retention;
         change(series);
         match series.options.retention == retention {
-            true => edits.report(Edit::PutSettings(series)),
+            true => edits.report(Edit::PutSettings { series }),
             false => edits.give_up(),
         }
     })?;

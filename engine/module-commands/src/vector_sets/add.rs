@@ -71,7 +71,7 @@ pub(super) fn vadd(context: &mut DataContext<'_>) -> CommandResult {
             *set = VectorSet::empty(options, &limits.hasher);
         }
         let added = set.insert(name, &vector, options.attributes, options.candidates);
-        edits.report(Edit::PutVector(set, name, options.candidates));
+        edits.report(Edit::PutVector { set, name, candidates: options.candidates });
         added
     };
     let added = context.data.edit_or_create(db, key, add)?;

@@ -9,13 +9,13 @@ use super::ARITY;
 pub(super) fn vrem(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 3..=3)?;
     let name = context.arg(2);
-    change(context, Edit::RemoveVector(name), |set| set.remove(name))
+    change(context, Edit::RemoveVector { name }, |set| set.remove(name))
 }
 
 pub(super) fn vsetattr(context: &mut DataContext<'_>) -> CommandResult {
     ARITY.check(context.args, 4..=4)?;
     let (name, attributes) = (context.arg(2), context.arg(3));
-    change(context, Edit::SetAttributes(name, attributes), |set| set.set_attributes(name, attributes))
+    change(context, Edit::SetAttributes { name, attributes }, |set| set.set_attributes(name, attributes))
 }
 
 /// Replies with the result of `change`: whether the element exists.

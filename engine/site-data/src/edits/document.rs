@@ -37,7 +37,7 @@ pub(super) fn encode(
             };
             push(edits, Type::Document, &path_to(document, location)?, Operation::Increment { from, by });
         }
-        DocumentEdit::Splice(replaced, children) => {
+        DocumentEdit::Splice { replaced, children } => {
             if !edits.need_each_of(replaced.len()) {
                 return None;
             }

@@ -75,34 +75,36 @@ impl Type {
 /// Encodes an edit that a handler reports.
 pub(crate) fn encode(edits: &mut Edits, edit: Reported<'_>) {
     match edit {
-        Reported::Document(document, location, edit) => _ = document::encode(edits, document, location, edit),
-        Reported::PutSample(series, time) => series::put_sample(edits, series, time),
-        Reported::RemoveSamples(series, from, to) => series::remove_samples(edits, series, from, to),
-        Reported::RemovedSamples(series, count) => {
+        Reported::Document { document, location, edit } => {
+            _ = document::encode(edits, document, location, edit)
+        }
+        Reported::PutSample { series, time } => series::put_sample(edits, series, time),
+        Reported::RemoveSamples { series, from, to } => series::remove_samples(edits, series, from, to),
+        Reported::RemovedSamples { series, count } => {
             // A concurrent series may have a retention, and end with one of these samples. Removing that one
             // would uncover older samples, which sites drop at different moments.
             edits.fit_one_value |= count > 0;
             series::align_rules(edits, series);
         }
-        Reported::PutSettings(series) => series::put_settings(edits, series),
-        Reported::AddToFilter(filter, item) => {
+        Reported::PutSettings { series } => series::put_settings(edits, series),
+        Reported::AddToFilter { filter, item } => {
             sketches::push_item(edits, Type::Bloom, filter.layers().len() as u64 - 1, item)
         }
-        Reported::Count(item, by) => sketches::push_item(edits, Type::CountMin, by, item),
-        Reported::PutVector(set, name, candidates) => vector_set::put_vector(edits, set, name, candidates),
-        Reported::SetAttributes(name, text) => {
-            push(edits, Type::VectorSet, &[Segment::Name(name)], Operation::Set(text))
+        Reported::Count { item, amount } => sketches::push_item(edits, Type::CountMin, amount, item),
+        Reported::PutVector { set, name, candidates } => vector_set::put_vector(edits, set, name, candidates),
+        Reported::SetAttributes { name, attributes } => {
+            push(edits, Type::VectorSet, &[Segment::Name(name)], Operation::Set(attributes))
         }
-        Reported::RemoveVector(name) => {
+        Reported::RemoveVector { name } => {
             push(edits, Type::VectorSet, &[Segment::Name(name)], Operation::Remove)
         }
-        Reported::PutInArray(index, value) => {
+        Reported::PutInArray { index, value } => {
             push(edits, Type::Array, &[Segment::Name(&index.to_be_bytes())], Operation::Put(value))
         }
-        Reported::RemoveFromArray(array, from, to) => {
+        Reported::RemoveFromArray { array, from, to } => {
             remove_numbered(edits, Type::Array, array.range(from, to).map(|(index, _)| index))
         }
-        Reported::PutLastInserted(array) => {
+        Reported::PutLastInserted { array } => {
             push(edits, Type::Array, &[Segment::Name(b"")], Operation::Put(&array::last_inserted(array)))
         }
     }
@@ -216,8 +218,9 @@ pub(crate) fn to_unite(entry: &Entry, mut value: Value) -> Option<Vec<Vec<u8>>> 
         )?,
         Type::Array => {
             let elements = Array::downcast_mut(&mut value)?.range(0, squall_store::array::INDEX_MAX);
-            elements
-                .for_each(|(index, element)| edits.report(Reported::PutInArray(index, &element.to_vec())));
+            elements.for_each(|(index, element)| {
+                edits.report(Reported::PutInArray { index, value: &element.to_vec() })
+            });
         }
         Type::Bloom | Type::CountMin => {}
     }
@@ -234,7 +237,10 @@ pub(crate) fn to_add(entry: &Entry, name: &[u8]) -> Option<Vec<u8>> {
         }
         Type::Array => {
             let index = number_in(name)?;
-            edits.report(Reported::PutInArray(index, &entry.collection::<Array>()?.get(index)?.to_vec()));
+            edits.report(Reported::PutInArray {
+                index,
+                value: &entry.collection::<Array>()?.get(index)?.to_vec(),
+            });
         }
         Type::Series | Type::Bloom | Type::CountMin => {}
     }

@@ -1,10 +1,14 @@
 //! Arrays as ring buffers: which elements were inserted last, and what happens when the size of the ring changes.
+//!
+//! A ring is filled from index 0 upwards, and *wraps* to 0 when it is full. The array stores the index of its newest
+//! element in `last_inserted`, but not the size of the ring: each ARRING passes that anew.
 
 use super::{Array, INDEX_MAX};
 
 impl Array {
-    /// The places that were filled last, newest first; at most `count`, and at most as many as there are elements. They
-    /// go on from the end of the array behind its first place, as in a ring.
+    /// The indexes that were filled last, newest first. They count down from the last insertion, and continue at the
+    /// end of the array after index 0. There are at most `count` of them, and no more than the array has elements. In
+    /// an array with gaps, some of them may be empty.
     pub fn last_places(&self, count: u64) -> Vec<u64> {
         let Some(end) = self.end().checked_sub(1) else { return Vec::new() };
         let mut place = self.last_inserted.unwrap_or(end);
@@ -17,12 +21,17 @@ impl Array {
             .collect()
     }
 
-    /// Prepares the array for a ring of `size` elements. If it was one of another size, the newest elements are put in
-    /// order from 0 on, as far as they have no gap, and the others are dropped. False if it fits as it is.
+    /// Prepares the array for use as a ring of `size` elements, and returns whether it had to be rebuilt.
+    ///
+    /// A rebuild keeps up to `size` of the newest elements, going back no further than the first gap. It stores them
+    /// from index 0 on, oldest first, and drops all others.
     pub fn fit_ring(&mut self, size: u64) -> bool {
         let len = self.end();
         let has_wrapped = self.last_inserted.is_some_and(|last| last.saturating_add(1) < len);
-        if len == 0 || !(len > size || (len < size && has_wrapped)) {
+        let shrinks = len > size;
+        // After a wrap, the next insertion would overwrite the oldest element although the larger ring has room.
+        let grows_after_wrap = len < size && has_wrapped;
+        if !shrinks && !grows_after_wrap {
             return false;
         }
         let mut place = self.last_inserted.map_or(len - 1, |last| last % len);
