@@ -212,7 +212,7 @@ impl World {
             }
             state.now
         };
-        while let Some(event) = self.next_event_time(now) {
+        while let Some(event) = self.take_due_event(now) {
             match event {
                 Event::Wake(waker) => waker.wake(),
                 Event::Call(_) if self.state().frozen_before.is_some() => {}
@@ -236,7 +236,7 @@ impl World {
         }
     }
 
-    fn next_event_time(&self, now: Mono) -> Option<Event> {
+    fn take_due_event(&self, now: Mono) -> Option<Event> {
         let mut state = self.state();
         let event = state.queue.pop_due(now)?;
         state.events += 1;

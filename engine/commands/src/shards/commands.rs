@@ -137,10 +137,10 @@ fn ask(context: &mut Context<'_>, asker: Asker, question: Question, own: Answer)
     } else {
         session.reply_later();
         match engine.config.shard.filter(|_| engine.releases.take_fresh()) {
-            // This shard's own answer reaches the round like those of the others.
+            // This shard's own answer reaches the survey like those of the others.
             Some(shard) => {
-                let round = engine.siblings.begin_round(&engine.config, asker, question);
-                engine.releases.hold(HeldReply::ToShard(shard.index, Body::Answer(round, Box::new(own))));
+                let survey = engine.siblings.begin_survey(&engine.config, asker, question);
+                engine.releases.hold(HeldReply::ToShard(shard.index, Body::Answer(survey, Box::new(own))));
             }
             None => engine.siblings.ask(&engine.config, asker, question, own),
         }

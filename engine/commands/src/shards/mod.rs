@@ -18,7 +18,7 @@ pub use self::statistics::{discount_link, discount_links};
 pub use crate::state::command_log::LogSummary;
 pub use crate::state::latency::LatencyMonitor;
 use crate::state::releases::HeldReply;
-use crate::state::siblings::{Answer, Asker, Body, Question, Round};
+use crate::state::siblings::{Answer, Asker, Body, Question, Survey};
 pub use crate::state::siblings::{SHARD_HOST, ShardMessage};
 use crate::{Engine, NodeControl, memcached, tracking};
 
@@ -44,17 +44,17 @@ pub fn receive(
     message: ShardMessage,
 ) -> Option<Figures> {
     match message.0 {
-        Body::Ask(round, question @ Question::Change(_)) => {
-            engine.siblings.postponed.push_back((from, round, question));
+        Body::Ask(survey, question @ Question::Change(_)) => {
+            engine.siblings.postponed.push_back((from, survey, question));
             apply_changes(engine, node);
         }
-        Body::Ask(round, question) => respond(engine, node, (from, round, question)),
+        Body::Ask(survey, question) => respond(engine, node, (from, survey, question)),
         Body::Answer(number, answer) => {
-            let answers = &mut engine.siblings.rounds.get_mut(&number)?.answers;
+            let answers = &mut engine.siblings.surveys.get_mut(&number)?.answers;
             answers.insert(from, *answer);
             if answers.len() == usize::from(engine.config.shard?.count) {
-                let round = engine.siblings.rounds.remove(&number)?;
-                return finish(engine, node, round);
+                let survey = engine.siblings.surveys.remove(&number)?;
+                return finish(engine, node, survey);
             }
         }
         Body::Usage(usage, orders) => memory::note_usage(engine, from, usage, &orders),
@@ -86,11 +86,11 @@ pub fn apply_changes(engine: &mut Engine, node: &mut dyn NodeControl) {
 fn respond(
     engine: &mut Engine,
     node: &mut dyn NodeControl,
-    (to, round, question): (u16, Option<u64>, Question),
+    (to, survey, question): (u16, Option<u64>, Question),
 ) {
     let answer = answer(engine, node, &question);
-    let Some(round) = round else { return };
-    let body = Body::Answer(round, Box::new(answer));
+    let Some(survey) = survey else { return };
+    let body = Body::Answer(survey, Box::new(answer));
     match engine.releases.take_fresh() {
         true => engine.releases.hold(HeldReply::ToShard(to, body)),
         false => engine.siblings.send(to, body),
@@ -119,9 +119,9 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
     answer
 }
 
-fn finish(engine: &mut Engine, node: &mut dyn NodeControl, round: Round) -> Option<Figures> {
-    let answers: Vec<Answer> = round.answers.into_values().collect();
-    let client = match round.asker {
+fn finish(engine: &mut Engine, node: &mut dyn NodeControl, survey: Survey) -> Option<Figures> {
+    let answers: Vec<Answer> = survey.answers.into_values().collect();
+    let client = match survey.asker {
         Asker::Metrics => return Some(info::figures(engine, &answers)),
         Asker::Command(ticket, request) => {
             let protocol = engine.clients.get(ticket.client)?.session.protocol;

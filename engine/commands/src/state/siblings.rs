@@ -20,7 +20,7 @@ pub struct ShardMessage(pub(crate) Body);
 
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Body {
-    /// With the number of its round, if an answer is wanted.
+    /// With the number of its survey, if an answer is wanted.
     Ask(Option<u64>, Question),
     Answer(u64, Box<Answer>),
     /// The sender's usage, and the bytes that each shard has to evict.
@@ -70,7 +70,7 @@ pub(crate) struct Answer {
 }
 
 /// A question that some shards have yet to answer.
-pub(crate) struct Round {
+pub(crate) struct Survey {
     pub asker: Asker,
     pub answers: BTreeMap<u16, Answer>,
 }
@@ -98,9 +98,9 @@ pub(crate) struct Usage {
 pub struct Siblings {
     /// For the node to send at the end of the turn.
     pub outbox: Vec<(u16, ShardMessage)>,
-    pub(crate) rounds: BTreeMap<u64, Round>,
-    last_round: u64,
-    /// Changes that wait for the end of a script, with their senders and rounds.
+    pub(crate) surveys: BTreeMap<u64, Survey>,
+    last_survey: u64,
+    /// Changes that wait for the end of a script, with their senders and surveys.
     pub(crate) postponed: VecDeque<(u16, Option<u64>, Question)>,
     /// As each shard has last told it, this one included.
     pub(crate) usage: Vec<Usage>,
@@ -124,16 +124,16 @@ impl Siblings {
 
     /// Asks the other shards what this one has answered already.
     pub(crate) fn ask(&mut self, config: &Config, asker: Asker, question: Question, own: Answer) {
-        let number = self.begin_round(config, asker, question);
-        let round = self.rounds.get_mut(&number).expect("it has just begun");
-        round.answers.extend(config.shard.map(|shard| (shard.index, own)));
+        let number = self.begin_survey(config, asker, question);
+        let survey = self.surveys.get_mut(&number).expect("it has just begun");
+        survey.answers.extend(config.shard.map(|shard| (shard.index, own)));
     }
 
-    /// Asks the other shards, in a round that also waits for this one's answer. Returns its number.
-    pub(crate) fn begin_round(&mut self, config: &Config, asker: Asker, question: Question) -> u64 {
-        self.last_round += 1;
-        self.rounds.insert(self.last_round, Round { asker, answers: BTreeMap::new() });
-        self.broadcast(config, &Body::Ask(Some(self.last_round), question));
-        self.last_round
+    /// Asks the other shards, in a survey that also waits for this one's answer. Returns its number.
+    pub(crate) fn begin_survey(&mut self, config: &Config, asker: Asker, question: Question) -> u64 {
+        self.last_survey += 1;
+        self.surveys.insert(self.last_survey, Survey { asker, answers: BTreeMap::new() });
+        self.broadcast(config, &Body::Ask(Some(self.last_survey), question));
+        self.last_survey
     }
 }

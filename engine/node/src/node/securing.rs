@@ -13,8 +13,8 @@
 //! - the replies to SETSLOT IMPORTING and MIGRATING, and to the RESTORE that MIGRATE sends;
 //! - the manager's order to take a copy from a shard.
 //!
-//! Each of them makes a numbered **request**. One **round** runs at a time, and serves all requests that were
-//! made before it began. A round waits until this node's dataset (`persistence::securing`) and its nodes.conf
+//! Each of them makes a numbered **request**. One **cycle** runs at a time, and serves all requests that were
+//! made before it began. A cycle waits until this node's dataset (`persistence::securing`) and its nodes.conf
 //! are on disk. At a primary it also waits for the replicas to secure theirs, because any of them may be
 //! elected after the crash.
 
@@ -31,7 +31,7 @@ use crate::persistence::DiskGoal;
 
 /// How often a primary repeats its request. A replica that has connected since the last one has not read it.
 const ASK_PERIOD: Nanos = Nanos::from_millis(500);
-/// A round stops waiting for a member of a group that has been silent this long, because a majority is
+/// A cycle stops waiting for a member of a group that has been silent this long, because a majority is
 /// enough.
 const MEMBER_SILENCE_MAX: Nanos = Nanos::from_secs(3);
 
@@ -39,21 +39,21 @@ const MEMBER_SILENCE_MAX: Nanos = Nanos::from_secs(3);
 pub(crate) struct Securing {
     /// The number of the latest request.
     requested: u64,
-    /// What the next round has to secure: the most that any request since the start of the last round asks
+    /// What the next cycle has to secure: the most that any request since the start of the last cycle asks
     /// for.
     next: Option<ToSecure>,
-    /// The link over which this replica's primary has sent the latest request for the next round.
+    /// The link over which this replica's primary has sent the latest request for the next cycle.
     asked_over: Option<LinkId>,
-    round: Option<Round>,
-    /// When the latest round began.
+    cycle: Option<Cycle>,
+    /// When the latest cycle began.
     began: Mono,
 }
 
-struct Round {
-    /// The number of the latest request that this round serves.
+struct Cycle {
+    /// The number of the latest request that this cycle serves.
     serves: u64,
     what: ToSecure,
-    /// What the disk has to reach for the dataset. `None` once it has, or if the round needs no keys.
+    /// What the disk has to reach for the dataset. `None` once it has, or if the cycle needs no keys.
     dataset: Option<DiskGoal>,
     /// The generation of nodes.conf that has to be saved. `None` once it is.
     nodes_conf: Option<u64>,
@@ -66,7 +66,7 @@ struct Round {
 impl Securing {
     #[inline]
     pub fn is_busy(&self) -> bool {
-        self.next.is_some() || self.round.is_some()
+        self.next.is_some() || self.cycle.is_some()
     }
 }
 
@@ -100,7 +100,7 @@ impl Subsystems {
         self.request_securing(what);
     }
 
-    /// Requests a round each second while slots are being imported, which keeps the shard's import logs open
+    /// Requests a cycle each second while slots are being imported, which keeps the shard's import logs open
     /// and synced. Little is then left to do when clients are paused for the handover.
     pub(super) fn keep_imports_secured(&mut self, engine: &Engine) {
         self.persistence.expect_imports(engine);
@@ -110,24 +110,24 @@ impl Subsystems {
         }
     }
 
-    /// Ends the rounds that are done, and begins the next one. All writes are flushed by now.
+    /// Ends the cycles that are done, and begins the next one. All writes are flushed by now.
     pub(super) fn poll_securing(&mut self, engine: &mut Engine) {
-        while let Some(mut round) = self.securing.round.take().or_else(|| self.begin_round(engine)) {
-            match self.poll_round(engine, &mut round) {
+        while let Some(mut cycle) = self.securing.cycle.take().or_else(|| self.begin_cycle(engine)) {
+            match self.poll_cycle(engine, &mut cycle) {
                 Poll::Pending => {
-                    self.securing.round = Some(round);
+                    self.securing.cycle = Some(cycle);
                     return;
                 }
-                Poll::Ready(result) => self.end_round(engine, &round, result),
+                Poll::Ready(result) => self.end_cycle(engine, &cycle, result),
             }
         }
     }
 
-    fn begin_round(&mut self, engine: &Engine) -> Option<Round> {
+    fn begin_cycle(&mut self, engine: &Engine) -> Option<Cycle> {
         // A suspended script has changed the dataset, and no log has its writes yet.
         let what = self.securing.next.take_if(|_| !engine.scripts.is_suspended())?;
         self.securing.began = engine.data.now.mono;
-        Some(Round {
+        Some(Cycle {
             serves: self.securing.requested,
             what,
             dataset: (what == ToSecure::Keys).then(|| self.persistence.begin_securing()),
@@ -137,16 +137,16 @@ impl Subsystems {
         })
     }
 
-    fn poll_round(&mut self, engine: &mut Engine, round: &mut Round) -> Poll<Result<(), String>> {
-        if let Some(goal) = round.dataset
+    fn poll_cycle(&mut self, engine: &mut Engine, cycle: &mut Cycle) -> Poll<Result<(), String>> {
+        if let Some(goal) = cycle.dataset
             && self.persistence.poll_securing(engine, goal)?.is_ready()
         {
-            round.dataset = None;
+            cycle.dataset = None;
         }
         let cluster = self.cluster_state.protocol();
-        round.nodes_conf.take_if(|generation| cluster.is_none_or(|it| !it.is_saving(*generation)));
-        let have_replicas_secured = self.replication.is_following() || self.poll_replicas(engine, round);
-        if round.dataset.is_none() && round.nodes_conf.is_none() && have_replicas_secured {
+        cycle.nodes_conf.take_if(|generation| cluster.is_none_or(|it| !it.is_saving(*generation)));
+        let have_replicas_secured = self.replication.is_following() || self.poll_replicas(engine, cycle);
+        if cycle.dataset.is_none() && cycle.nodes_conf.is_none() && have_replicas_secured {
             Poll::Ready(Ok(()))
         } else {
             Poll::Pending
@@ -155,10 +155,10 @@ impl Subsystems {
 
     /// Sends the replicas the request to secure, if it is due. Returns true when enough of them have
     /// answered.
-    fn poll_replicas(&mut self, engine: &mut Engine, round: &mut Round) -> bool {
+    fn poll_replicas(&mut self, engine: &mut Engine, cycle: &mut Cycle) -> bool {
         let now = engine.data.now.mono;
-        // No earlier answer of a replica may count before this round has asked.
-        let awaited = round.asked.map_or(u64::MAX, |(offset, _)| offset);
+        // No earlier answer of a replica may count before this cycle has asked.
+        let awaited = cycle.asked.map_or(u64::MAX, |(offset, _)| offset);
         let replicas: Vec<SecuringReplica> = self.replication.securing_replicas(awaited, now).collect();
         let is_done = match self.group_state.running() {
             // A group needs a majority of copies, including this node's. Any majority that later elects a
@@ -170,26 +170,26 @@ impl Subsystems {
             }
             None => replicas.iter().all(|replica| replica.is_done),
         };
-        let may_ask = !replicas.is_empty() && round.asked.is_none_or(|(_, at)| now >= at + ASK_PERIOD);
+        let may_ask = !replicas.is_empty() && cycle.asked.is_none_or(|(_, at)| now >= at + ASK_PERIOD);
         if !is_done
             && may_ask
-            && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, round.what)
+            && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, cycle.what)
         {
             // The first offset stays the goal. If each repetition moved it, a slow replica might never reach
             // it.
-            round.asked = Some((awaited.min(offset), now));
+            cycle.asked = Some((awaited.min(offset), now));
         }
         is_done
     }
 
-    fn end_round(&mut self, engine: &mut Engine, round: &Round, result: Result<(), String>) {
+    fn end_cycle(&mut self, engine: &mut Engine, cycle: &Cycle, result: Result<(), String>) {
         // A replica answers even if its disk has failed. Otherwise one broken disk would stop every move to
         // the shard, and also the drain of the node with that disk.
-        if let Some(answer) = round.answer {
+        if let Some(answer) = cycle.answer {
             self.replication.answer_secured(engine, &mut self.persistence, &mut self.effects, answer);
         }
         match result {
-            Ok(()) => self.effects.release_secured(round.serves),
+            Ok(()) => self.effects.release_secured(cycle.serves),
             Err(cause) => {
                 self.fail_opened_slots(engine, &cause);
                 self.fail_securing(engine, &cause);
