@@ -1,7 +1,7 @@
 //! A blocking client of a server, and the connection of a replica.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -16,19 +16,28 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long `poll_frame` waits for data.
 const POLL_TIMEOUT: Duration = Duration::from_millis(1);
 
-trait Socket: Read + Write + Send {
+trait Socket: Read + Write + Send + Sync {
     fn set_timeout(&self, timeout: Duration) -> io::Result<()>;
+    fn finish_sending(&self) -> io::Result<()>;
 }
 
 impl Socket for UnixStream {
     fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
         self.set_read_timeout(Some(timeout))
     }
+
+    fn finish_sending(&self) -> io::Result<()> {
+        self.shutdown(Shutdown::Write)
+    }
 }
 
 impl Socket for TcpStream {
     fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
         self.set_read_timeout(Some(timeout))
+    }
+
+    fn finish_sending(&self) -> io::Result<()> {
+        self.shutdown(Shutdown::Write)
     }
 }
 
@@ -73,6 +82,21 @@ impl Connection {
     pub fn call_frame(&mut self, words: &[Vec<u8>]) -> io::Result<Vec<u8>> {
         self.send(words)?;
         self.read_frame()
+    }
+
+    /// Closes the sending half of the connection. Replies can still be read.
+    pub fn finish_sending(&mut self) -> io::Result<()> {
+        self.socket.finish_sending()
+    }
+
+    /// Waits until the server closes or resets the connection, and returns all bytes that have not been read yet.
+    pub fn read_to_end(&mut self) -> io::Result<Vec<u8>> {
+        self.socket.set_timeout(self.timeout)?;
+        let mut bytes = self.input.split().to_vec();
+        match self.socket.read_to_end(&mut bytes) {
+            Err(error) if error.kind() != ErrorKind::ConnectionReset => Err(error),
+            _ => Ok(bytes),
+        }
     }
 
     /// Sets the maximum time for a reply.

@@ -1,16 +1,14 @@
-//! A blocking client for the tests.
+//! The connection of `testkit`, with methods that fail the test on an unexpected reply.
 
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::io::ErrorKind;
+use std::net::TcpStream;
 
-use bytes::{Buf, BytesMut};
-use squall_resp::{Value, decode, encode_command};
+use squall_testkit::{Connection, Request, Value, decode_frame};
 
 use crate::harness::PATIENCE;
 
 pub struct Client {
-    stream: TcpStream,
-    received: BytesMut,
+    connection: Connection,
 }
 
 impl Client {
@@ -25,9 +23,9 @@ impl Client {
     }
 
     pub fn over(stream: TcpStream) -> Client {
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
-        stream.set_nodelay(true).expect("a socket");
-        Client { stream, received: BytesMut::new() }
+        let mut connection = Connection::over_tcp(stream);
+        connection.set_timeout(PATIENCE);
+        Client { connection }
     }
 
     /// The reply to one command, errors included.
@@ -37,9 +35,8 @@ impl Client {
 
     /// The reply to one command, or `None` if the connection closes first.
     pub fn try_ask<A: AsRef<[u8]>>(&mut self, arguments: &[A]) -> Option<Value> {
-        let mut request = BytesMut::new();
-        encode_command(&mut request, arguments.iter().map(AsRef::as_ref));
-        self.stream.write_all(&request).ok()?;
+        let request: Request = arguments.iter().map(|word| word.as_ref().to_vec()).collect();
+        self.connection.send(&request).ok()?;
         self.try_read()
     }
 
@@ -88,11 +85,11 @@ impl Client {
 
     /// Writes raw bytes. A closed connection is no error, because tests that send nonsense expect it.
     pub fn send(&mut self, bytes: &[u8]) -> bool {
-        self.stream.write_all(bytes).is_ok()
+        self.connection.send_encoded(bytes).is_ok()
     }
 
     pub fn finish_sending(&mut self) {
-        let _ = self.stream.shutdown(Shutdown::Write);
+        let _ = self.connection.finish_sending();
     }
 
     pub fn read(&mut self) -> Value {
@@ -100,32 +97,17 @@ impl Client {
     }
 
     pub fn try_read(&mut self) -> Option<Value> {
-        loop {
-            match decode(&self.received) {
-                Ok(Some((value, len))) => {
-                    self.received.advance(len);
-                    return Some(value);
-                }
-                Ok(None) => {}
-                Err(error) => panic!("not a reply: {error:?} in {:?}", self.received),
+        match self.connection.read_frame() {
+            Ok(frame) => Some(decode_frame(&frame)),
+            Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
+                None
             }
-            let mut chunk = [0; 16 * 1024];
-            match self.stream.read(&mut chunk) {
-                Ok(0) => return None,
-                Ok(count) => self.received.extend_from_slice(&chunk[..count]),
-                Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => return None,
-                Err(error) => panic!("no reply: {error}"),
-            }
+            Err(error) => panic!("no reply: {error}"),
         }
     }
 
     /// Everything until the server closes the connection.
     pub fn rest(&mut self) -> Vec<u8> {
-        let mut bytes = std::mem::take(&mut self.received).to_vec();
-        match self.stream.read_to_end(&mut bytes) {
-            Ok(_) => bytes,
-            Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => bytes,
-            Err(error) => panic!("the peer does not close: {error}"),
-        }
+        self.connection.read_to_end().unwrap_or_else(|error| panic!("the peer does not close: {error}"))
     }
 }

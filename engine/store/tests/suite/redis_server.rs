@@ -3,21 +3,20 @@
 #![allow(clippy::disallowed_methods, reason = "the test runs a real server and talks to it")]
 
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use squall_clock::UnixMs;
 use squall_store::rdb::{Aux, LoadOptions, Loader, Loading, dump, restore};
 use squall_store::{Keyspace, Partitioning, SnapshotOptions, glob_match};
+use squall_testkit::{Address, Connection, Request, Server, Value};
 
 /// A redis-server with its own directory. It is stopped on drop.
 struct Oracle {
-    process: Child,
-    connection: BufReader<UnixStream>,
+    _server: Server,
+    connection: Connection,
 }
 
 impl Oracle {
@@ -26,73 +25,34 @@ impl Oracle {
     /// any free port.
     fn start(directory: &Path) -> Option<Oracle> {
         let socket = directory.join("socket");
-        let process = Command::new("redis-server")
+        let mut command = Command::new("redis-server");
+        command
             .args(["--port", "0", "--save", "", "--enable-debug-command", "yes", "--dir"])
             .arg(directory)
             .arg("--unixsocket")
-            .arg(&socket)
-            .stdout(Stdio::null())
-            .spawn();
-        let mut process = match process {
-            Ok(process) => process,
+            .arg(&socket);
+        let pause = |time| {
+            std::thread::sleep(time);
+            Ok(())
+        };
+        let server = match Server::spawn(command, tempfile::tempdir().unwrap(), Address::Unix(socket), pause)
+        {
+            Ok(server) => server,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 squall_testkit::skip("there is no redis-server on the PATH to compare with");
                 return None;
             }
             Err(error) => panic!("{error}"),
         };
-        // The server does not announce that it has loaded its file, so it is polled until it has or until it exits.
-        for _ in 0..1000 {
-            if let Ok(stream) = UnixStream::connect(&socket) {
-                stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-                let mut oracle = Oracle { process, connection: BufReader::new(stream) };
-                while oracle.ask(&[b"PING"]).is_err_and(|error| error.starts_with("LOADING")) {
-                    std::thread::sleep(Duration::from_millis(10));
-                }
-                return Some(oracle);
-            }
-            assert!(process.try_wait().unwrap().is_none(), "redis-server ended at its start");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        panic!("redis-server does not listen");
+        let mut connection = server.connect().unwrap();
+        connection.set_timeout(Duration::from_secs(20));
+        Some(Oracle { _server: server, connection })
     }
 
     /// Sends a command and returns its reply as bytes. The elements of an array are joined by line feeds.
     fn call(&mut self, args: &[&[u8]]) -> Vec<u8> {
-        self.ask(args).expect("redis-server knows the command")
-    }
-
-    fn ask(&mut self, args: &[&[u8]]) -> Result<Vec<u8>, String> {
-        let mut request = format!("*{}\r\n", args.len()).into_bytes();
-        for arg in args {
-            write!(request, "${}\r\n", arg.len()).unwrap();
-            request.extend_from_slice(arg);
-            request.extend_from_slice(b"\r\n");
-        }
-        self.connection.get_mut().write_all(&request).unwrap();
-        self.reply()
-    }
-
-    fn reply(&mut self) -> Result<Vec<u8>, String> {
-        let mut line = String::new();
-        self.connection.read_line(&mut line).unwrap();
-        let (type_mark, rest) = line.trim_end().split_at(1);
-        Ok(match type_mark {
-            "+" | ":" => rest.into(),
-            "$" if rest == "-1" => b"(nil)".to_vec(),
-            "$" => {
-                let mut bulk = vec![0; rest.parse::<usize>().unwrap() + 2];
-                self.connection.read_exact(&mut bulk).unwrap();
-                bulk.truncate(bulk.len() - 2);
-                bulk
-            }
-            "*" => {
-                let count = rest.parse().unwrap();
-                let elements: Result<Vec<Vec<u8>>, String> = (0..count).map(|_| self.reply()).collect();
-                elements?.join(&b'\n')
-            }
-            _ => return Err(rest.into()),
-        })
+        let request: Request = args.iter().map(|word| word.to_vec()).collect();
+        bytes_of(self.connection.call(&request).unwrap())
     }
 
     fn digest(&mut self) -> String {
@@ -100,10 +60,14 @@ impl Oracle {
     }
 }
 
-impl Drop for Oracle {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+fn bytes_of(reply: Value) -> Vec<u8> {
+    match reply {
+        Value::Simple(text) => text.into_bytes(),
+        Value::Integer(number) => number.to_string().into_bytes(),
+        Value::Bulk(bytes) => bytes.to_vec(),
+        Value::Null => b"(nil)".to_vec(),
+        Value::Array(elements) => elements.into_iter().map(bytes_of).collect::<Vec<_>>().join(&b'\n'),
+        other => panic!("redis-server replies {other:?}"),
     }
 }
 
