@@ -171,12 +171,16 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             backup.standing.earlier_ids.extend(shards[0].header.id_without_offset.clone());
         }
         backup.standing.inherit_ids(&self.catalog.standings());
-        backup.standing.last_change = Some(self.last_change(&backup, sequence));
-        backup.standing.replaced_on =
-            self.catalog.newest().and_then(|(_, newest)| replacing_timeline(&Summary::of(&backup), newest));
+        // The last two fields come from comparing this backup's summary with those of the earlier backups.
+        let mut summary = Summary::of(&backup);
+        summary.standing.last_change = Some(self.last_change(&summary, sequence));
+        summary.standing.replaced_on =
+            self.catalog.newest().and_then(|(_, newest)| replacing_timeline(&summary, newest));
+        backup.standing = summary.standing.clone();
 
         let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };
-        let mut made = Made::of(&name, &backup, &mut self.catalog, self.uploader.written_bytes.take());
+        let mut made =
+            Made::of(&name, &backup, summary, &mut self.catalog, self.uploader.written_bytes.take());
         if let Some((previous_name, previous)) = self.previous.replace((name, backup))
             && previous.standing.timeline == made.summary.standing.timeline
         {
@@ -214,8 +218,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
     }
 
     /// When the server's files have changed last, for the backup with this sequence number.
-    fn last_change(&self, backup: &Backup, sequence: u64) -> Change {
-        let own = Summary::of(backup);
+    fn last_change(&self, own: &Summary, sequence: u64) -> Change {
         let previous = self.catalog.summaries().rfind(|(_, it)| it.standing.server == own.standing.server);
         match previous {
             None => Change { after: 0, before: sequence },
@@ -296,10 +299,15 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
 
 impl Made {
     /// Enters a backup that was published into the catalog, and describes it.
-    pub(crate) fn of(name: &IndexName, backup: &Backup, catalog: &mut Catalog, written_bytes: u64) -> Made {
+    pub(crate) fn of(
+        name: &IndexName,
+        backup: &Backup,
+        summary: Summary,
+        catalog: &mut Catalog,
+        written_bytes: u64,
+    ) -> Made {
         let number = backup.standing.timeline.number;
         let is_first = catalog.lacks_timeline_of(backup);
-        let summary = Summary::of(backup);
         catalog.entries.insert(name.clone(), Ok(summary.clone()));
         catalog.apply_adoptions();
         let order = Order::of(catalog.summaries());

@@ -29,6 +29,7 @@ use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::HEADER_BYTES;
 use crate::standing::ShardPosition;
+use crate::summary::Summary;
 use crate::target::Target;
 use crate::upload::{Uploader, Uploads};
 
@@ -129,7 +130,13 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
             backup.made,
         );
         if let Some(name) = uploader.publish(&backup, catalog.next_sequence()).await? {
-            return Ok(Made::of(&name, &backup, &mut catalog, uploader.written_bytes.get()));
+            return Ok(Made::of(
+                &name,
+                &backup,
+                Summary::of(&backup),
+                &mut catalog,
+                uploader.written_bytes.get(),
+            ));
         }
     }
     Err(failure)
