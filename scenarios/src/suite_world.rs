@@ -10,18 +10,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{Either, select};
+use squall_analysis::traffic::define;
 use squall_clock::Nanos;
-use squall_commands::Flag;
-use squall_commands::table::{CommandLookup, CommandTable};
 use squall_guest::Halt;
 use squall_net::Address;
-use squall_resp::{Args, Value};
+use squall_resp::Value;
 use squall_scenario_format::access::DEFAULT_PORT;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
 use squall_sim::{Client, Latency, LinkChange, MachineId, SimHost, Span, Testbed, World, WorldOptions};
 use squall_suite::campaign::{Worker, Worlds};
-use squall_suite::command::Definition;
 use squall_suite::direct::{Machines, RealTime, Setup, current_minute, is_occupied};
 use squall_suite::session::Stage;
 
@@ -378,17 +376,4 @@ async fn answers(host: SimHost, node: String) -> bool {
         host.world().sleep(POLL_INTERVAL).await;
     }
     false
-}
-
-/// What the server's command table says about a command.
-fn define(args: Args<'_>) -> Definition {
-    let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return Definition::default() };
-    let keys = if row.command.accepts(args.len()) { row.command.find_keys(args) } else { None };
-    Definition {
-        name: &row.full_name,
-        writes: row.command.flags.has(Flag::Write),
-        reads: row.command.flags.has(Flag::ReadOnly),
-        may_block: row.command.flags.has(Flag::Blocking),
-        keys: keys.unwrap_or_default().iter().map(|key| key.index).collect(),
-    }
 }

@@ -17,8 +17,7 @@ const ELEMENTS_SHOWN_MAX: usize = 4;
 pub struct Definition {
     /// In lower case, with its subcommand: `get`, `script|load`. Empty if the command is unknown.
     pub name: &'static str,
-    pub writes: bool,
-    pub reads: bool,
+    pub access: Access,
     pub may_block: bool,
     /// The positions of its keys among its words.
     pub keys: Vec<usize>,
@@ -27,18 +26,38 @@ pub struct Definition {
 /// Looks a command up in the command table.
 pub type Define = fn(Args<'_>) -> Definition;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Access {
+/// How a command uses the server's keys and channels.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Access {
     Read,
     Write,
     /// It may read and write, also keys that it does not name.
     Script,
     Publish,
     Subscribe,
+    /// The other commands of Pub/Sub, which end subscriptions or count them.
+    OtherPubSub,
     /// It touches no data itself, but a replay needs it: MULTI, WATCH, SCRIPT LOAD and the like.
     Support,
-    /// A greeting, PING, INFO and the like. These are neither recorded nor shown, so passwords stay out of reports.
+    /// A greeting, PING, INFO and the like.
+    #[default]
     None,
+}
+
+impl Access {
+    pub fn is_pubsub(self) -> bool {
+        matches!(self, Access::Publish | Access::Subscribe | Access::OtherPubSub)
+    }
+
+    pub fn uses_keys_or_channels(self) -> bool {
+        !matches!(self, Access::Support | Access::None)
+    }
+
+    /// Whether a recording needs such a command. The others are neither replayed nor shown, which also keeps the
+    /// passwords of AUTH and HELLO out of reports.
+    pub(crate) fn is_recorded(self) -> bool {
+        !matches!(self, Access::OtherPubSub | Access::None)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -56,15 +75,7 @@ impl Command {
     pub(crate) fn parse(args: Args<'_>, database: u32, define: Define) -> Command {
         let definition = define(args);
         let words: Vec<Bytes> = args.iter().map(Bytes::copy_from_slice).collect();
-        let access = match definition.name {
-            "eval" | "evalsha" | "fcall" => Access::Script,
-            "publish" | "spublish" => Access::Publish,
-            "subscribe" | "psubscribe" | "ssubscribe" => Access::Subscribe,
-            "multi" | "exec" | "discard" | "watch" | "unwatch" | "script|load" => Access::Support,
-            _ if definition.writes => Access::Write,
-            _ if definition.reads => Access::Read,
-            _ => Access::None,
-        };
+        let access = definition.access;
         let names = definition.keys.iter().filter_map(|position| words.get(*position));
         let keys = names.map(|name| Key { database, name: name.clone() }).collect();
         let mut command = Command { name: definition.name, words, access, keys, blocks: false, reply: None };

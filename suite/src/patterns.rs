@@ -283,9 +283,13 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
 }
 
 /// The keys that only serve the operation's real work: its locks, statistics, counters of IDs, and entries of a cache.
-pub(crate) fn auxiliary_keys(recording: &Recording, operation: &Operation) -> BTreeSet<Key> {
+pub(crate) fn auxiliary_keys(
+    recording: &Recording,
+    operation: &Operation,
+    locks: &[Transient],
+) -> BTreeSet<Key> {
     let mut keys = id_counters(recording, operation);
-    keys.extend(transients(recording, operation).into_iter().map(|lock| lock.key));
+    keys.extend(locks.iter().map(|lock| lock.key.clone()));
     keys.extend(statistics(recording, operation));
     keys.extend(cache_fills(recording, operation));
     keys

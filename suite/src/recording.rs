@@ -244,7 +244,9 @@ impl Request {
 
     /// The commands that touch data or channels.
     pub(crate) fn data_commands(&self) -> impl Iterator<Item = &Command> {
-        self.commands.iter().filter(|command| !matches!(command.access, Access::Support | Access::None))
+        self.commands
+            .iter()
+            .filter(|command| command.access.is_recorded() && command.access != Access::Support)
     }
 
     pub(crate) fn has(&self, access: Access) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_analysis::traffic::{Access, Command, HTTP};
+use squall_analysis::traffic::{Command, HTTP};
 use squall_clock::Mono;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
@@ -117,7 +117,7 @@ fn has_reached_a_node(scenario: &Scenario, record: &RunRecord, program: &Program
     let is_work = |command: &Command| {
         is_node(scenario, &connections[command.connection].peer)
             && command.error().is_none()
-            && (command.access != Access::None || command.sent >= record.begin)
+            && (command.access.uses_keys_or_channels() || command.sent >= record.begin)
     };
     let is_unreadable = connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer));
     is_unreadable || program.traffic.commands.iter().any(is_work)
@@ -128,7 +128,7 @@ fn has_accessed_data(scenario: &Scenario, record: &RunRecord) -> bool {
     let mut programs = record.programs.iter().filter(|program| !scenario.is_setup(&program.machine));
     scenario.nodes.is_empty()
         || programs.any(|ProgramRun { traffic, .. }| {
-            traffic.commands.iter().any(|command| command.access != Access::None)
+            traffic.commands.iter().any(|command| command.access.uses_keys_or_channels())
                 || traffic.connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer))
         })
 }
@@ -136,7 +136,7 @@ fn has_accessed_data(scenario: &Scenario, record: &RunRecord) -> bool {
 /// The commands that a program has sent several times, and that a node has never executed. Each comes with its first error.
 fn refused_commands(program: &ProgramRun) -> Vec<(&'static str, &str)> {
     let mut errors: BTreeMap<&'static str, Vec<&str>> = BTreeMap::new();
-    let commands = program.traffic.commands.iter().filter(|command| command.access != Access::None);
+    let commands = program.traffic.commands.iter().filter(|command| command.access.uses_keys_or_channels());
     for command in commands.clone().filter(|command| !command.is_routine_error()) {
         if let Some(error) = command.error() {
             errors.entry(command.name).or_default().push(error);

@@ -20,6 +20,7 @@ pub(crate) use sites::Sites;
 use crate::finding::{Rule, Selector};
 use crate::patterns::cache_fills;
 use crate::recording::{Companions, Frame, Recording, Request};
+use points::Priority;
 use sites::lines_and_names;
 use variants::Variants;
 use writers::Writers;
@@ -57,7 +58,7 @@ enum Call {
 }
 
 /// What points must share to count as the same. The text has source lines and the names of commands.
-type Identity = (Call, Kind, String);
+type Identity = (Call, Priority, String);
 
 /// Where a candidate is: its test, its kind, its request and its neighbour, and the writer of a torn read.
 type Position = (usize, Kind, usize, usize, Option<usize>);
@@ -147,7 +148,7 @@ impl Plan {
             }
             for call in calls {
                 self.targets
-                    .entry((call, candidate.point.kind, place.clone()))
+                    .entry((call, candidate.point.priority(), place.clone()))
                     .or_default()
                     .offer(candidate.clone());
             }
@@ -158,14 +159,15 @@ impl Plan {
     /// before any gets its second, so that a time budget leaves out as few lines as possible.
     pub(crate) fn take_targets(&mut self) -> Vec<Target> {
         let mut merged: BTreeMap<Identity, Target> = BTreeMap::new();
-        for ((call, kind, _), target) in std::mem::take(&mut self.targets) {
+        for ((call, priority, _), target) in std::mem::take(&mut self.targets) {
             for candidate in target.candidates {
+                let kind = candidate.point.kind;
                 let place = place(&candidate, |request, depth| self.sites.identity(request, depth));
                 if matches!(kind, Kind::Race | Kind::StaleCheck) && call == Call::Any {
                     self.add_rivals(&candidate, &place, &mut merged);
                 }
                 if kind != Kind::StaleCheck {
-                    merged.entry((call, kind, place)).or_default().offer(candidate);
+                    merged.entry((call, priority, place)).or_default().offer(candidate);
                 }
             }
         }
@@ -173,14 +175,13 @@ impl Plan {
         let mut ranked = Vec::new();
         for (identity, target) in merged {
             let best = &target.candidates[0];
-            let kind = best.point.kind;
             // The last call of a function may also be its first, and is then tried once.
             if self.taken.insert(identity)
                 && (best.point.rival.is_some() || self.chosen.insert(best.position()))
             {
                 let earlier_faults =
                     faults_of_line.entry(self.sites.identity(best.subject(), 1)).or_default();
-                ranked.push(((*earlier_faults, kind, best.rank()), target));
+                ranked.push(((*earlier_faults, best.point.priority(), best.rank()), target));
                 *earlier_faults += 1;
             }
         }
@@ -211,12 +212,14 @@ impl Plan {
         }
         let rivals = self.writers.rivals(recording, operation, &recording.requests[write], key);
         for (line, writers) in rivals.into_iter().take(RIVAL_LINES_MAX) {
-            let kind = point.kind.against_a_rival();
-            let target = targets.entry((Call::Any, kind, format!("{place}\n{line}"))).or_default();
-            let room = CANDIDATES_MAX.saturating_sub(target.candidates.len());
-            let candidates =
-                writers.iter().map(|rival| Candidate { point: point.against(rival), ..race.clone() });
-            target.candidates.extend(candidates.take(room));
+            for rival in &writers {
+                let point = point.against(rival);
+                let target =
+                    targets.entry((Call::Any, point.priority(), format!("{place}\n{line}"))).or_default();
+                if target.candidates.len() < CANDIDATES_MAX {
+                    target.candidates.push(Candidate { point, ..race.clone() });
+                }
+            }
         }
     }
 }

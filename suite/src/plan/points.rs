@@ -31,14 +31,12 @@ pub(crate) enum Kind {
     MissingTtl,
     /// The process dies between the request and the neighbour.
     Crash,
-    /// The same call runs between the neighbour, which reads, and the request, which writes.
+    /// The same call, or the rival if there is one, runs between the neighbour, which reads, and the request, which writes.
     Race,
     /// The same, while the lease on the key ends.
     Pause,
     /// The operation runs inside a later one, which reads what it writes.
     RaceWithNext,
-    /// As `Race`, but the second client is another call of the suite that writes the key.
-    RaceWithOther,
     /// The neighbour reads the key, and the operation then writes without changing that: it deletes the key that it has found
     /// empty, or writes another one. Only another call can make the check wrong, so the point needs a rival.
     StaleCheck,
@@ -71,6 +69,9 @@ pub(crate) struct Point {
     pub(crate) rival: Option<Arc<Writer>>,
 }
 
+/// Orders the points of one source line: by their kinds, except that all points with a rival are tried together.
+pub(super) type Priority = (Kind, Kind);
+
 impl Kind {
     /// The rules that it can show to be broken.
     pub(crate) fn rules(self) -> &'static [Rule] {
@@ -80,7 +81,6 @@ impl Kind {
             Kind::Race
             | Kind::Pause
             | Kind::RaceWithNext
-            | Kind::RaceWithOther
             | Kind::StaleCheck
             | Kind::TornRead
             | Kind::LockCheck
@@ -92,17 +92,12 @@ impl Kind {
         }
     }
 
-    pub(super) fn against_a_rival(self) -> Kind {
-        if self == Kind::Race { Kind::RaceWithOther } else { self }
-    }
-
     /// The name of its fault in the summary.
     pub(crate) fn fault_name(self) -> &'static str {
         match self {
             Kind::MissingTtl | Kind::Crash => "crash",
             Kind::Race
             | Kind::RaceWithNext
-            | Kind::RaceWithOther
             | Kind::StaleCheck
             | Kind::TornRead
             | Kind::LockCheck
@@ -126,7 +121,12 @@ impl Point {
 
     /// The same race, but against another call of the suite.
     pub(super) fn against(&self, rival: &Arc<Writer>) -> Point {
-        Point { kind: self.kind.against_a_rival(), rival: Some(Arc::clone(rival)), ..self.clone() }
+        Point { rival: Some(Arc::clone(rival)), ..self.clone() }
+    }
+
+    pub(super) fn priority(&self) -> Priority {
+        let tried_with = if self.rival.is_some() { Kind::StaleCheck } else { self.kind };
+        (tried_with, self.kind)
     }
 
     /// In a race of one operation: the key that it reads and then acts on.
@@ -143,14 +143,13 @@ impl Point {
 
     /// The same point in another recording of the test.
     pub(crate) fn find_again(&self, own: &Recording, other: &Recording) -> Option<Point> {
-        let kind = if self.kind == Kind::RaceWithOther { Kind::Race } else { self.kind };
         let point = points(other).into_iter().find(|point| {
-            point.kind == kind
+            point.kind == self.kind
                 && other.requests[point.request].label == own.requests[self.request].label
                 && other.requests[point.neighbour].label.signature
                     == own.requests[self.neighbour].label.signature
                 // A reader has the same point with the writer before it and with the one after it.
-                && (kind != Kind::TornRead
+                && (self.kind != Kind::TornRead
                     || point.partner.map(|it| &other.requests[it].label) == self.partner.map(|it| &own.requests[it].label))
         })?;
         Some(self.rival.as_ref().map(|rival| point.against(rival)).unwrap_or(point))

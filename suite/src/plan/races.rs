@@ -23,12 +23,13 @@ struct Cycle<'a> {
 pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     let operation = &recording.operations[number];
     let mut cycles = cycles(recording, operation);
-    let mut points = stale_checks(recording, operation, &cycles);
+    let transients = transients(recording, operation);
+    let auxiliary = auxiliary_keys(recording, operation, &transients);
+    let mut points = stale_checks(recording, operation, &cycles, &auxiliary);
     // A worker has been handed the job whose ID is in the key's name, so no second worker makes the same call.
     if recording.requests_of(operation).any(|request| request.origin.background) {
         cycles.retain(|cycle| !is_generated(&cycle.key.name));
     }
-    let transients = transients(recording, operation);
     for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
         // The earliest moment is the best, since the second client then finds the data as it was recorded.
         let hold =
@@ -97,8 +98,12 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
 }
 
 /// The reads that are part of no cycle, each with the next write of the operation.
-fn stale_checks(recording: &Recording, operation: &Operation, cycles: &[Cycle<'_>]) -> Vec<Point> {
-    let auxiliary = auxiliary_keys(recording, operation);
+fn stale_checks(
+    recording: &Recording,
+    operation: &Operation,
+    cycles: &[Cycle<'_>],
+    auxiliary: &BTreeSet<Key>,
+) -> Vec<Point> {
     // It does no harm to delete an entry that another client has just cached.
     let matters = |key: &Key| !auxiliary.contains(key) && !has_cache_name(key);
     let keys_of_cycles: BTreeSet<&Key> = cycles.iter().map(|cycle| cycle.key).collect();

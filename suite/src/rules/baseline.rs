@@ -74,12 +74,9 @@ impl Trial<'_> {
                 return false;
             }
             // What two clients overwrite may be nothing but an identifier that the test has drawn.
-            Kind::Race
-            | Kind::Pause
-            | Kind::RaceWithNext
-            | Kind::RaceWithOther
-            | Kind::StaleCheck
-            | Kind::StaleFill => Concealed::Identifier,
+            Kind::Race | Kind::Pause | Kind::RaceWithNext | Kind::StaleCheck | Kind::StaleFill => {
+                Concealed::Identifier
+            }
             Kind::Crash | Kind::Expiry | Kind::LostReply | Kind::Reset => Concealed::Token,
         };
         let mut changes = self.base.requests_of(operation).flat_map(|request| &request.changes);

@@ -12,7 +12,7 @@ use crate::compare::Concealed;
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::mask::one_line;
-use crate::patterns::auxiliary_keys;
+use crate::patterns::{auxiliary_keys, transients};
 use crate::recording::{Injection, Label, Request};
 
 const OTHER_TYPE: &str = "the second client comes from a test in which the key has another type";
@@ -84,7 +84,7 @@ impl Trial<'_> {
         if found.judged.operation.result().is_none() {
             return Ok(Verdict::Passed);
         }
-        let auxiliary = auxiliary_keys(self.base, once.operation);
+        let auxiliary = auxiliary_keys(self.base, once.operation, &transients(self.base, once.operation));
         let mut stale_writes = found.writes_before_rereading(key);
         stale_writes.retain(|(_, written)| *written == key || !auxiliary.contains(written));
         let write_of_key = stale_writes.iter().find(|(_, written)| *written == key);

@@ -162,7 +162,7 @@ impl Connection {
             is_hit: false,
         };
         self.note_modes(&request);
-        let is_greeting = request.commands.iter().all(|command| command.access == Access::None);
+        let is_greeting = request.commands.iter().all(|command| !command.access.is_recorded());
         match self.shared.current_run() {
             Some(run) if !is_greeting => self.handle_in(&run, request, &bytes).await?,
             Some(_) => self.exchange(&mut request, &bytes).await?,

@@ -50,7 +50,9 @@ impl Replayer {
             }
             let is_needed = |command: &&Command| {
                 command.name == "select"
-                    || !matches!(command.access, Access::None | Access::Subscribe) && !command.lacked_script()
+                    || command.access.is_recorded()
+                        && command.access != Access::Subscribe
+                        && !command.lacked_script()
             };
             let recorded: Vec<Command> = request.commands.iter().filter(is_needed).cloned().collect();
             let replayed = self.send(request, &recorded).await.ok_or(position)?;

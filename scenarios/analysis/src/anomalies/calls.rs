@@ -180,7 +180,8 @@ impl<'a> Calls<'a> {
                 has_wait_failed[command.connection] = !has_waited(command);
             }
             let link = &traffic.connections[command.connection];
-            let Some(home) = homes.get(link.peer.as_str()).filter(|_| command.access != Access::None) else {
+            let Some(home) = homes.get(link.peer.as_str()).filter(|_| command.access.uses_keys_or_channels())
+            else {
                 continue;
             };
             let begun = command.arrived.unwrap_or(command.sent);

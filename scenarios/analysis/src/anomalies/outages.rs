@@ -273,8 +273,8 @@ fn is_refusal(command: &Command) -> bool {
 fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<Attempt<'a>>)> {
     let is_work = |attempt: &Attempt<'_>| match attempt.access {
         Access::Write | Access::Script => true,
-        Access::Read | Access::Channel => !only_writes,
-        Access::None => false,
+        Access::Read | Access::Publish | Access::Subscribe | Access::OtherPubSub => !only_writes,
+        Access::Support | Access::None => false,
     };
     let work: Vec<bool> = lane.iter().filter(|it| is_work(it)).map(|attempt| attempt.is_served).collect();
     if only_writes && work.is_empty() {

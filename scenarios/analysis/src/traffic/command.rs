@@ -8,8 +8,9 @@ use bytes::Bytes;
 use sha1::{Digest, Sha1};
 use squall_clock::{Mono, Nanos};
 use squall_commands::Flag;
-use squall_commands::table::{CommandLookup, CommandTable};
+use squall_commands::table::{CommandLookup, CommandTable, Row};
 use squall_resp::{Args, Value};
+use squall_suite::command::{Access, Definition};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The longest word that is recorded in full. A longer word is replaced by its beginning and a hash.
@@ -38,6 +39,7 @@ pub struct Command {
     /// The positions of the first and the last command of its transaction. Commands of other connections may lie
     /// between them.
     pub(super) transaction: Option<RangeInclusive<usize>>,
+    /// [`Access::None`] for the commands of a transaction that was not executed.
     pub access: Access,
     /// A hash by which a retry is recognized. It is equal for equal commands in equal transactions.
     pub(crate) fingerprint: u64,
@@ -60,18 +62,30 @@ pub struct Command {
     pub(crate) ignores_noscript: bool,
 }
 
-/// How a command uses the server's data.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Access {
-    Read,
-    Write,
-    /// The command runs a script or a function, which may write.
-    Script,
-    /// The command belongs to Pub/Sub.
-    Channel,
-    /// The command touches no data, like PING, or belongs to a transaction that was not executed.
-    #[default]
-    None,
+/// Classifies a command by the server's command table, for the checkers of this crate and for `squall test`.
+pub fn define(args: Args<'_>) -> Definition {
+    match CommandTable::shared().find(args) {
+        CommandLookup::Row(row) => definition_of(row, args),
+        _ => Definition::default(),
+    }
+}
+
+fn definition_of(row: &'static Row, args: Args<'_>) -> Definition {
+    let has = |flag| row.command.flags.has(flag);
+    let name = row.full_name.as_str();
+    let access = match name {
+        "eval" | "evalsha" | "fcall" => Access::Script,
+        "publish" | "spublish" => Access::Publish,
+        "subscribe" | "psubscribe" | "ssubscribe" => Access::Subscribe,
+        "multi" | "exec" | "discard" | "watch" | "unwatch" | "script|load" => Access::Support,
+        _ if has(Flag::PubSub) => Access::OtherPubSub,
+        _ if has(Flag::Write) => Access::Write,
+        _ if has(Flag::ReadOnly) => Access::Read,
+        _ => Access::None,
+    };
+    let keys = if row.command.accepts(args.len()) { row.command.find_keys(args) } else { None };
+    let keys = keys.unwrap_or_default().iter().map(|key| key.index).collect();
+    Definition { name, access, may_block: has(Flag::Blocking), keys }
 }
 
 /// What a script may do, by the commands that its text quotes.
@@ -124,19 +138,10 @@ impl Command {
     pub(super) fn parse(args: Args<'_>, learn: impl FnOnce(&Bytes, &dyn Fn() -> Script)) -> Command {
         let mut command = Command { words: args.iter().map(shortened).collect(), ..Command::default() };
         let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return command };
-        let has = |flag| row.command.flags.has(flag);
-        command.name = &row.full_name;
-        if row.command.accepts(args.len()) {
-            let keys = row.command.find_keys(args).unwrap_or_default();
-            command.keys = keys.iter().filter_map(|key| command.words.get(key.index).cloned()).collect();
-        }
-        command.access = match command.name {
-            "eval" | "evalsha" | "fcall" => Access::Script,
-            _ if has(Flag::PubSub) => Access::Channel,
-            _ if has(Flag::Write) => Access::Write,
-            _ if has(Flag::ReadOnly) => Access::Read,
-            _ => Access::None,
-        };
+        let definition = definition_of(row, args);
+        command.name = definition.name;
+        command.access = definition.access;
+        command.keys = definition.keys.iter().filter_map(|at| command.words.get(*at).cloned()).collect();
         let text_at = if command.name == "script|load" { 2 } else { 1 };
         if let Some(text) = args.get(text_at).filter(|_| matches!(command.name, "eval" | "script|load")) {
             let digits: Vec<String> = Sha1::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -145,7 +150,7 @@ impl Command {
         }
         // Reports show the words, so passwords must not be recorded. The subcommand, or the protocol version
         // of HELLO, is kept.
-        if has(Flag::Secret) || matches!(command.name, "auth" | "hello" | "config|set") {
+        if row.command.flags.has(Flag::Secret) || matches!(command.name, "auth" | "hello" | "config|set") {
             command.words.truncate(1 + usize::from(row.parent.is_some() || command.name == "hello"));
         }
         // The name is left out for scripts, so that EVAL and EVALSHA of one script have the same fingerprint.
@@ -156,7 +161,7 @@ impl Command {
             "xread" | "xreadgroup" => command.option("BLOCK").and_then(|at| command.duration(at + 1, 1e6)),
             "wait" | "waitaof" => command.duration(args.len() - 1, 1e6),
             "blmpop" | "bzmpop" => command.duration(1, 1e9),
-            _ if has(Flag::Blocking) => command.duration(args.len() - 1, 1e9),
+            _ if definition.may_block => command.duration(args.len() - 1, 1e9),
             _ => None,
         };
         command
@@ -279,7 +284,9 @@ impl Command {
 
     /// The reply, if the server has executed the command.
     pub fn result(&self) -> Option<&Value> {
-        self.reply.as_ref().filter(|reply| self.access != Access::None && !matches!(reply, Value::Error(_)))
+        self.reply
+            .as_ref()
+            .filter(|reply| self.access.uses_keys_or_channels() && !matches!(reply, Value::Error(_)))
     }
 
     /// Whether the server has executed the command, and the program has received the result.

@@ -7,7 +7,7 @@ use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Scenario;
 
 use super::activity::{Activity, DELAY_MAX, REPETITIONS_MIN, Role, shape};
-use super::{Access, Command, Connection, Traffic};
+use super::{Command, Connection, Traffic};
 
 /// The queues and channels of the program's last process, without those that it uses only in passing.
 pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Vec<Activity> {
@@ -30,7 +30,7 @@ pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
     for (position, command) in traffic.commands.iter().enumerate() {
         let Connection { peer, unreadable, .. } = &traffic.connections[command.connection];
         if command.sent < started
-            || command.access == Access::None && command.name != "reset"
+            || !command.access.uses_keys_or_channels() && command.name != "reset"
             || !scenario.nodes.iter().any(|node| node.get_ref().name == *peer)
         {
             continue;
@@ -124,7 +124,7 @@ impl Survey<'_> {
     fn end_of(&self, command: &Command) -> (Mono, bool) {
         let connection = &self.traffic.connections[command.connection];
         let end = connection.closed.unwrap_or(self.now).min(self.now);
-        let unread = connection.unread_since(self.now).filter(|_| command.access == Access::Channel);
+        let unread = connection.unread_since(self.now).filter(|_| command.access.is_pubsub());
         let delays = [connection.stalled, unread, self.stuck.get(&command.connection).copied().flatten()];
         let delays = delays.into_iter().flatten().filter(|since| end.since(*since) > DELAY_MAX);
         let failure =

@@ -41,8 +41,9 @@ use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Scenario;
 
 use activity::Activity;
-pub use command::{Access, Command};
+pub use command::{Command, define};
 pub(crate) use command::{Script, elements, normalize, pairs, shown};
+pub use squall_suite::command::Access;
 
 /// The most memory that one program's record may take. Later traffic is reported as not judged.
 const RECORD_BYTES_MAX: usize = 512 << 20;

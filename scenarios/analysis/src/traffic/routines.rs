@@ -35,7 +35,7 @@ pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
     let mut drained = BTreeSet::new();
     let mut repetitions: BTreeMap<Vec<u8>, Vec<usize>> = BTreeMap::new();
     for (position, command) in traffic.commands.iter().enumerate() {
-        if command.sent < started || command.access == Access::None {
+        if command.sent < started || !command.access.uses_keys_or_channels() {
             continue;
         }
         replies.extend(command.answered);
@@ -92,7 +92,7 @@ fn routine_name(command: &Command) -> Option<Vec<u8>> {
     } else {
         command.name.to_uppercase().into_bytes()
     };
-    let channel = command.words.get(1).filter(|_| command.access == Access::Channel);
+    let channel = command.words.get(1).filter(|_| command.access.is_pubsub());
     if let Some(key) = command.keys.first().or(channel) {
         name.push(b' ');
         name.extend(shape(key));
