@@ -92,7 +92,8 @@ impl Catalog {
     /// Moves adopted backups to their timelines. Their own indexes cannot say so, because an index never changes.
     pub fn apply_adoptions(&mut self) {
         let mut timelines = BTreeMap::new();
-        // A backup is adopted by a later one.
+        // Only a later backup can adopt an earlier one, so going backwards meets each adoption before the backup
+        // that it names.
         for (name, summary) in self.entries.iter_mut().rev() {
             let Ok(summary) = summary else { continue };
             let own = &mut summary.standing.timeline;

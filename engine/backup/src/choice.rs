@@ -1,4 +1,9 @@
 //! Which backup a restore takes, or why there is none.
+//!
+//! A request names the newest state, a backup, or a second. `order` decides which state is the newest. A second can
+//! be in the logs of several servers and timelines, and `with_second` ranks those. If the best of them lacks a
+//! piece, the next one is taken. A damaged newest state is refused instead, since an older backup would silently
+//! lose writes.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +31,7 @@ pub struct RestoreRequest {
     pub timeline: Option<u32>,
     /// A second may come from the log of a replica, which may have lacked writes of its primary then.
     pub accepts_replica: bool,
-    /// The log ends before a FLUSHALL or FLUSHDB. Those of empty databases do not count.
+    /// Whether the log is cut before a FLUSHALL or FLUSHDB. Flushes of empty databases do not count.
     pub before_flush: bool,
     /// The number of that flush, counted from 1. Default: the last one.
     #[serde(default)]
@@ -64,7 +69,8 @@ struct Candidate<'a> {
     second: Option<(u64, bool)>,
 }
 
-/// The timelines that a request covers. For each, the last second that counts.
+/// A timeline and its ancestors, each with its last second that leads to that timeline. `None` stands for all
+/// timelines.
 struct Ancestry(Option<BTreeMap<u32, u64>>);
 
 impl RestoreRequest {
@@ -84,6 +90,7 @@ pub(crate) async fn choose<H: Host, T: Target>(
         catalog.refresh(repository).await?;
         let mut damage = None;
         for Candidate { name, second } in candidates(&catalog, request, is_for_cluster)? {
+            // If the index has been removed since the listing, its replacement is not in the catalog yet.
             let Some(mut backup) = repository.load(name).await? else { continue 'listing };
             // A later timeline may have adopted the backup.
             if let Some(Ok(summary)) = catalog.entries.get(name) {
@@ -106,7 +113,8 @@ pub(crate) async fn choose<H: Host, T: Target>(
     Err(too_busy(repository))
 }
 
-/// The other heads, the contenders, and the last backup if its history was given up.
+/// The backups that the operator may have meant instead of the newest state: the other heads, the contenders, and
+/// the last backup. Those that only lag behind, or have no dataset, offer nothing of their own and are left out.
 fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
     if request.point != RestorePoint::Newest || request.timeline.is_some() {
         return Alternatives::new();
@@ -164,7 +172,8 @@ fn candidates<'a>(
                 return Ok(found);
             }
             let covering = || catalog.summaries().filter(|(_, it)| ancestry.covers(it, *second));
-            // The time of a backup stands for its name, even if one that overlapped it has a higher number.
+            // No log covers the second. It then selects the backup that was made in it, even if another one has a
+            // higher number.
             let mut last = Order::of(covering().filter(|(_, it)| it.made == *second)).newest();
             // The backup of a cluster has no log, so it stands for the time up to the next one.
             if last.is_none() && is_for_cluster {
@@ -230,10 +239,11 @@ impl Ancestry {
         let mut branch = find(number).ok_or_else(missing)?.branch.as_ref();
         let mut until = u64::MAX;
         let mut limits = BTreeMap::from([(number, until)]);
-        while let Some(left) = branch.filter(|left| !limits.contains_key(&left.parent)) {
-            until = until.min(left.shared_until);
-            limits.insert(left.parent, until);
-            branch = find(left.parent).and_then(|parent| parent.branch.as_ref());
+        // Walks up to the first timeline. An ancestor counts only up to the earliest fork on the way.
+        while let Some(fork) = branch.filter(|fork| !limits.contains_key(&fork.parent)) {
+            until = until.min(fork.shared_until);
+            limits.insert(fork.parent, until);
+            branch = find(fork.parent).and_then(|parent| parent.branch.as_ref());
         }
         Ok(Ancestry(Some(limits)))
     }

@@ -14,7 +14,7 @@ use crate::upload::{Uploader, Uploads};
 
 /// Size of a piece before compression.
 pub(crate) const PIECE_BYTES: usize = 4 << 20;
-/// At most so much of the end of a log is sent again, to replace small pieces by a larger one.
+/// At most this much of the end of a log is sent again, to replace small pieces by a larger one.
 const RESENT_BYTES_MAX: u64 = 1 << 20;
 /// Reading and checking this takes less than a millisecond, after which others may have the processor.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -72,8 +72,8 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
         stored(source, transfer.end().await?).await
     }
 
-    /// Copies what a log file has more than `known`. `before` is what the log holds up to this file. The copy ends
-    /// where the log can end: a command that is being written is left to the next backup.
+    /// Copies what a log file has gained since the copy `known`. `before` describes the log up to this file. The
+    /// copy ends where the log can validly end: a command that is still being written is left to the next backup.
     pub async fn copy_log<F: DiskFile>(
         &self,
         source: &OpenFile<F>,
@@ -114,7 +114,8 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
         pieces.append(&mut transfer.end().await?);
         drop_unfinished_command(&mut pieces);
         let copied = stored(source, pieces).await?;
-        // A server that starts cuts off a torn end, and writes something else there. The mark would be of that.
+        // A server that restarts cuts off a torn end, and writes something else there. The pieces would then hold
+        // the old bytes under the mark of the new ones, and later backups would build on them.
         if mark(source, source.bytes).await? != mark_before {
             return Err(BackupError::Failed(format!("{name} was cut while it was copied. Try again")));
         }
@@ -133,8 +134,9 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
         }
         let mut pieces = known.pieces.clone();
         pieces.truncate(pieces.iter().take_while(|piece| self.uploader.has_all([*piece])).count());
-        // Frequent backups must leave no crumbs. If each small piece is more than twice as large as all behind it, there are
-        // few of them, and a byte is sent only a few times.
+        // Frequent backups would leave countless tiny pieces, so the last ones are merged with the new bytes. If
+        // each small piece is more than twice as large as all that follow it, there are few of them, and each byte
+        // is sent only a few times.
         let new_bytes = source.bytes - known.bytes();
         let mut resent_bytes = 0;
         while let Some(last) = pieces.last()
@@ -209,7 +211,8 @@ pub(crate) async fn begins_with<F: DiskFile>(source: &OpenFile<F>, known: &Store
     Ok(may_be_same && mark(source, known.bytes()).await? == known.mark)
 }
 
-/// Tells the first `len` bytes of a file from those of another file with the same name.
+/// The mark of the first `len` bytes of a file: a hash of their beginning and their end. It tells them from those
+/// of another file with the same name, without reading them all.
 async fn mark<F: DiskFile>(source: &OpenFile<F>, len: u64) -> Result<String> {
     let part = len.min(MARK_BYTES) as usize;
     let front = source.read(0, part).await?;

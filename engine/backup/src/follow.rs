@@ -30,7 +30,8 @@ use crate::source::{Source, SourceFiles};
 use crate::target::Target;
 
 const DEFAULT_INTERVAL: Nanos = Nanos::from_secs(1);
-/// Each round writes a whole index. So the rounds of a large dataset are further apart, by a second for so many pieces.
+/// Each round writes a whole index. So the rounds of a large dataset are further apart: one second for this many
+/// pieces.
 const PIECES_PER_SECOND: u64 = 2_500;
 const ROUND_PERIOD_MAX: Nanos = Nanos::from_secs(10);
 /// A log without new writes is shipped at this interval, for the seconds that it has noted.
@@ -243,7 +244,8 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
                 Ok(Outcome::Idle) => {}
                 Ok(Outcome::Shipped) => {
                     idle_until = began + IDLE_PERIOD;
-                    // These flags are about the dataset that the server has now, and not about one that it may lose it for.
+                    // The operator has given these flags for the dataset that the server has now. If they stayed
+                    // set, a later loss of the data would be accepted as well.
                     source.is_new_dataset = false;
                     source.begins_timeline = false;
                     if is_removal_due(RETENTION_PERIOD) {
@@ -251,6 +253,8 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
                         self.begin_removal(self.last.as_ref().map(|(name, _)| name.clone()));
                     }
                 }
+                // A refusal at the start is a mistake in the set-up. Later, it may end when the server gets its
+                // data back.
                 Err(error @ BackupError::Refused(_)) if self.last.is_none() => return Err(error),
                 Err(error) => {
                     (follower.report)(FollowEvent::Failed(&error));

@@ -71,14 +71,16 @@ pub(crate) async fn collect<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     own_session: Option<&str>,
 ) -> Result<Listing> {
-    // The order matters. What a record or a mark names is older than it, so if that is missing from the later listing of
-    // pieces, it is gone for good. A listed piece normally has its lease by then, or its index.
+    // The order of these listings matters. A record of a removal and a mark of damage are both younger than the
+    // pieces that they name. So a piece that is missing from the later listing is gone for good. Leases and indexes
+    // are read after the pieces, so that a listed piece normally has one of the two by then.
     let records = repository.list(REMOVALS, is_session_or_unfinished).await?;
     let marks = repository.list(DAMAGED, is_piece_or_unfinished).await?;
     let objects = repository.list(PIECES, is_piece_or_unfinished).await?;
     let unfinished_indexes = repository.list(INDEXES, is_unfinished_index).await?;
     let mut leases = Leases::read(repository).await?;
     leases.backups.retain(|session| Some(session.as_str()) != own_session && !repository.is_exclusive);
+    // A restore may still be reading the pieces of a backup whose index has been removed.
     if leases.has_restore {
         return Ok(Listing::new());
     }
@@ -106,6 +108,7 @@ pub(crate) async fn collect<H: Host, T: Target>(
     repository
         .best_effort(LEASE_REMOVAL_PATIENCE, repository.remove_all(LEASES, leases.expired.iter()))
         .await;
+    // While a backup is running, an unfinished index may be the one that it is writing.
     if leases.backups.is_empty() {
         repository.remove_all(INDEXES, unfinished_indexes.keys()).await?;
     }

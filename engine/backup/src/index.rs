@@ -18,7 +18,8 @@ pub struct Backup {
     pub format: u32,
     /// When it was made, in seconds since 1970.
     pub made: u64,
-    /// For each shard in order of time. Its last one leads to the newest state.
+    /// The datasets of each shard in order of time. A shard has two if its log was rewritten since the previous
+    /// backup, and its last one leads to the newest state.
     pub datasets: Vec<Dataset>,
     #[serde(default)]
     pub origin: Origin,
@@ -33,7 +34,8 @@ pub struct Backup {
     /// backup removes the indexes that it has replaced. Without this field it could remove an equal one of another process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follower: Option<String>,
-    /// It holds for the index and all pieces. How the index is stored tells it.
+    /// Whether the index and all pieces are encrypted. This is not stored, but follows from how the index is
+    /// stored.
     #[serde(skip)]
     pub is_encrypted: bool,
 }
@@ -54,7 +56,7 @@ pub struct Shard {
     pub slots: Vec<(u16, u16)>,
     /// Slots of other shards that it was importing key by key.
     pub importing: Vec<u16>,
-    /// Those that had keys shortly before.
+    /// The databases that had keys shortly before the snapshot.
     pub databases: Vec<usize>,
     pub whole_databases: Vec<usize>,
     pub pieces: Vec<Piece>,
@@ -63,7 +65,7 @@ pub struct Shard {
 /// A base and the log that follows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Dataset {
-    /// That of its shard. Empty at a server that has one.
+    /// The folder of the shard. It is empty for a server without `shards`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub folder: String,
     /// The manifest of the append-only file, relative to that folder. None for an RDB file alone.
@@ -141,7 +143,8 @@ impl Backup {
         }
     }
 
-    /// The seconds that it can restore, in order: those in which its server was a replica, or the others.
+    /// The seconds that the backup can restore for all its shards, in order. With `as_replica` these are the
+    /// seconds in which its server was a replica, and otherwise all the others.
     pub fn spans(&self, as_replica: bool) -> Vec<Span> {
         let of_shard = |datasets: &[Dataset]| {
             merged(datasets.iter().flat_map(|dataset| dataset.spans(as_replica)).collect())

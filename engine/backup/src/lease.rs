@@ -70,8 +70,9 @@ impl Lease {
             let deadline = host.now().mono + PATIENCE;
             let renewal = pin!(self.renew(repository));
             if let Either::Right((result, renewal)) = select(renewal, &mut work).await {
-                // Successful work takes many round trips, so this store does not answer. But work can fail sooner than a
-                // healthy store answers, and would then leave a lease behind.
+                // The work has ended before the store has accepted the lease. Successful work takes many round
+                // trips, so such a store does not answer, and waiting is useless. But work can fail sooner than a
+                // healthy store answers. It then waits briefly, so that the lease can be released.
                 if result.is_err() {
                     select(renewal, pin!(host.sleep_until(deadline))).await;
                 }
@@ -130,7 +131,7 @@ impl Leases {
             .map(async |session| (repository.get(&format!("{LEASES}/{session}")).await, session));
         let mut reads = reads.buffered(REQUESTS_AT_A_TIME);
         while let Some((content, session)) = reads.next().await {
-            // Only an old object is archived.
+            // A bucket archives only old objects, so this lease has long expired.
             if content.as_ref().is_err_and(|error| error.is(StorageFault::Archived)) {
                 leases.expired.insert(session);
                 continue;

@@ -9,6 +9,12 @@
 //!     ...incr.aof    only grows         removals/  pieces that are about to be removed
 //!                                       leases/    backups and restores that are under way
 //! ```
+//!
+//! An append-only file consists of a *base*, which is a snapshot, and *increments*, which are the *log* of the
+//! later writes. A *rewrite* replaces them by a new base. A *piece* is a part of such a file, named by the hash of
+//! its content. The *index* of a backup lists its pieces. A *collector* is a process that removes the pieces which
+//! no index needs. `standing` explains *timelines*, and `order` explains *histories*.
+//!
 //! - `source`: opens the files of one moment; `make`: copies what the target lacks; `follow`: does so continuously;
 //! - `copy`: one file, in pieces; `upload`: pieces on their way, and the index that publishes them;
 //! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline and its history;

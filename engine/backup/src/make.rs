@@ -1,4 +1,8 @@
-//! Makes a backup: the files of the server, less what the target already has.
+//! Makes a backup: copies the files of the server, except for what the target already has.
+//!
+//! A backup builds on a *previous* one. If the base is still the same, only the new end of the log is copied. After
+//! a rewrite, the backup also completes the previous log from the increments that the server has *kept*, so that
+//! the seconds up to the rewrite can be restored.
 
 use std::rc::Rc;
 
@@ -25,7 +29,7 @@ use crate::upload::Uploader;
 pub(crate) const ATTEMPTS_MAX: usize = 3;
 /// A longer increment has checksums, which tell it from that of another server with the same name and times.
 const DISTINCT_INCREMENT_BYTES: u64 = 128;
-/// The first line of an increment fits.
+/// Enough for the first line of an increment, which has the time at which it began.
 const FIRST_LINE_BYTES: usize = 32;
 
 /// A new backup.
@@ -42,7 +46,7 @@ pub struct Made {
     pub begins: Option<u64>,
     /// The seconds between the previous backup and this one that neither can restore.
     pub gap: Option<Span>,
-    /// It is the first backup of its timeline, and there are earlier timelines.
+    /// Whether this is the first backup of its timeline, and there are earlier timelines.
     pub begins_timeline: bool,
     /// An earlier backup that has a newer state.
     pub behind: Option<String>,
@@ -75,7 +79,7 @@ pub(crate) struct Session<'a, H, T> {
 /// The datasets of one shard.
 struct CopiedShard {
     datasets: Vec<Dataset>,
-    /// They hold the whole last dataset of the previous backup.
+    /// Whether these datasets contain the whole last dataset of the previous backup.
     extends_previous: bool,
 }
 
@@ -127,8 +131,11 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let disk = repository.host.disk();
         try_join(self.catalog.refresh(repository), self.uploader.prepare()).await?;
         self.find_previous(source).await?;
-        // The files are opened after the number is drawn. So they are newer than those of all complete backups.
-        // The backup with the new base has begun earlier, and may have drawn the next number. It must not hide later writes.
+        // The sequence number is drawn before the files are opened. So the files are newer than those of all
+        // backups that were complete by then.
+        //
+        // A backup of the log alone skips a number. The upload of the new base has begun earlier and may have drawn
+        // the next one, but it has fewer writes, so it must come first in the order.
         let sequence =
             self.catalog.next_sequence().saturating_add(u64::from(extent == Extent::LogBehindOldBase));
         let (layout, shards) = source.open_shards(repository.host).await?;
@@ -143,6 +150,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
         let previous = self.previous.as_ref().map(|(_, previous)| previous);
         let previous = previous.filter(|previous| previous.sharding == backup.sharding);
+        // A previous backup with two datasets for a shard has seconds from before a rewrite. This backup does not
+        // carry those over, and so cannot supersede it.
         let mut extends_previous = previous.is_some_and(|previous| previous.datasets.len() == shards.len());
         for (folder, files) in layout.folders().into_iter().zip(&shards) {
             let Some(copied) = self.copy_shard(source, folder, files, previous, extent).await? else {
@@ -222,7 +231,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let previous = self.catalog.summaries().rfind(|(_, it)| it.standing.server == own.standing.server);
         match previous {
             None => Change { after: 0, before: sequence },
-            // Even the log of an idle server grows, if it has time notes or the offsets of pings.
+            // The files are unchanged. A running server rarely looks like this, because even an idle one writes
+            // time notes or the offsets of pings to its log.
             Some((name, it)) if it.base_mark == own.base_mark && it.log_bytes == own.log_bytes => {
                 it.standing.last_change.unwrap_or(Change { after: 0, before: name.sequence })
             }
@@ -230,11 +240,12 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         }
     }
 
-    /// The previous backup is the last one of this server, or else the last one at all.
+    /// Chooses the backup to build on: the last one of this server, or else the last one of any server.
     async fn find_previous(&mut self, source: &Source) -> Result<()> {
         let repository = self.uploader.repository;
+        // The previous backup may be gone because somebody has emptied the target by hand. No collector has
+        // announced that, so the known pieces cannot be trusted.
         if self.previous.take_if(|(name, _)| !self.catalog.entries.contains_key(name)).is_some() {
-            // If the target was emptied by hand, no collector has announced it.
             self.uploader.forget_inventory();
             self.uploader.prepare().await?;
         }
@@ -251,7 +262,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         Ok(())
     }
 
-    /// None if the extent does not apply.
+    /// Copies the files of one shard. `None` if only the log is wanted, and it does not continue the previous
+    /// backup.
     async fn copy_shard(
         &self,
         source: &Source,
@@ -268,6 +280,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             _ => false,
         };
         let is_same_server = previous.is_some_and(|previous| previous.standing.server == source.server);
+        // A rewrite has replaced the old base. The old log may be continued only if it is this server's own: a
+        // short increment of another server can look the same, and its base does not fit these writes.
         let replaced = old.filter(|old| !has_old_base && (is_same_server || has_distinct_increment(old)));
         if extent == Extent::LogBehindOldBase {
             let Some(old) = replaced else { return Ok(None) };
@@ -349,7 +363,8 @@ async fn copy_dataset<H: Host, T: Target>(
     let known = known.map_or(&[][..], |known| &known.increments);
     let mut increments: Vec<StoredFile> = Vec::new();
     for (place, file) in files.increments.iter().enumerate() {
-        // What is noted about a piece covers the whole log before it.
+        // Each piece carries totals of the whole log up to its end. So a file's pieces can be reused only if the
+        // files before it are unchanged.
         let known_file =
             known.get(place).filter(|_| log_through(&known[..place]) == log_through(&increments));
         increments.push(copier.copy_log(file, known_file, log_through(&increments)).await?);
@@ -368,7 +383,7 @@ async fn continue_log<'f, H: Host, T: Target>(
     let last = &old.increments[place];
     let Some(first) = position_of(last, files.iter().copied()).await? else { return Ok(None) };
     let mut increments = old.increments[..place].to_vec();
-    // These files cannot be read again, and the new backup must not inherit their damage.
+    // The server no longer has these files. If a piece of them is missing, the new backup would inherit the damage.
     if !copier.uploader.has_all(old.base.iter().chain(&increments).flat_map(|file| &file.pieces)) {
         return Ok(None);
     }
@@ -402,7 +417,8 @@ async fn position_of<'f, F: DiskFile>(
     Ok(None)
 }
 
-/// The last second of a log that a rewrite has replaced. Nothing was written between its end and the new base.
+/// The last second that a replaced log covers, or zero if that is not known. Nothing was written between its end
+/// and the beginning of the next log, provided that the server was running all that time.
 async fn complete_until<F: DiskFile>(replaced: &Dataset, files: &SourceFiles<F>) -> Result<u64> {
     let Some(next) = files.increments.first() else { return Ok(0) };
     let Some(began) = log_began_at(&next.read(0, FIRST_LINE_BYTES).await?) else { return Ok(0) };

@@ -8,6 +8,8 @@
 //! - A history **replaces** another one if a server has left the other one for it, or if it has seen a later restore or
 //!   more promotions, or is a later term of the same group.
 //! - A backup **leads** if it had the newest state when it was made.
+//! - The **rank** of a history is the time of its latest restore, and then the number of its promotions. Both are
+//!   part of its replication id.
 //! - A **head** is a backup that no other one is known to succeed. If there are several, their order is unknown. One of
 //!   them has to count as the newest, but that is a guess, so retention keeps them all.
 //! - A **contender** is a backup of a replaced history or timeline that clients may still be using.
@@ -115,7 +117,7 @@ impl<'a> Order<'a> {
         contenders
     }
 
-    /// Adds the next backup. Returns why it does not lead.
+    /// Adds the backup with the next sequence number. Returns why it does not lead, or `None` if it does.
     fn add(&mut self, backup: Entry<'a>) -> Option<PassedOver> {
         let (_, summary) = backup;
         // A stale replica must not lead, even if the newest state is of another history than its primary's.
@@ -126,12 +128,15 @@ impl<'a> Order<'a> {
             }
             *furthest = backup;
         }
+        // The backup that leads so far is a rival, unless the new one is known to succeed it.
         let rival = self.newest().filter(|(_, newest)| why_not_newer(summary, newest).is_some());
         let mut heads = Vec::new();
         for (name, head) in self.heads.iter().copied() {
             match why_not_newer(summary, head) {
+                // The new backup succeeds this head, which is therefore a head no longer.
                 None => {}
-                // A backup that succeeds the newest one leads in any case, or an older state of its own would hide it.
+                // The new backup is known to be behind this head. That counts only if it has a rival: a backup that
+                // succeeds the newest one has to lead, or an older state of its own server would hide it.
                 Some(reason) if reason != Reason::UnknownOrder && rival.is_some() => {
                     return Some(reason.beside(name));
                 }
@@ -174,7 +179,8 @@ impl fmt::Display for PassedOver {
     }
 }
 
-/// Whether `other` has parted from the newest state, and may have changed no earlier than that.
+/// Whether `other` is of another history or timeline than the newest state, and its server is not known to have
+/// stopped changing before the newest state's server last changed.
 fn may_be_in_use(other: &Standing, newest: &Standing) -> bool {
     let has_other_history = other.server != newest.server && other.ids().next() != newest.ids().next();
     let has_parted = has_other_history || other.timeline.number != newest.timeline.number;
@@ -189,13 +195,15 @@ pub(crate) fn replacing_timeline(new: &Summary, newest: &Summary) -> Option<u32>
     is_replaced.then_some(newest.standing.timeline.number)
 }
 
-/// None if `later`, which has the higher number, is known to succeed `earlier` or to have the same state.
+/// Why `later`, which has the higher sequence number, does not succeed `earlier`. `None` if it is known to succeed
+/// it, or to have the same state.
 fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let own = &later.standing;
     let other = &earlier.standing;
     if own.timeline.number != other.timeline.number {
         return (own.timeline.number < other.timeline.number).then_some(Reason::EarlierTimeline);
     }
+    // A replica that was never synchronised is empty, and must not hide a backup that has a dataset.
     if own.is_blank {
         return (!earlier.origin.dataset_ids.is_empty()).then_some(Reason::NoDataset);
     }
@@ -227,7 +235,7 @@ fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
     compare_histories(later, earlier)
 }
 
-/// The same for the backups of two servers that have no replication id in common at their ends.
+/// Answers [`why_not_newer`] for the backups of two servers that do not end under the same replication id.
 fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
     let own = &later.standing;
     let other = &earlier.standing;
@@ -297,6 +305,7 @@ fn is_renamed(later: &Summary, earlier: &Summary) -> bool {
     is_alike && own.written >= other.written && !has_shorter_log(later, earlier)
 }
 
+/// Whether both have the same base, and `one` has fewer writes after it.
 fn has_shorter_log(one: &Summary, other: &Summary) -> bool {
     one.base_mark == other.base_mark && one.commands < other.commands
 }

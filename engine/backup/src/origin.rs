@@ -1,5 +1,5 @@
-//! Whose backup it is. A target holds the backups of one dataset, because a restore takes the newest one and `--keep`
-//! removes the oldest.
+//! Identifies the dataset of a backup. A target must hold the backups of only one dataset, because a restore takes
+//! the newest backup, and `--keep` removes the oldest.
 
 use std::fmt;
 
@@ -19,7 +19,8 @@ const SHOWN_RANGES_MAX: usize = 4;
 /// Empty for backups of earlier releases, and for files that Redis wrote outside a cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Origin {
-    /// The id of the dataset, and of the one that it replaced on an operator's word. That of its group precedes them.
+    /// The id of the server's group if it has one, then that of its dataset, and that of a dataset which an
+    /// operator has replaced by this one. One common id makes two origins the same dataset.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dataset_ids: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,7 +64,7 @@ impl Origin {
         origin
     }
 
-    /// Whether both are known, and neither continues the other. A restored dataset keeps its id and its slots in a new shard.
+    /// Whether the two are known to be different datasets. What is unknown on either side counts as equal.
     pub fn differs_from(&self, earlier: &Origin) -> bool {
         let has_ids = !self.dataset_ids.is_empty() && !earlier.dataset_ids.is_empty();
         let is_other_dataset = has_ids && !self.dataset_ids.iter().any(|id| earlier.dataset_ids.contains(id));
@@ -71,10 +72,11 @@ impl Origin {
             earlier.slots.iter().any(|other| other.0 <= *last && *first <= other.1)
         };
         let has_shards = self.shard.is_some() && earlier.shard.is_some();
+        // A restored shard has a new shard id, but its old slots. So another id alone is no difference.
+        let is_other_shard = has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps);
+        // One is the backup of a whole cluster, and the other that of one server.
         let is_other_kind = (self.shards == 0) != (earlier.shards == 0);
-        is_other_kind
-            || is_other_dataset
-            || has_shards && self.shard != earlier.shard && !self.slots.iter().any(overlaps)
+        is_other_kind || is_other_dataset || is_other_shard
     }
 
     /// Whether this dataset replaces that of a target's newest backup. That is refused without `--new-dataset`.

@@ -16,17 +16,17 @@ use crate::repository::Repository;
 use crate::survey::survey;
 use crate::target::Target;
 
-/// So many backups stay, however old they seem.
+/// Retention by age keeps at least this many backups, however old they seem.
 const KEPT_BY_AGE_MIN: usize = 3;
 const DAY_SECONDS: u64 = 24 * 3600;
 
-/// Which backups stay. Only those count that lack no piece. Those that are behind another one count apart, so a stale
-/// replica cannot push out the backups of its primary.
+/// Which backups stay. Only backups that lack no piece count. The rule is applied once to all of them, and once to
+/// those that lead, so that a stale replica cannot push out the backups of its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Keep {
-    /// So many.
+    /// The last backups, up to this number.
     Count(usize),
-    /// Those of so many seconds before the last one. With the first of them, all later seconds can be restored.
+    /// The backups that were made within this many seconds before the last one.
     Seconds(u64),
 }
 
@@ -106,18 +106,21 @@ pub(crate) async fn remove_up_to<H: Host, T: Target>(
     Ok(Removed { backups: old.len(), pieces: pieces.len(), bytes: pieces.values().sum() })
 }
 
+/// The names of the backups that may be removed. `own` is the last backup that is known to be complete.
 async fn old_backups<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     keep: Keep,
     own: &IndexName,
 ) -> Result<Vec<String>> {
     let (catalog, lacking) = survey(repository).await?;
-    // Later backups neither count nor go. They may still be withdrawn, and two processes must not remove each other's.
+    // Later backups are neither counted nor removed. They may still be withdrawn, and two processes must not remove
+    // each other's backups.
     let is_good = |name: &IndexName| name <= own && !lacking.contains_key(name);
     let good: Vec<_> = catalog.summaries().filter(|(name, _)| is_good(name)).collect();
     let order = Order::of(good.iter().copied());
     let recent = keep.of(&good);
-    // A damaged backup goes only with a good one that is as old, because a later backup may still repair it.
+    // Nothing is removed until an intact backup has fallen out of `keep`. Up to then even damaged ones stay,
+    // because a later backup may still repair them.
     let Some((first_recent, _)) = recent.first().filter(|_| recent.len() < good.len()) else {
         return Ok(Vec::new());
     };
@@ -166,8 +169,10 @@ impl Keep {
     }
 }
 
-/// How many of the last of these times lie within `seconds`. A clock that jumps ahead would make all earlier backups look
-/// old. So the time between two backups counts as a day at most, unless that much is usual.
+/// How many of the last of these times lie within `seconds` of the last one.
+///
+/// A clock that jumps ahead would make all earlier backups look old. So the gap between two backups counts as at
+/// most a day, or as the median gap if that is longer.
 fn count_within(times: &[u64], seconds: u64) -> usize {
     let Some((last, earlier)) = times.split_last() else { return 0 };
     let mut earliest = *last;

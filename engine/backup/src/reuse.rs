@@ -13,7 +13,7 @@ use crate::inventory::{Inventory, StoredCopy};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::target::Target;
 
-/// A continuous backup probes each of its pieces again within so many rounds.
+/// A continuous backup probes each of its pieces again within this many rounds.
 const ROUNDS_PER_RECHECK: usize = 500;
 
 #[derive(Default)]

@@ -44,7 +44,7 @@ pub(crate) struct SourceFiles<F> {
     pub increments: Vec<OpenFile<F>>,
     /// Replaced increments that lead to the first of `increments`.
     pub kept: Vec<OpenFile<F>>,
-    /// The files hold everything that was acknowledged before.
+    /// The second in which the files were opened. They hold all writes that were acknowledged before.
     pub opened_at: u64,
 }
 
@@ -56,16 +56,16 @@ pub(crate) struct OpenFile<F> {
 
 pub(crate) type FileOf<H> = <<H as Host>::Disk as Disk>::File;
 
-/// The header of a snapshot precedes its first key, and fits.
+/// Enough for the header of a snapshot, which precedes its first key.
 pub(crate) const HEADER_BYTES: usize = 64 << 10;
-/// The last lines of a file fit.
+/// Enough for the last lines of a file, which say whether the server has given it up.
 const TAIL_BYTES: u64 = 256;
 /// A rewrite replaces files between the reading of the manifest and the opening. Two in a row are rare.
 const ATTEMPTS: usize = 10;
 /// How often, and how many times, a folder without a manifest is looked at until it counts as abandoned.
 const FIRST_LOG_POLL: Nanos = Nanos::from_millis(100);
 const FIRST_LOG_POLLS: usize = 20;
-/// The numbers of all databases fit.
+/// Enough for a shards.conf that lists all databases.
 const LAYOUT_BYTES_MAX: usize = 128 << 10;
 
 impl Source {
@@ -99,6 +99,8 @@ impl Source {
         if shards.iter().any(|files| files.manifest != shards[0].manifest) {
             return Err(self.refusal("has an append-only file for only some of its shards"));
         }
+        // A server with shards leaves a placeholder under the snapshot's name. Without its layout, that placeholder
+        // would be taken for the data.
         if let Some(base) =
             shards[0].base.as_ref().filter(|base| base.bytes == Layout::PLACEHOLDER.len() as u64)
             && base
@@ -137,11 +139,14 @@ impl Source {
     async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<FileOf<H>>> {
         self.wait_for_first_log(host).await;
         let log = match self.open_log(host).await {
-            // A configuration that has no log does not answer for what is left of one.
+            // With `appendonly no`, the unreadable remains of an old log must not prevent the backup of the
+            // snapshot.
             Err(_) if self.has_log == Some(false) => None,
             opened => opened?,
         };
         let Some(log) = log else { return self.open_snapshot(host).await };
+        // The server has gone on without this log. Only a snapshot from a later second is sure to be newer than its
+        // end.
         if let Some(ended_at) = ended_at(&log).await? {
             let snapshot = self.open_snapshot(host).await.ok();
             return snapshot.filter(|snapshot| snapshot.header.created > ended_at).ok_or_else(|| {
@@ -154,8 +159,9 @@ impl Source {
         if self.has_log != Some(false) {
             return Ok(log);
         }
-        // The log may have been switched on by CONFIG SET, or be left over from a server that leaves no note. In the first
-        // case a snapshot may be newer than the log's base, and still lack the writes since.
+        // The configuration has no log, but there is one. Either CONFIG SET has switched it on, or it is left over
+        // from a server that leaves no note. A snapshot that was saved while a log was in use says so, and lacks
+        // the later writes of that log. Otherwise the newer of the snapshot and the log's base decides.
         match self.open_snapshot(host).await {
             Ok(snapshot) if snapshot.header.is_beside_log => Ok(log),
             Ok(snapshot) if snapshot.header.created > log.header.created => Ok(snapshot),
@@ -246,7 +252,8 @@ impl Source {
                 file => opened.push(OpenFile { entry: entry.clone(), file: file.about(&path)?, bytes: 0 }),
             }
         }
-        // The last one first: if it holds anything, the ones before it do not grow any more.
+        // The last file is measured first. If it holds anything, the earlier ones have stopped growing. In the
+        // other order, the backup could miss the end of one increment and yet have the beginning of the next.
         for OpenFile { entry, file, bytes } in opened.iter_mut().rev() {
             *bytes = file.len().await.about(&entry.name)?;
         }

@@ -25,10 +25,11 @@ pub const BRANCH_FILE: &str = "restored-from";
 const EARLIER_IDS_MAX: usize = 16;
 /// The timeline of a restore that a later one has overtaken before its first backup.
 const OVERTAKEN_TIMELINE: u32 = 0;
-/// The replication id of a group has the term in so many hexadecimal digits, and then the beginning of the group's id.
+/// The replication id of a group begins with the term in this many hexadecimal digits. The beginning of the group's
+/// id follows.
 const TERM_DIGITS: usize = 16;
 
-/// Empty in the backups of earlier releases.
+/// What a backup knows about the ancestry of its data. It is empty in the backups of earlier releases.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Standing {
     pub timeline: Timeline,
@@ -42,9 +43,9 @@ pub struct Standing {
     pub earlier_ids: Vec<String>,
     /// The role of its server at its end. Only a log with times tells it.
     pub is_primary: Option<bool>,
-    /// Its server was a running primary when the backup was made.
+    /// Whether its server was a running primary when the backup was made.
     pub is_live_primary: bool,
-    /// It is of a replica that has never had a dataset.
+    /// Whether its server is a replica that has never had a dataset.
     pub is_blank: bool,
     /// Its state is that of this second or a later one, by the clock of its server.
     pub written: u64,
@@ -166,10 +167,13 @@ impl Timeline {
     fn of_branch(backups: &[&Standing], branch: Branch, now: u64) -> Timeline {
         let restored_at = branch.restored_at();
         let of_replica = Timeline::of_restore_at(backups, restored_at);
+        // A replica of the restored server was backed up first, and has begun this restore's timeline already.
         if let Some(timeline) = of_replica.filter(|it| it.branch.is_none() && it.number > branch.parent) {
             return Timeline { branch: Some(branch), ..timeline };
         }
-        // A time in the future comes from a wrong clock. And a restore is later than the timeline that it was taken from.
+        // A later restore has begun the latest timeline, so this one is overtaken. The times are not believed if
+        // the later one lies in the future, or if this restore was taken from that very timeline: a clock is wrong
+        // then.
         let latest = Timeline::latest(backups);
         if latest.number > branch.parent && restored_at < latest.restored_at && latest.restored_at <= now {
             return Timeline {
@@ -220,7 +224,8 @@ impl Branch {
 }
 
 impl Standing {
-    /// The standing of a backup of these files, but for its timeline.
+    /// The standing that follows from these files alone. The caller adds the timeline, and what depends on other
+    /// backups.
     pub(crate) fn of<F>(
         source: &Source,
         shards: &[SourceFiles<F>],
@@ -271,7 +276,8 @@ impl Standing {
 
     /// The latest restore and the promotions that its history has seen. None for the ids of groups, clusters and Redis.
     pub(crate) fn rank(&self) -> Option<(u64, u32)> {
-        // A server that has been promoted names its id in all its files.
+        // A server that has been promoted names its id in all its files. So files without any id have the lowest
+        // rank.
         self.ids().next().map_or(Some((0, 0)), |id| rank_of_history(id))
     }
 
@@ -336,9 +342,13 @@ impl Standing {
             }
             return Timeline::of_branch(others, branch, now);
         }
+        // The id names a restore that no timeline knows: this is a replica of a restored server that has no backup
+        // yet.
         if is_other_dataset || restored_at > known_until {
             return Timeline::after(others, None, restored_at);
         }
+        // The backup joins an existing timeline. The evidence comes from the earlier backups of its directory,
+        // `own`, and from the backups that share its history, `by_history`.
         let is_same_directory = |other: &&&Standing| {
             other.restore == self.restore && (self.restore.is_some() || other.server == self.server)
         };
@@ -358,6 +368,7 @@ impl Standing {
             // A directory never returns to an earlier timeline. Its replicas may still be there, until this backup is made.
             (Some(own), Some(by_history)) if own.number > by_history.number => own,
             (_, Some(by_history)) => by_history,
+            // Nothing suggests that the server has got other data since the last backup of its directory.
             (Some(own), None) if self.ids().next().is_none() || has_restored_history => own,
             // A server with an unknown history may have been synchronised from anywhere. On a timeline that has been left,
             // its backups would be passed over for good.

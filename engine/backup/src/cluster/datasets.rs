@@ -37,9 +37,11 @@ pub(super) fn check_no_loss(shards: &[ShardDataset], earlier: &Origin, target: &
             && !ids.iter().any(|id| earlier.dataset_ids.contains(id))
     };
     let lost = shards.iter().filter(is_unknown).find(|shard| match shard.header.follows_loss {
+        // The shard itself says that it has started without its former data.
         Some(true) => true,
         // A new node has taken the slots of a shard that is gone. If they had been migrated, it would have their keys.
         Some(false) => is_one_missing && !shard.has_keys,
+        // The snapshot does not say. An unknown id in place of a known one is then taken for a loss.
         None => is_one_missing,
     });
     let Some(lost) = lost else { return Ok(()) };

@@ -68,7 +68,7 @@ struct Begun {
     position: ShardPosition,
 }
 
-/// Why an attempt has failed that another one may not.
+/// The reason why an attempt has failed, if a later attempt may succeed.
 type Obstacle = String;
 
 pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
@@ -142,8 +142,9 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
     Err(failure)
 }
 
-/// Sends the snapshots to the target, and enters them into `backup`. The inner error is that of a node's link.
-/// `accept` judges the datasets as soon as all have begun to arrive, so that a refused backup sends little.
+/// Sends the snapshots to the target, and enters them into `backup`. The inner error means that the link to a node
+/// has failed, which is worth another attempt. `accept` checks the datasets as soon as all have begun to arrive, so
+/// that a refused backup sends little.
 async fn receive<H: Host, T: Target, S: Socket>(
     downloads: Vec<Download<S>>,
     backup: &mut Backup,
@@ -212,8 +213,10 @@ async fn tell_nodes<D: Dialer>(dialer: &D) -> Result<()> {
     Ok(())
 }
 
+/// Repeats the attempt to begin all snapshots at one moment, until it meets no obstacle.
 async fn begin<H: Host, D: Dialer>(host: &H, dialer: &D) -> Result<Vec<Download<D::Socket>>> {
-    let (mut wait, mut attempts) = (FIRST_WAIT, 0);
+    let mut wait = FIRST_WAIT;
+    let mut attempts = 0;
     loop {
         attempts += 1;
         match attempt(host, dialer).await? {
@@ -238,6 +241,7 @@ async fn attempt<H: Host, D: Dialer>(
         return Ok(Err(obstacle));
     }
     let end = host.now().mono + ATTEMPT_MAX;
+    // After `end`, one node's pause may have run out before another node began its snapshot.
     let begun = match select(Box::pin(pause_and_begin(&mut nodes)), Box::pin(host.sleep_until(end))).await {
         Either::Left((begun, _)) if host.now().mono < end => begun,
         _ => Ok(Err("a primary has not begun its snapshot in time".to_owned())),
@@ -278,13 +282,15 @@ async fn connect<D: Dialer>(dialer: &D) -> Result<BTreeMap<String, Node<D::Socke
     }
     let open = async |id: &String| {
         let address = view.primaries[id].address.as_ref();
-        let (mut control, mut snapshot) =
-            (Link::open(dialer, address).await?, Link::open(dialer, address).await?);
+        let mut control = Link::open(dialer, address).await?;
+        let mut snapshot = Link::open(dialer, address).await?;
         snapshot.ask(&["REPLCONF", "rdb-only", "1"]).await?;
-        let (info, targets) = (control.info().await?, View::of(&mut control).await?.targets);
+        let info = control.info().await?;
+        let targets = View::of(&mut control).await?.targets;
         Ok::<_, BackupError>((id.clone(), Node { control, snapshot, info }, targets))
     };
-    let (mut nodes, mut targets) = (BTreeMap::new(), Vec::new());
+    let mut nodes = BTreeMap::new();
+    let mut targets = Vec::new();
     for (id, node, its_targets) in try_join_all(view.owners().map(|(id, _)| open(id))).await? {
         nodes.insert(id, node);
         targets.extend(its_targets.into_iter().map(|(_, target)| target));
@@ -314,7 +320,8 @@ impl<S> Node<S> {
     }
 }
 
-/// Returns an entry for each node, in the order of `nodes`.
+/// Pauses the writes of all nodes, and begins their snapshots. Returns an entry for each node, in the order of
+/// `nodes`.
 async fn pause_and_begin<S: Socket>(
     nodes: &mut BTreeMap<String, Node<S>>,
 ) -> Result<std::result::Result<Vec<Begun>, Obstacle>> {
@@ -323,14 +330,15 @@ async fn pause_and_begin<S: Socket>(
     let before = try_join_all(nodes.values_mut().map(|node| View::of(&mut node.control))).await?;
     let is_stable = |views: &[View], nodes: &BTreeMap<String, Node<S>>| {
         let is_right = |((id, view), before): ((&String, &View), &View)| {
-            view.myself == *id
-                && view.primaries.contains_key(id)
-                && view.importing == before.importing
-                && view
-                    .targets
-                    .iter()
-                    .all(|(_, id)| nodes.contains_key(id) || !view.primaries.contains_key(id))
+            // The address may lead to another node by now, or the node may have become a replica.
+            let is_same_primary = view.myself == *id && view.primaries.contains_key(id);
+            // The keys that have already moved would be missing without a snapshot of their target.
+            let has_all_targets =
+                view.targets.iter().all(|(_, id)| nodes.contains_key(id) || !view.primaries.contains_key(id));
+            is_same_primary && view.importing == before.importing && has_all_targets
         };
+        // Each slot needs one undisputed owner among these nodes, because a restore takes a slot's keys from its
+        // owner.
         before[0].unassigned_slots() == 0
             && before[0].owners().all(|(id, _)| nodes.contains_key(id))
             && views.iter().all(|view| view.has_the_owners_of(&before[0]))
@@ -348,7 +356,8 @@ async fn pause_and_begin<S: Socket>(
     Ok(Ok(after.into_iter().zip(positions).map(|(view, position)| Begun { view, position }).collect()))
 }
 
-/// Asks as a replica that needs the length first. Unlike the others, such a one waits for no further replicas.
+/// Requests a snapshot as a replica that needs its length in advance. For a replica that accepts a stream of
+/// unknown length, the primary would first wait for further replicas, and the pause would run out.
 async fn begin_snapshot<S: Socket>(node: &mut Node<S>) -> Result<ShardPosition> {
     let link = &mut node.snapshot;
     link.send(&["PSYNC", "?", "-1"]).await?;

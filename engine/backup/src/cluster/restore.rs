@@ -25,9 +25,10 @@ const BATCH_BYTES: usize = 256 << 10;
 /// How long keys are sent again whose slots are moving, or have no primary.
 const RETRY_WAIT: Nanos = Nanos::from_millis(100);
 const RETRIES_MAX: usize = 600;
-const PASSING_ERRORS: [&str; 6] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY"];
+const TRANSIENT_ERRORS: [&str; 6] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY"];
 
-/// The clocks of the nodes may be ahead by so much. Keys that expire within it may be missing after a restore.
+/// The clocks of the nodes may be ahead by this much, so a key that expires within this time may rightly be
+/// missing.
 const CLOCK_MARGIN_MS: u64 = 5_000;
 /// Expiry times are counted by steps of this length, so that their number stays small.
 const EXPIRY_STEP_MS: u64 = 1_000;
@@ -159,7 +160,8 @@ struct Census {
 impl<S: Socket> Destination<S> {
     async fn of(dialer: &impl Dialer<Socket = S>) -> Result<Destination<S>> {
         let mut named = Link::open(dialer, None).await?;
-        let (info, mut owners) = (named.info().await?, vec![0; SLOT_COUNT]);
+        let info = named.info().await?;
+        let mut owners = vec![0; SLOT_COUNT];
         if !info.is_cluster() {
             return Ok(Destination { links: vec![named], owners, whole_databases: None, db: 0 });
         }
@@ -185,6 +187,8 @@ impl<S: Socket> Destination<S> {
             }
         }
         for shard in shards {
+            // A whole database has all its keys in one slot. If they were spread over the shards, the application's
+            // commands with several keys would fail.
             let is_spread =
                 |db: &&usize| self.whole_databases.as_ref().is_some_and(|whole| !whole.contains(db));
             let mut used = shard.whole_databases.iter().filter(|db| shard.databases.contains(db));
@@ -194,6 +198,7 @@ impl<S: Socket> Destination<S> {
                 )));
             }
         }
+        // Selecting the highest database shows whether the nodes have enough of them.
         let last = shards.iter().flat_map(|shard| &shard.databases).max();
         self.select(last.copied().unwrap_or(0)).await
     }
@@ -248,7 +253,7 @@ async fn send_to<'k, S: Socket>(
         }
         let Some(error) = first_error else { continue };
         let failure = link.failed(&format!("key {}: {error}", key.name.escape_ascii()));
-        if !PASSING_ERRORS.iter().any(|code| error.starts_with(code)) {
+        if !TRANSIENT_ERRORS.iter().any(|code| error.starts_with(code)) {
             return Err(failure);
         }
         again.push((key, failure));
@@ -309,8 +314,11 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
         at.0.saturating_sub(self.began.0) / EXPIRY_STEP_MS
     }
 
-    /// A shard may have had keys of slots that it was about to get, or had given away. If both nodes of an open slot had a
-    /// key, clients saw that of the owner.
+    /// Whether a key of this shard's snapshot is sent. It also counts the key for `check_result`.
+    ///
+    /// A shard may have had keys of slots that it was about to get, or had given away, and those are left out. If
+    /// both nodes of an open slot had a key, clients saw the owner's value. So the owner's copy is always sent, and
+    /// the importer's only if it comes first.
     fn is_wanted(&mut self, shard: &Shard, key: &CopiedKey) -> bool {
         let slot = slot_in(&shard.whole_databases, key.db, &key.name);
         let is_owner = shard.slots.iter().any(|(first, last)| (*first..=*last).contains(&slot));

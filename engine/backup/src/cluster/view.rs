@@ -45,7 +45,8 @@ impl View {
         for line in text.lines() {
             let fields: Vec<&str> = line.split(' ').collect();
             let [id, address, flags, _, _, _, _, _, ref ranges @ ..] = fields[..] else { return None };
-            let (is_me, mut slots) = (flags.contains("myself"), Vec::new());
+            let is_me = flags.contains("myself");
+            let mut slots = Vec::new();
             for range in ranges {
                 if let Some((slot, _)) = range.split_once("-<-") {
                     view.importing.push(slot.trim_start_matches('[').parse().ok()?);

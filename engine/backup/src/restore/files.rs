@@ -19,7 +19,7 @@ use crate::read::{PIECES_AT_A_TIME, PieceReader};
 use crate::source::{FileOf, read_small_file};
 use crate::target::Target;
 
-/// The base that the manifest names meanwhile, and the name of a snapshot meanwhile.
+/// Until the files are published, the manifest names this missing file as its base, and a snapshot has this name.
 const NOT_FINISHED: &str = "restore-is-not-finished";
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -106,6 +106,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         self.disk().remove(&loaded).await.about(&loaded)?;
         if kept_keys > 0 {
             self.manifest.base = Some(base);
+            // The new base contains the writes of the log, which must not be applied a second time.
             for increment in &self.manifest.increments {
                 write_whole(self.disk(), &format!("{folder}/{}", increment.name), Bytes::new()).await?;
             }
@@ -138,7 +139,8 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         before: Log,
         stop: LogStop,
     ) -> Result<LogCut> {
-        // A long command may cover several pieces. Reading begins where it does.
+        // The log can be parsed only from the beginning of a command, and a long command may span several pieces.
+        // So parsing starts after the last piece that ends between two commands.
         let earlier = &pieces[..pieces.len() - 1];
         let begin = earlier.iter().rposition(|piece| piece.log.is_some()).map_or(0, |index| index + 1);
         let (whole, rest) = pieces.split_at(begin);
@@ -153,6 +155,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
                 log.take(&content, Some(stop)).map_err(|damage| self.damage(&format!("{path}: {damage}")))?;
             self.append(path, &file, content).await?;
             if let Some(cut) = cut {
+                // The pieces are read back before the cut, because their hashes cover them as a whole.
                 if self.count_pieces(path, &file, offset, rest).await? < rest.len() {
                     return Err(not_as_written(path));
                 }
@@ -168,7 +171,8 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         Err(self.damage(&format!("{path} does not have the times of its index")))
     }
 
-    /// Writes what a file lacks, and reads that back. It is durable when the syncs have ended.
+    /// Writes the pieces that a file lacks, and reads them back. What an interrupted restore has left is kept as
+    /// far as it matches the backup. The file is durable once the syncs have ended.
     async fn write_pieces(&mut self, path: &str, pieces: &[Piece]) -> Result<FileOf<H>> {
         let file = self.disk().open(path, OpenMode::Append).await.about(path)?;
         let (there, missing) = pieces.split_at(self.count_pieces(path, &file, 0, pieces).await?);

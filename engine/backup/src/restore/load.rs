@@ -12,7 +12,7 @@ use super::Restored;
 
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// Is asked before each read of a load. An error ends the load, and says why.
+/// A function that is called before each read of a load. Its error ends the load, and says why.
 pub(crate) type MemoryCheck<'a> = &'a dyn Fn() -> Result<(), String>;
 
 /// The number of keys in a restored directory, including those that have expired since. An error says why it is unknown.

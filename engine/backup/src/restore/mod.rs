@@ -64,8 +64,10 @@ pub struct Restored {
 }
 
 impl Restored {
-    /// The slots are those at the end of the backup. A write that was left out may have brought one, and claiming it would
-    /// make its earlier owner delete its keys.
+    /// Whether the restore writes a nodes.conf, with which the node claims its slots.
+    ///
+    /// Only the slots at the end of the backup are known. If writes were left out, one of them may have brought a
+    /// slot. The node would claim it without its keys, and its earlier owner would delete them.
     pub fn has_nodes_conf(&self) -> bool {
         !self.origin.slots.is_empty() && self.left_out.commands == 0
     }
@@ -138,7 +140,7 @@ pub async fn plan_restore<H: Host, T: Target>(
     Ok(Restored { bytes: plan.bytes(), ..plan.describe() })
 }
 
-/// `earlier` is the note of an interrupted restore with the same request.
+/// Chooses what to restore. `earlier` is the note of an interrupted restore with the same request.
 async fn plan<H: Host, T: Target>(
     repository: &Repository<'_, H, T>,
     request: &RestoreRequest,
@@ -148,7 +150,9 @@ async fn plan<H: Host, T: Target>(
         Ok(chosen) => Plan::of(repository, chosen, request).await,
         Err(error) => Err(error),
     };
-    // A continuous backup has replaced its index since the interruption, but the files still fit if it has the same bases.
+    // A continuous backup may have replaced its index since the interruption. If today's choice has the same bases,
+    // the files that were written still fit it. Otherwise the restore has to go on with the backup that it began
+    // with.
     let Some(earlier) = earlier.filter(|it| !fresh.as_ref().is_ok_and(|plan| plan.bases() == it.bases))
     else {
         return fresh;
@@ -162,6 +166,7 @@ async fn plan<H: Host, T: Target>(
         other => other,
     })?;
     if let RestorePoint::Second(second) = request.point {
+        // A choice by name has no second, so the cut is found again. A primary's log is preferred, as in `choose`.
         let mut roles = [false, true].into_iter().filter(|as_replica| !as_replica || request.accepts_replica);
         let role = roles.find(|as_replica| chosen.backup.datasets_at(second, *as_replica).is_some());
         chosen.second = role.map(|as_replica| (second, as_replica));
@@ -259,6 +264,7 @@ async fn carry_out<H: Host, T: Target>(
     pace.expect(plan.bytes());
     let key = repository.key_of(backup);
     let reader = PieceReader { repository, inventory, backup: &name.text, key };
+    // The last second that the new timeline shares with that of the backup.
     let mut shared_until = restored.second.unwrap_or(backup.made);
     for (dataset, stop) in &plan.datasets {
         let folder = if backup.sharding.is_some() {
@@ -272,7 +278,8 @@ async fn carry_out<H: Host, T: Target>(
         let cut = shard.write(dataset, *stop).await?;
         let log = dataset.log();
         let commands = cut.as_ref().map_or(log.commands, |cut| cut.commands);
-        // The state is that of the beginning of this second, or a later one.
+        // The restored state is from the beginning of this second or later. Keys that had expired before it stay
+        // expired, even with `--keep-expired`.
         let moment = match (restored.second, &cut) {
             (Some(second), _) => second + 1,
             (None, Some(cut)) => cut.newest,
@@ -307,6 +314,7 @@ async fn carry_out<H: Host, T: Target>(
         let text = nodes_conf_with(&restored.origin.slots, repository.salt(), host.now());
         write_whole(disk, &format!("{directory}/nodes.conf"), text.into()).await?;
     }
+    // Removing the note lets a server start, so everything else has to be durable first.
     disk.sync_dir(directory).await.about(directory)?;
     disk.remove(&format!("{directory}/{NOTE}")).await.about(directory)?;
     disk.sync_dir(directory).await.about(directory)?;
@@ -334,7 +342,8 @@ async fn prepare_shards<D: Disk>(
     disk.sync_dir(directory).await.about(directory)
 }
 
-/// The restore that was interrupted in this directory. None if there is nothing in it.
+/// The note of the same restore, if that was interrupted in this directory. `None` if the directory is empty or
+/// missing. Any other content is refused.
 async fn interrupted<D: Disk>(disk: &D, directory: &str, request: &RestoreRequest) -> Result<Option<Note>> {
     let names = match disk.list(directory).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
