@@ -117,6 +117,7 @@ impl Accepted {
 }
 
 impl Acceptance {
+    /// With `had_bare_names`, an entry may name a method without its class, as Squall 0.3 did for older Pythons.
     fn matches(&self, cause: &Cause, had_bare_names: bool) -> bool {
         let Cause { rule, function, file } = &self.cause;
         let is_bare_name = had_bare_names && cause.function.rsplit('.').next() == Some(function);

@@ -58,7 +58,7 @@ impl Entry {
         self.expires.is_some()
     }
 
-    /// The length of a TTL depends on the moment at which it is read, so only its presence counts.
+    /// Whether two values are equal. The length of a TTL depends on when it is read, so only its presence counts.
     pub(crate) fn is_like(&self, other: &Entry) -> bool {
         self.shape == other.shape && self.has_ttl() == other.has_ttl() && self.elements == other.elements
     }

@@ -17,7 +17,7 @@ pub(crate) enum Fault {
         operation: String,
         replay: Replay,
         downtime: Nanos,
-        /// These expire whatever their TTL is.
+        /// The leases of the dead process. They expire during the downtime, however long their TTL is.
         leases: Vec<Key>,
         /// The application's clean-up runs before the restart.
         repairs: bool,
@@ -46,9 +46,11 @@ pub(crate) enum Fault {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replay {
     pub(crate) requests: Vec<Request>,
-    /// An invalidation goes on in the same way whether or not the entry was there.
+    /// Whether DEL and UNLINK may get other replies than the recorded ones. Code that invalidates an entry of a
+    /// cache goes on in the same way whether or not the entry was there.
     pub(crate) ignores_deletions: bool,
-    /// The call comes from other data, so its writes report other counts, such as the length of a list after RPUSH.
+    /// Whether writes may report other counts, such as the length of a list after RPUSH. A call that was recorded
+    /// with other data needs that.
     pub(crate) ignores_counts: bool,
     /// The keys that only count for statistics. The code does not look at their replies.
     pub(crate) statistics: Vec<Key>,

@@ -8,12 +8,19 @@ use crate::compare::Mismatch;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Rule {
+    /// A retry after a lost reply has applied a write twice.
     DoubledWrite,
+    /// A write has failed, but the operation has reported success.
     SilentFailure,
+    /// An interrupted operation has left only some of its writes.
     PartialOperation,
+    /// A fault has left a key without the time to live that it should have.
     MissingTtl,
+    /// Two interleaved operations have a result that they do not have one after the other.
     Race,
+    /// An operation has released a lock that another one holds by now.
     ForeignUnlock,
+    /// Work has not gone on after a fault.
     Stall,
 }
 
@@ -46,7 +53,7 @@ impl Rule {
         self.name().to_lowercase().replace(' ', "-")
     }
 
-    /// Whether it has to know the bounds of operations.
+    /// Whether the rule has to know where operations begin and end, which only a test runner's plugin tells.
     pub fn needs_plugin(self) -> bool {
         !matches!(self, Rule::MissingTtl | Rule::ForeignUnlock | Rule::Stall)
     }

@@ -40,7 +40,7 @@ pub struct Coverage {
     pub tests_recorded: usize,
     /// Those of them in which the project's code has sent a command.
     pub tests_with_operations: usize,
-    /// The tests for which the time has not sufficed.
+    /// The tests for which the time has not sufficed, or which need the simulator.
     pub tests_left_out: usize,
     pub operations: usize,
     /// The commands of those operations. Without a plugin, all commands.
@@ -84,8 +84,8 @@ pub enum Status {
 }
 
 impl Coverage {
-    /// Why too little has been judged, if it has. Tests count as well, since nobody knows the lines of those that were left
-    /// out.
+    /// Why too little has been judged, or `None` if enough has. The share of the tests is checked too, because the
+    /// source lines of a test that never ran are unknown, and so are missing from the share of the lines.
     pub(crate) fn shortfall(&self, min_percent: u8) -> Option<String> {
         let shares = [
             (self.tests - self.tests_left_out, self.tests, "tests were run"),

@@ -1,4 +1,9 @@
 //! Recognises the common uses of keys in a recording: locks, leases, counters, transfers, and entries of a cache.
+//!
+//! Nothing declares what a key is for, so these are guesses from commands and names. A *transient* is a key that
+//! one operation both creates and deletes, which the rules take for a lock. A *lease* is a transient with a TTL. A
+//! *fill* is the write of a cache entry after a miss. An operation's *real work* is all that it does to keys other
+//! than its locks, statistics, counters of IDs and cache entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +79,8 @@ pub(crate) fn has_cache_name(key: &Key) -> bool {
     key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache")
 }
 
-/// Whether the request creates the key only if it is missing, as one takes a lock.
+/// Whether the request creates the key only if it is missing, as one takes a lock. A script is assumed to do so if
+/// the key has the name of a lock.
 pub(crate) fn claims(request: &Request, key: &Key) -> bool {
     request.commands.iter().filter(|command| command.keys.contains(key)).any(|command| {
         command.name == "setnx"
@@ -202,7 +208,8 @@ pub(crate) fn unread_counters(recording: &Recording, operation: &Operation) -> V
     beside_other_work(recording, operation, keys.filter(|key| !is_read(key)).collect())
 }
 
-/// If an operation uses no other keys than these counters, counting is its real work.
+/// Returns the counters if the operation also does something else. Otherwise counting is its real work, and none of
+/// them may be excused.
 fn beside_other_work(recording: &Recording, operation: &Operation, counters: Vec<Key>) -> Vec<Key> {
     let has_other_work = recording
         .requests_of(operation)
@@ -236,11 +243,13 @@ pub(crate) fn overwritten_keys<'a>(recording: &'a Recording, operation: &'a Oper
     strings.map(|change| &change.key).filter(|key| !derived.contains(key)).collect()
 }
 
-/// Amounts, scores and the like are small numbers too, but no IDs.
+/// Whether the command writes this number as an ID: in the name of a key, or in a value. The arguments of
+/// increments, expiries and trims are amounts, which could equal the number only by chance.
 fn stores(command: &Command, number: &[u8]) -> bool {
     let has_number = |word: &[u8]| tokens(word).any(|token| token == number);
     let has_only_amounts =
         ["incr", "decr", "expire", "trim", "lrem"].iter().any(|it| command.name.contains(it));
+    // Values follow the name and the key of a command, or the name, the script and the number of keys of an EVAL.
     let first_value = if command.access == Access::Script { 3 } else { 2 };
     command.may_write()
         && (command.keys.iter().any(|key| has_number(&key.name))

@@ -20,10 +20,12 @@ pub(crate) struct Test {
     pub(crate) file: String,
     #[serde(skip)]
     pub(crate) companions: Companions,
-    /// It fails if its connections to other servers are led to the proxy, so they go where they were aimed.
+    /// Whether the test fails if its connections to other servers are redirected to the proxy. They are then left
+    /// alone.
     #[serde(skip)]
     pub(crate) needs_own_servers: bool,
-    /// The functions that run as long as a worker does. Each call that they make is an operation, and they are none.
+    /// The functions that run as long as a worker does. They are no operations themselves; each call that they make
+    /// is one.
     #[serde(skip)]
     pub(crate) loops: BTreeSet<String>,
 }
@@ -102,7 +104,7 @@ pub(crate) struct Request {
     pub(crate) sent: Mono,
     /// When the server replied.
     pub(crate) answered: Option<Mono>,
-    /// Finds the same request in another run.
+    /// Identifies the same request in another run.
     pub(crate) label: Label,
     /// The body of the test was running, and not only its fixtures.
     pub(crate) is_during_body: bool,
@@ -135,7 +137,7 @@ pub(crate) struct Operation {
     pub(crate) end: End,
     /// The keys that somebody else has changed while it ran. Comparisons leave them out.
     pub(crate) foreign_keys: BTreeSet<Key>,
-    /// It has used one of those keys, so its outcome depends on timing.
+    /// Whether the operation has used one of the foreign keys, so that its outcome depends on timing.
     pub(crate) is_disturbed: bool,
 }
 
@@ -273,7 +275,7 @@ impl Request {
         self.commands.iter().flat_map(|command| &command.keys)
     }
 
-    /// The keys that it only looks at. A script that has changed nothing counts as a read.
+    /// The keys that the request reads. A script that has changed nothing counts as a read.
     pub(crate) fn keys_read(&self) -> impl Iterator<Item = &Key> {
         let reads = |command: &&Command| {
             command.reads() || command.access == Access::Script && self.changes.is_empty()

@@ -42,7 +42,9 @@ pub(super) enum Place {
 struct Account {
     /// The commands of operations that could get faults.
     commands: usize,
+    /// Whether at least one fault here has led to a verdict.
     has_verdict: bool,
+    /// Whether at least one fault here has led to none. The line then does not count as judged.
     lacks_a_verdict: bool,
     /// Some of its commands could get no fault.
     has_obstacle: bool,
@@ -80,7 +82,8 @@ impl Ledger {
         }
     }
 
-    /// The same for something that counts against the share of the judged lines.
+    /// Records an omission in the project's own code. Its place gets an account, so that it lowers the share of the
+    /// judged lines unless another call there is judged.
     fn omit_from_project(&mut self, count: usize, unit: &'static str, reason: &str, place: Place) {
         self.accounts.entry(place.clone()).or_default().has_obstacle = true;
         self.omit(count, unit, reason, Some(place));
@@ -91,7 +94,8 @@ impl Ledger {
         self.omit_from_project(1, FILES, reason, Place::Named(file));
     }
 
-    /// A name is no proof: `login:attempts` may decide who is locked out. So the user has to see what it has excused.
+    /// Lists the counters that are left out of comparisons because their names suggest statistics. A name is no
+    /// proof, as `login:attempts` may decide who is locked out, so the user has to see them.
     fn omit_statistics(&mut self, recording: &Recording, operation: &Operation) {
         let keys: BTreeSet<_> = statistics(recording, operation).into_iter().collect();
         for request in recording.requests_of(operation) {
@@ -152,7 +156,8 @@ impl Ledger {
         }
     }
 
-    /// A request that belongs to no operation.
+    /// Accounts for a request that belongs to no operation. Unless it is known to come from a test or a fixture, it
+    /// counts as the project's code, so that doubt lowers the share of the judged lines.
     fn add_stray_request(&mut self, request: &Request, commands: usize) {
         let origin = &request.origin;
         let sender = origin.sender.or((!request.is_during_body).then_some(Sender::Fixture));
@@ -209,6 +214,7 @@ impl Ledger {
             }
         }
         for (line, account) in &lines {
+            // The plan gives every request a fault unless it only waits, so no other reason is left for this line.
             if !account.has_verdict && !account.lacks_a_verdict && !account.has_obstacle {
                 self.omit(account.commands, COMMANDS, ONLY_WAITING, Some(Place::Named(line.clone())));
             }

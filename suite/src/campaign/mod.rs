@@ -1,4 +1,7 @@
 //! Tests a whole suite: lists its tests, records each, and judges the targets of the plan.
+//!
+//! [`crate::plan`] defines targets and variants. The *sequel* is whatever the user's command does after its test
+//! runner has ended, such as the rest of a shell script.
 
 #![allow(clippy::disallowed_methods, reason = "a time budget is in real time, and each world has a thread")]
 
@@ -81,10 +84,11 @@ struct Campaign<'a> {
     targets: usize,
 }
 
-/// `show` is called several times a second.
+/// Tests the suite, and calls `show` several times a second.
 ///
-/// A world notices the end of the budget only when its simulated time goes on, which a test that computes can put off for
-/// minutes. So this does not wait for the worlds then. They end by themselves, or with the process.
+/// A world notices the end of the budget only when its simulated time advances, and a test that computes can put
+/// that off for minutes. So once the budget is used up, this function does not wait for the worlds. They end by
+/// themselves, or with the process.
 pub fn run(options: &Options, worlds: &Arc<dyn Worlds>, show: &mut dyn FnMut(Progress)) -> Outcome {
     let queue = Arc::new(Queue::open());
     let (sender, reports) = channel();
@@ -125,7 +129,8 @@ impl Drop for Campaign<'_> {
 impl Campaign<'_> {
     fn run(mut self) -> Outcome {
         self.work_off_or_give_up(Phase::Starting, vec![Job::Discover]);
-        // The sequel ends the runner. As the last job it spares a second start, but a budget might leave no time for it.
+        // To see the sequel, the runner has to quit. Doing that last spares a second start of the runner. With a
+        // budget it comes first, because no time may be left at the end.
         let wrapped_runner = self.tally.outcome.runner.clone().filter(|_| !self.options.is_bare_runner);
         let mut sequel = Vec::from_iter(wrapped_runner.map(Job::Sequel));
         if self.options.budget.is_some() {
@@ -289,7 +294,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// The job has ended its world.
+    /// Accounts for a job that has made its world unusable. If that happens without a fault, the test has failed.
     fn fail(&mut self, job: &Job, reason: &str) {
         match job {
             Job::Record { test, .. } => self.tally.add_failure(&test.id, reason),
@@ -297,6 +302,7 @@ impl Campaign<'_> {
         }
     }
 
+    /// Accounts for a job without a result, so that it cannot count as passed.
     fn give_up(&mut self, job: &Job, reason: &str) {
         match job {
             Job::Discover | Job::Sequel(_) => {

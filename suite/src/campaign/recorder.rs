@@ -6,14 +6,16 @@ use crate::plan::common_depth;
 use crate::recording::{Companions, End, Operation, Recording, Test, TestStatus};
 use crate::session::{Interruption, Session};
 
-/// A later test has most of its file as companions anyway, and running the whole file for each would take quadratic time.
+/// Only the first few tests of a file are also tried together with the whole file. A later one has already been
+/// tried after the earlier tests, and running the whole file for each would take quadratic time.
 const TESTS_TRIED_WITH_THEIR_FILE: usize = 3;
 /// Loops within loops are followed this deep.
 const LOOP_SEARCHES_MAX: usize = 3;
 /// An operation that sends the same request this often may be polling.
 const POLLS_MIN: usize = 3;
 
-/// `position_in_file` counts from zero.
+/// Records a test without faults. If it has workers, it is recorded again, so that each call which their loops make
+/// becomes an operation. `position_in_file` counts from zero.
 pub(super) async fn record(
     session: &mut Session,
     test: Test,
@@ -86,8 +88,10 @@ fn find_loops(recording: &Recording) -> BTreeSet<String> {
     loops
 }
 
-/// Two ordinary calls that a test makes at once disturb each other too. Cut into their parts, they would look judged,
-/// although no race between those parts is tried. So a disturbed call has to wait or poll as well.
+/// Whether the operation is the loop of a worker: it never ends, or it waits or polls while others change its keys.
+///
+/// Being disturbed is not enough, since two ordinary calls that a test makes at once disturb each other too. Cut
+/// into their parts, they would look judged, although no race between those parts is tried.
 fn is_loop(recording: &Recording, operation: &Operation) -> bool {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut waits = false;

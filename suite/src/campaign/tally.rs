@@ -23,7 +23,7 @@ pub(super) struct Tally {
     pub(super) ledger: Ledger,
     /// What the command does after its runner, if that could hide a failure.
     pub(super) sequel: Option<String>,
-    /// Each with the position of the target that its example comes from.
+    /// One finding for each cause, with the position of the target that its example comes from.
     findings: BTreeMap<Cause, (usize, Finding)>,
     /// For the examples of the functions that a client library's finding affects, the positions of their targets.
     example_positions: BTreeMap<(Cause, String), usize>,
@@ -223,7 +223,8 @@ impl Tally {
         } else if coverage.faults.is_empty()
             && (only.is_empty() || has_omitted_faults || coverage.commands == 0)
         {
-            // With --only, a fix may have removed all points of the rule.
+            // With --only, a run without any fault may pass, because a fix can remove all points of the rule. That
+            // holds only if commands were recorded, and no fault was left out.
             "no fault could be judged".to_owned()
         } else {
             return None;

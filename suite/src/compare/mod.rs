@@ -3,6 +3,10 @@
 //! Data is a multiset of key, field and value, plus whether each key has a TTL. The order of elements is ignored, since
 //! two clients may finish in either order. A value is read as a tree, in which only the *noise* is masked: the parts that
 //! differ even between two runs without faults, such as tokens and times.
+//!
+//! The *masked name* of a key lacks its random parts, so that it matches the corresponding key of another run. A
+//! *fact* is one masked element of a value, or the presence of a TTL. It is *wrong* if it occurs more often on one
+//! side than on the other. A *family* is a set of keys whose names differ only in numbers and identifiers.
 
 mod key_names;
 mod mismatch;
@@ -33,7 +37,8 @@ pub struct Noise {
     key_names: KeyNames,
     /// By the masked name of a key: one of its real names, and what varies in its value.
     values: BTreeMap<Vec<u8>, (Bytes, Place)>,
-    /// For each family of keys, one of those masked names. It stands for the keys that only a fault brings about.
+    /// For each family of keys, one of its masked names. A key that appears only under a fault has no noise of its
+    /// own, and is masked like this relative.
     families: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
@@ -108,7 +113,7 @@ impl Noise {
         }
     }
 
-    /// A key is left out if `ignores` holds for it in either of the two.
+    /// Compares two datasets apart from their noise. A key is left out if `ignores` holds for it on either side.
     pub fn compare(
         &self,
         found: &Data,

@@ -103,10 +103,12 @@ impl Place {
     }
 
     fn learn_texts(&mut self, ones: &[&Bytes], others: &[&Bytes]) {
-        // Otherwise one run has done more than the other, which is no noise.
+        // Different numbers of texts mean that one run has done more work. Learning that as noise would mask lost
+        // or doubled writes.
         if ones.len() != others.len() {
             return;
         }
+        // One run counts up and the other down, so whatever both have equally often ends at zero.
         let mut word_counts: BTreeMap<usize, isize> = BTreeMap::new();
         let mut balances: BTreeMap<Bytes, isize> = BTreeMap::new();
         for (texts, sign) in [(ones, 1), (others, -1)] {

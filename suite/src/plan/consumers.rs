@@ -1,4 +1,7 @@
 //! Finds the writes for which a background thread or task of the project was waiting.
+//!
+//! Such a *consumer* waits in one of three ways: it has subscribed, it blocks, or it polls. The write becomes the
+//! request of the point, and the consumer's subscription or read becomes its neighbour.
 
 use std::collections::BTreeMap;
 

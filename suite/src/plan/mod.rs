@@ -3,6 +3,9 @@
 //! A *point* is a place in one recording at which one kind of fault can do harm. A suite passes the same lines thousands of
 //! times, so the plan keeps one *target* for each kind of fault, source line and list of command names. A target has a few
 //! *candidates*, which are its points in the shortest tests. They are tried until one can be judged.
+//!
+//! A *rival* is another call of the suite that writes the same key, and plays the second client of a race. A
+//! *variant* is the same race in a call with other values.
 
 mod consumers;
 mod points;
@@ -25,9 +28,9 @@ use sites::lines_and_names;
 use variants::Variants;
 use writers::Writers;
 
-/// If a point cannot be judged in one test, so many are tried in all.
+/// The number of candidates that a target keeps, in case the first ones cannot be judged.
 const CANDIDATES_MAX: usize = 3;
-/// A race is tried against the writers of so many source lines.
+/// A race is tried against the writers of at most this many source lines.
 const RIVAL_LINES_MAX: usize = 6;
 
 /// A point in a test.
@@ -90,7 +93,8 @@ impl Candidate {
         if self.point.kind == Kind::Consumer { self.neighbour() } else { self.request() }
     }
 
-    /// It does not depend on the order in which the tests were recorded. A test that needs others is the slowest.
+    /// Orders candidates by the cost of a run: tests that need no companions come first, and among them the
+    /// shortest. The order in which the tests were recorded plays no part.
     fn rank(&self) -> (Companions, usize, usize, usize) {
         (self.recording.test.companions, self.recording.requests.len(), self.test, self.point.request)
     }
@@ -112,6 +116,8 @@ impl Candidate {
 }
 
 impl Target {
+    /// Keeps the candidate if it is among the best. A second one from the same operation would most likely fail to
+    /// be judged for the same reason as the first.
     fn offer(&mut self, candidate: Candidate) {
         let has_operation = |other: &Candidate| {
             other.test == candidate.test
@@ -166,6 +172,7 @@ impl Plan {
                 if matches!(kind, Kind::Race | Kind::StaleCheck) && call == Call::Any {
                     self.add_rivals(&candidate, &place, &mut merged);
                 }
+                // A stale check is tried only against rivals, since the same call does not change the checked key.
                 if kind != Kind::StaleCheck {
                     merged.entry((call, priority, place)).or_default().offer(candidate);
                 }
@@ -175,7 +182,8 @@ impl Plan {
         let mut ranked = Vec::new();
         for (identity, target) in merged {
             let best = &target.candidates[0];
-            // The last call of a function may also be its first, and is then tried once.
+            // One call can be the best candidate of several targets, such as `Call::Any` and `Call::Last`. It is
+            // tried once. Targets with rivals share their position too, but differ in the second client.
             if self.taken.insert(identity)
                 && (best.point.rival.is_some() || self.chosen.insert(best.position()))
             {
@@ -260,6 +268,7 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
     }
 }
 
+/// The kinds of calls for which this candidate can stand.
 fn calls(candidate: &Candidate) -> Vec<Call> {
     let Candidate { recording, point, .. } = candidate;
     let raises = recording.operation_of(point.request).is_some_and(|operation| operation.result().is_none());
@@ -278,6 +287,7 @@ fn calls(candidate: &Candidate) -> Vec<Call> {
             let write = &candidate.request().label;
             let mut of_next =
                 recording.requests.iter().filter(|it| it.label.operation == next.label.operation);
+            // The next call makes the same read but not the write, so this call has used up what was left.
             if !of_next.any(|it| it.label.signature == write.signature) {
                 calls.push(Call::BeforeALimit);
             }

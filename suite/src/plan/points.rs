@@ -1,4 +1,7 @@
 //! Finds the points of one recording at which a fault can do harm.
+//!
+//! A point lies between two requests. Its *request* is the one at which the fault is injected, and its *neighbour*
+//! is the other one, which may come earlier or later. [`Kind`] says what the two are for each fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +26,9 @@ const BREAKS_LOCKS: [&str; 6] = ["force", "reset", "clear", "break", "flush", "p
 
 /// A function with such a word in its name takes or releases a lock, whatever its key is called.
 const HANDLES_LOCKS: [&str; 3] = ["acquire", "release", "unlock"];
+/// The token of a lock has at most this many words, such as a UUID's five and a prefix. A longer value with an
+/// identifier in it is more likely a cached document.
+const TOKEN_WORDS_MAX: usize = 6;
 
 /// The kinds of points, in the order in which they are tried at one line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -31,9 +37,10 @@ pub(crate) enum Kind {
     MissingTtl,
     /// The process dies between the request and the neighbour.
     Crash,
-    /// The same call, or the rival if there is one, runs between the neighbour, which reads, and the request, which writes.
+    /// A second client runs between the neighbour, which reads, and the request, which writes. It makes the same
+    /// call, unless the point has a rival.
     Race,
-    /// The same, while the lease on the key ends.
+    /// A race of an operation that holds a lease. The key is that lease, which ends while the operation is held.
     Pause,
     /// The operation runs inside a later one, which reads what it writes.
     RaceWithNext,
@@ -52,7 +59,9 @@ pub(crate) enum Kind {
     Unlock,
     /// The neighbour waits in the background for what the request writes.
     Consumer,
+    /// The server executes the request, and the connection is reset before the reply.
     LostReply,
+    /// The connection is reset before the server gets the request.
     Reset,
 }
 
@@ -174,7 +183,7 @@ pub(crate) fn points(recording: &Recording) -> Vec<Point> {
         missing_ttl_points(recording, &all).into_iter().filter(|point| is_late_ttl(recording, point)),
     );
     if !recording.has_plugin {
-        // Only a hang can be judged, and a lost reply shows no other than a reset does.
+        // Without operations, only a hang can be judged. A lost reply would show the same hangs as a reset.
         points.extend(connection_points(recording, &all).into_iter().filter(|it| it.kind == Kind::Reset));
     }
     points.extend(unlock_points(recording));
@@ -211,7 +220,8 @@ fn connection_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
     points
 }
 
-/// A key that lived for ever before is no leak, so only keys count that are new or have just lost their TTL.
+/// Finds the writes whose key gets its TTL only in a later request. A key that had no TTL before is no leak, so
+/// only keys count that are new or have just lost their TTL.
 fn missing_ttl_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
     let mut unprotected: BTreeMap<&Key, usize> = BTreeMap::new();
     let mut points = Vec::new();
@@ -231,6 +241,7 @@ fn missing_ttl_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
     points
 }
 
+/// The places between two consecutive writes of the operation.
 fn crash_points(recording: &Recording, operation: &Operation, ttl_points: &[Point]) -> Vec<Point> {
     let counters = id_counters(recording, operation);
     let mut writes = operation.requests.clone();
@@ -291,11 +302,14 @@ fn releases(recording: &Recording, taking: &Request, deletion: &Request, key: &K
     // An entry of a cache is also added with NX, and anybody may delete it.
     let mut names = [taking, deletion].into_iter().flat_map(|request| &request.origin.frames);
     let is_lock = has_lock_name(&key.name)
-        || is_generated(token) && tokens(token).count() <= 6
+        || is_generated(token) && tokens(token).count() <= TOKEN_WORDS_MAX
         || names.any(|frame| HANDLES_LOCKS.iter().any(|word| frame.function.to_lowercase().contains(word)));
+    // A command that deletes several keys clears up, and does not claim to hold the lock.
     let names_other_keys = deletion.keys().collect::<BTreeSet<_>>() != BTreeSet::from([key]);
     let is_clean_up = names_other_keys && !deletion.has(Access::Script);
     let mut functions = deletion.origin.frames.iter().map(|frame| frame.function.to_lowercase());
     let is_deliberate = functions.any(|name| BREAKS_LOCKS.iter().any(|word| name.contains(word)));
-    is_lock && !is_clean_up && !is_deliberate && (operation.is_some() || !recording.has_plugin)
+    // A test may delete a lock itself. Only a plugin can tell that from the project's code.
+    let is_of_project = operation.is_some() || !recording.has_plugin;
+    is_lock && !is_clean_up && !is_deliberate && is_of_project
 }

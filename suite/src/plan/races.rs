@@ -1,4 +1,7 @@
 //! Finds the points at which a second client, or the end of a TTL, can get between a read and what depends on it.
+//!
+//! A *cycle* is a read-modify-write of one key within one operation. The *hold* is the request before which the
+//! operation is stopped while the second client runs. [`crate::patterns`] defines transients and leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +12,7 @@ use crate::mask::is_generated;
 use crate::patterns::{auxiliary_keys, claims, has_cache_name, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
 
-/// So many later operations are looked at for one that takes part.
+/// An operation is raced against at most this many of the operations that follow it.
 const PARTNERS_MAX: usize = 20;
 
 /// A read of a key, and a later change of it by the same operation.
@@ -38,12 +41,14 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
         let mut between = operation.requests.iter().copied().filter(|it| (cycle.read + 1..hold).contains(it));
         let hold = between.find(|position| recording.requests[*position].watches()).unwrap_or(hold);
         points.push(Point { partner: Some(cycle.write), ..Point::between(Kind::Race, hold, cycle.read) });
+        // A lease around the cycle keeps the second client out, but only until it expires.
         let guards = transients.iter().filter(|it| it.created < cycle.read && hold < it.deleted);
         let leases = guards.filter(|it| it.is_lease && claims(&recording.requests[it.created], &it.key));
         points.extend(leases.map(|lease| Point::between(Kind::Pause, hold, cycle.read).on(&lease.key)));
     }
     points.extend(write_after_keyless_script(recording, operation));
     points.extend(creation_after_listing(recording, operation));
+    // A lock that is checked and then taken without NX can be taken by two clients.
     for lock in transients.iter().filter(|lock| !claims(&recording.requests[lock.created], &lock.key)) {
         let checks = cycles.iter().filter(|cycle| *cycle.key == lock.key && cycle.write == lock.created);
         points.extend(
@@ -62,7 +67,8 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
 /// The operation finds a key that has a TTL, and uses it again without having renewed that.
 pub(super) fn expiry_points(recording: &Recording, operation: &Operation) -> Vec<Point> {
     let expires = |key: &Key| operation.before.iter().any(|data| has_ttl(data, key));
-    // For each key, the request that has found it, until a request may have written it.
+    // For each key, the first request that has looked at it. The entry becomes `None` once a request may have
+    // written the key, and perhaps renewed its TTL.
     let mut found_by: BTreeMap<&Key, Option<usize>> = BTreeMap::new();
     let mut points = Vec::new();
     for &position in &operation.requests {
@@ -167,8 +173,8 @@ fn followers(recording: &Recording, number: usize) -> Vec<&Operation> {
     recording.operations[number + 1..].iter().take(PARTNERS_MAX).take_while(follows).collect()
 }
 
-/// The later operation has to be another call of the same function, or a cycle on the same key. Any other may rely on
-/// coming second.
+/// The point at which this operation can run inside a later one. That one has to be another call of the same
+/// function, or have a cycle on the same key. Any other operation may rightly rely on coming second.
 fn race_with_next(
     recording: &Recording,
     operation: &Operation,

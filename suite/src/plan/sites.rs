@@ -23,7 +23,8 @@ impl Sites {
         }
     }
 
-    /// A wrapper sends requests that have no command in common. The pipelines of an ordinary line differ less.
+    /// Whether the line has sent two requests that have no command in common. The pipelines of an ordinary line may
+    /// differ too, but they share a command.
     fn is_wrapper(&self, frame: &Frame) -> bool {
         let Some(kinds) = self.0.get(frame) else { return false };
         kinds.iter().any(|one| kinds.iter().any(|other| one.is_disjoint(other)))

@@ -9,9 +9,9 @@ use super::{Candidate, Kind};
 use crate::command::masked_leaves;
 use crate::mask::masked;
 
-/// A race is tried with so many different values. Each keeps its recording in memory.
+/// A race is tried in at most this many variants, because each keeps its recording in memory.
 const VARIANTS_MAX: usize = 8;
-/// Values are told apart by this much of each of their words, and by so many words.
+/// Variants are told apart only by their first words, and by the beginning of each word.
 const WORD_BYTES_MAX: usize = 200;
 const WORDS_MAX: usize = 20;
 

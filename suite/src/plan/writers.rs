@@ -14,7 +14,7 @@ use crate::mask::family;
 use crate::patterns::{statistics, transients};
 use crate::recording::{Operation, Recording, Request};
 
-/// Of the calls that write one family of keys at one source line, so many with different commands are kept.
+/// The number of different calls that are kept for one source line and one family of keys.
 const WRITERS_PER_LINE_MAX: usize = 4;
 /// A longer call would hardly get its recorded replies in another test.
 const REQUESTS_MAX: usize = 20;
@@ -121,7 +121,8 @@ impl Writers {
         };
         let mut rivals: BTreeMap<&str, Vec<Arc<Writer>>> = BTreeMap::new();
         for ((line, family, _), writers) in &self.0 {
-            // Tests often give their keys different names. The same line writes the same kind of key all the same.
+            // The writer's key has to be of the same kind. Tests often name their keys differently, so besides a
+            // name of the same family, a write from the same source line counts too.
             if *line == own_line && written.contains(key) || *family == own_family {
                 for writer in writers
                     .iter()
@@ -141,6 +142,7 @@ impl Writer {
         &self.requests[self.write_position]
     }
 
+    /// Whether this call can be replayed inside `operation`, whose own effect on the raced key is `change`.
     fn fits(&self, recording: &Recording, operation: &Operation, change: &Change) -> bool {
         let is_same = |one: Option<&Arc<Entry>>, other: Option<&Arc<Entry>>| match (one, other) {
             (Some(one), Some(other)) => one.is_like(other),
@@ -159,10 +161,9 @@ impl Writer {
         };
         let can_be_moved =
             self.key == change.key || self.requests.iter().flat_map(Request::keys).all(is_shared);
-        has_same_type
-            && finds_its_value
-            && can_be_moved
-            && !is_same(self.after.as_ref(), change.after.as_ref())
+        // If both leave the same value, it does not show which of them has overwritten the other.
+        let leaves_other_value = !is_same(self.after.as_ref(), change.after.as_ref());
+        has_same_type && finds_its_value && can_be_moved && leaves_other_value
     }
 
     /// The call, as it would be for this key.

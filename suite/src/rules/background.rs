@@ -16,7 +16,8 @@ const LOST_IN_THE_BACKGROUND: &str =
     "background work loses a write and does not make up for it, and it is unclear whether anybody is told";
 
 impl Trial<'_> {
-    /// `difference` is what the operation has left undone.
+    /// Passes the fault if later work makes up for the lost writes, or if the job is still in Redis. `difference`
+    /// is what the operation has left undone.
     pub(super) fn judge_background_error(
         &self,
         once: Judged<'_>,

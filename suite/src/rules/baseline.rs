@@ -67,8 +67,10 @@ impl Trial<'_> {
         Ok(())
     }
 
+    /// A control costs a run. It is needed if the masks could hide the harm that this rule looks for, or if the two
+    /// recordings differ in spite of them.
     fn needs_control(&self, operation: &Operation) -> bool {
-        let doubtful = match self.point.kind {
+        let least_doubtful = match self.point.kind {
             // These rules compare no stored values.
             Kind::MissingTtl | Kind::LockCheck | Kind::Unlock | Kind::Consumer | Kind::TornRead => {
                 return false;
@@ -81,7 +83,7 @@ impl Trial<'_> {
         };
         let mut changes = self.base.requests_of(operation).flat_map(|request| &request.changes);
         let writes_doubtful_value = changes.any(|change| {
-            change.after.iter().any(|entry| self.noise.concealed(&change.key, entry) >= doubtful)
+            change.after.iter().any(|entry| self.noise.concealed(&change.key, entry) >= least_doubtful)
         });
         writes_doubtful_value || !self.is_repeated_under(&self.noise, self.other, operation)
     }

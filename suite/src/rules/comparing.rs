@@ -39,8 +39,8 @@ impl Trial<'_> {
         self.noise.compare(found.after, expected.after, |key, entry| is_foreign(key) || ignores(key, entry))
     }
 
-    /// For two runs that have no difference. It fails if one of the keys is equal only through masks that could conceal
-    /// `level` or more.
+    /// Makes sure that the agreement of two runs means something. The point is not judged if one of the keys is
+    /// equal only through masks that could conceal `level` or more.
     pub(super) fn check_masks<'k>(
         &self,
         found: Judged<'_>,
@@ -57,7 +57,8 @@ impl Trial<'_> {
         if keys.into_iter().any(is_concealed) { Err(Abort::NotJudged(MASKED)) } else { Ok(()) }
     }
 
-    /// The same for the keys whose new value builds on the old one. Only those can be wrong after a repeated write.
+    /// Checks the masks of the keys whose new value builds on the old one. Only those can be wrong after a repeated
+    /// write.
     pub(super) fn check_derived_values(
         &self,
         run: &Recording,
@@ -92,6 +93,7 @@ impl Trial<'_> {
 
     /// Compares all that the caller can see: the result, the calls of its callbacks, and the objects that it has passed.
     pub(super) fn was_told(&self, once: &Operation, found: &Operation) -> Told {
+        // A call without an answer has raised an error, which no caller can overlook.
         let (Some(usual), Some(answer)) = (once.answer(), found.answer()) else { return Told::Yes };
         if !self.have_same_result(once, found) {
             return Told::Yes;
@@ -106,7 +108,8 @@ impl Trial<'_> {
             .filter(|(name, text)| !is_usual(name, text))
             .map(|(_, text)| text)
             .collect();
-        // A number that has changed may only be a statistic, and something that has not happened is easily overlooked.
+        // A new text, such as an error that is passed to a callback, tells the caller. A changed number may be a
+        // mere statistic, and a callback that is never called is easily overlooked.
         let lacks_an_effect = usual.effects.keys().any(|name| !answer.effects.contains_key(name));
         if unusual.iter().any(|text| text.parse::<f64>().is_err()) {
             Told::Yes

@@ -1,4 +1,8 @@
 //! A connection is reset before a request, or before its reply: doubled writes, silent failures, and hangs.
+//!
+//! A correct operation either leaves the same data as without the fault, or tells its caller that it has failed. If
+//! it has sent the request again, other data is a *doubled write*. If it has not, and its caller cannot tell, that
+//! is a *silent failure*.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -106,12 +110,14 @@ impl Trial<'_> {
         self.alarm(&HANG, self.culprit(self.request()), steps, Vec::new())
     }
 
+    /// Judges an operation that has returned in spite of the fault.
     fn judge_return(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> Result<Verdict, Abort> {
         let hit = hit_of(run)?;
         let harmless = self.harmless_keys(once, run, found);
         let ignores = |key: &Key, _: &Entry| harmless.contains(&self.noise.key_name(key));
         let difference = self.difference(found, once, ignores);
-        // After a reset, a retry of the code's own may repeat earlier writes too. A library repeats only what was lost.
+        // If the server never got the request, a library's retry is its first execution, and cannot double it. A
+        // retry in the project's code still can, because it may start over and repeat earlier writes.
         let has_lost_reply = self.point.kind == Kind::LostReply;
         let resent = self.repetition(once, run, hit).filter(|it| has_lost_reply || !it.origin.resent);
         let Some(resent) = resent else {
@@ -124,7 +130,8 @@ impl Trial<'_> {
             self.check_derived_values(run, found, once)?;
             return Ok(Verdict::Passed);
         }
-        // The operation has stopped on its way, and has said so.
+        // The operation has given up and has said so. Its data is that after one of its usual requests, so nothing
+        // was written twice.
         if self.was_told(once.operation, found.operation) == Told::Yes
             && self.stages(once).any(|stage| self.noise.compare(found.after, &stage, ignores).is_empty())
         {
@@ -148,7 +155,7 @@ impl Trial<'_> {
         compare_exactly(found.after, once.after, &lost.map(|(key, _)| key.clone()).collect())
     }
 
-    /// The request has not been sent again, and the operation has returned.
+    /// Judges an operation that has returned without sending the request again.
     fn judge_swallowed_error(
         &self,
         once: Judged<'_>,
@@ -160,7 +167,9 @@ impl Trial<'_> {
             return self.judge_background_error(once, run, found, difference);
         }
         if difference.is_empty() {
-            // A key has been excused as the entry of a cache, although neither its name nor the result says that it is one.
+            // Nothing is missing, as when code falls back to its database after a failed read. That is certain
+            // unless a key was left out as a cache entry, although neither its name nor the result says that it is
+            // one.
             let is_doubtful = |key: &Key| {
                 self.request().change_of(key).is_some()
                     && !has_cache_name(key)
@@ -172,6 +181,7 @@ impl Trial<'_> {
             return if is_unclear { Err(Abort::NotJudged(PERHAPS_A_CACHE)) } else { Ok(Verdict::Passed) };
         }
         match self.was_told(once.operation, found.operation) {
+            // The code reports the failure in another way than by an exception, such as by returning false.
             Told::Yes => return Ok(Verdict::Passed),
             Told::Perhaps => {
                 return Err(Abort::NotJudged(
@@ -202,7 +212,7 @@ impl Trial<'_> {
             && !run.requests_after(found.operation).any(looks_at_data)
     }
 
-    /// The request has been sent again, and the data is not *once*.
+    /// Judges an operation that has sent the request again, and has left other data than without the fault.
     fn judge_retry(
         &self,
         once: Judged<'_>,
@@ -217,13 +227,15 @@ impl Trial<'_> {
                 self.culprit(self.request()).function
             )));
         }
-        // An ID that is drawn twice leaves a gap, and shifts all that is stored under it.
+        // The repeated request has only drawn a second ID. The gap is harmless, but all that is stored under the ID
+        // now has another name, which would look like a difference.
         let counters = id_counters(self.base, once.operation);
         if !counters.is_empty() && self.request().changes.iter().all(|change| counters.contains(&change.key))
         {
             return Ok(Verdict::Passed);
         }
-        // A script that knows the request by its ID has refused it, and has only noted that, as in a count of duplicates.
+        // A correct script recognises the repeated request by its ID, and may note that, as in a count of
+        // duplicates. The data then differs only in places that the operation does not change without the fault.
         let is_untouched_without_fault = |(key, field): &(&Key, &Bytes)| {
             let value_in = |data: &Data| data.get(key).and_then(|entry| entry.value_of(field).cloned());
             let has_members = once.after.get(key).is_some_and(|entry| entry.shape == Shape::Members);

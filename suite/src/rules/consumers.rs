@@ -41,13 +41,15 @@ impl Trial<'_> {
         let is_back = run.requests[hit..].iter().any(|it| it.label.signature == listening.label.signature);
         let is_subscriber = listening.has(Access::Subscribe);
         let (harm, what) = match run.consumer {
+            // The consumer has reconnected, and has received the write.
             Some(ConsumerFate::Recovered) => return Ok(Verdict::Passed),
             Some(ConsumerFate::Unknown) | None => {
                 return Err(Abort::NotJudged("no consumer was reading in the background for long enough"));
             }
             Some(ConsumerFate::Crashed) => (DEAD, "nothing catches the error, which would end the process"),
             Some(ConsumerFate::Deaf) => (DEAD, "the library subscribes again, but nobody reads the messages"),
-            // It has got the entry in a form that was not recognised.
+            // The consumer is back and the test has passed, so it has got the entry in a form that was not
+            // recognised.
             Some(ConsumerFate::Missed) if is_back && run.status == TestStatus::Passed => {
                 return Ok(Verdict::Passed);
             }

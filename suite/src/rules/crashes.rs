@@ -29,7 +29,7 @@ const PARTIAL: Harm = Harm {
     remedy: "Send the writes in one MULTI or script. Work that is taken from a queue has to stay in Redis until it is \
              done (LMOVE, XAUTOCLAIM), and a lock needs a TTL. If a periodic job cleans this up, pass it as --repair.",
 };
-/// So much time passes between a crash and the restart. It outlasts the usual leases and visibility timeouts.
+/// The time between a crash and the restart. It outlasts the usual leases and visibility timeouts.
 const DOWNTIME: Nanos = Nanos::from_secs(601);
 pub(super) const DIES: &str = "the process dies before it sends";
 const ONLY_EXPIRING: &str = "a crash leaves only keys with a TTL wrong, which may or may not be caches";
@@ -88,6 +88,8 @@ impl Trial<'_> {
                 || moves_a_member(earlier, later)
                 || moves_a_member(later, earlier)
         });
+        // A pass needs the strict comparison to agree, and an alarm needs even the lenient one to disagree. The
+        // lenient one leaves out all keys with a TTL, apart from those of a transfer.
         let lenient = Ignored {
             expiring_except: Some(transferred),
             ..self.ignored(operation, &run, restart.operation)
@@ -103,6 +105,7 @@ impl Trial<'_> {
                 self.agrees(&run, &reference, &operation.id, ignored)
                     && !(is_replayed && self.lacks_an_expiring_result(recorded, &run, ignored))
             };
+            // The crash has done no more than one before the first write, or one after the last.
             if agrees(&strict) {
                 self.check_derived_values(&run, restart, expected)?;
                 return Ok(Verdict::Passed);
@@ -140,6 +143,7 @@ impl Trial<'_> {
     }
 
     fn is_ignored(&self, ignored: &Ignored, key: &Key, entry: &Entry) -> bool {
+        // These keys are harmless only while they have a TTL. Without one, a lock or a stale entry stays for ever.
         let name = self.noise.key_name(key);
         let may_differ = ignored.disposable.contains(&name)
             || has_cache_name(key)
@@ -236,8 +240,8 @@ impl Trial<'_> {
         })
     }
 
-    /// A new key with a TTL that the dead process has left behind goes by itself, and applications expect references to
-    /// such keys to dangle.
+    /// The difference without the debris that a correct program may leave: a new key with a TTL, which expires by
+    /// itself, and members or fields that refer to such a key. Applications expect those references to dangle.
     fn difference_after_crash(
         &self,
         found: Judged<'_>,

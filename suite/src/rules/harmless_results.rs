@@ -37,8 +37,9 @@ impl Trial<'_> {
         Some(format!("two calls of {} at once {outcome}. The data is right.", operation_name(self.request())))
     }
 
-    /// Two clients that delete the same thing, and get nothing for it, have both got what they wanted. Redeeming a coupon
-    /// sends the same commands, so only the name of the function tells the two apart.
+    /// Whether the operation just deletes the key that it has read, and returns nothing. Two such clients have both
+    /// got what they wanted. Redeeming a coupon sends the same commands, so only the name of the function tells the
+    /// two apart.
     fn only_deletes(&self, once: Judged<'_>, found: Call<'_>) -> bool {
         let is_gone = |key: &Key| once.before.contains_key(key) && !once.after.contains_key(key);
         let function = operation_name(self.request()).to_lowercase();

@@ -29,7 +29,8 @@ const TWO_HOLDERS: Harm = Harm {
 };
 
 impl Trial<'_> {
-    /// The second client stops while it holds the lock. If it ran to its end, the two would not overlap.
+    /// Lets a second client take the lock between the operation's check and its write. That client stops while it
+    /// holds the lock, since the two would not overlap if it ran to its end.
     pub(super) async fn take_lock_meanwhile(&mut self) -> Result<Verdict, Abort> {
         let (Some(lock), Some(operation)) = (&self.point.key, self.base.operation_of(self.point.request))
         else {
@@ -69,13 +70,15 @@ impl Trial<'_> {
         Ok(self.alarm(&TWO_HOLDERS, self.common_culprit(self.neighbour(), self.request()), steps, wrong))
     }
 
+    /// Gives the lock to another holder just before the operation releases or renews it.
     pub(super) async fn unlock(&mut self) -> Result<Verdict, Abort> {
         let Some(lock) = &self.point.key else { return Ok(Verdict::Passed) };
         let label = &self.request().label;
         let run = self.inject(Fault::NextHolder { release: label.clone(), lock: lock.clone() }).await?;
         let release =
             run.requests.iter().find(|it| it.label == *label).ok_or(Abort::NotJudged(NOT_REACHED))?;
-        // Only a renewal or a release is expected here, so any change of the lock takes it from its next holder.
+        // Correct code compares its token first, and leaves the lock alone. Any change takes it from its next
+        // holder.
         let Some(change) = release.change_of(lock) else { return Ok(Verdict::Passed) };
         let (harm, state) = if change.deletes() {
             (FOREIGN_UNLOCK, "free for a third client")

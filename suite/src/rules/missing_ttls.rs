@@ -29,6 +29,7 @@ impl Trial<'_> {
         if let Some(operation) = self.base.operation_of(self.point.request) {
             let last = self.point.request;
             let run = self.attempt(self.crash_of(operation, |position| position <= last)).await?;
+            // The project's clean-up has deleted the key, or has given it a TTL.
             if run.repaired.as_ref().is_some_and(|data| data.get(key).is_none_or(|entry| entry.has_ttl())) {
                 return Ok(Verdict::Passed);
             }
@@ -41,7 +42,8 @@ impl Trial<'_> {
                         blamed.function
                     )));
                 }
-                // Calls come back to a counter or a collection. Nothing says so of a key that one call writes whole.
+                // The next call sets the TTL anyway. That lessens the harm for a counter or a collection, which
+                // gets further calls. A key that one call writes whole may never get another.
                 if self.builds_up(key, operation, restart) {
                     harm = TTL_AT_NEXT_CALL;
                 }

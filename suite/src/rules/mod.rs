@@ -1,8 +1,18 @@
 //! Judges one point: injects its fault, and applies the rules to what follows.
 //!
-//! A *trial* is the judging of one point in one recording, which may take several runs of the test. *Once* is the data after
-//! the operation without a fault. *Twice* is the data after a replay of it, and then the real operation. A test that fails
-//! under the fault is no finding, since correct code raises errors too.
+//! A test that fails under the fault is no finding, since correct code raises errors too. The rules use these
+//! terms:
+//!
+//! - A *trial* is the judging of one point in one recording, its *base*. It may take several runs of the test.
+//! - The *request* of a point gets the fault. [`Kind`] says what its *neighbour* is.
+//! - *Once* is the operation and its data without a fault, and *found* is the same under the fault.
+//! - *Twice* is the data after a replay of the operation, followed by the real one.
+//! - A *replay* sends recorded requests again, in place of a second process. It *diverges* if it gets another reply
+//!   than the recorded one, and then proves nothing.
+//! - A *take* is one of the two recordings of a test. What differs between them is *noise*, and is masked.
+//!
+//! The plan gives each point the key and the partner that its kind needs. Where a rule begins by unpacking those,
+//! the branch for their absence decides no verdict.
 
 mod background;
 mod baseline;
@@ -43,7 +53,7 @@ pub(crate) enum Verdict {
     Alarm(Box<Finding>),
     /// No rule is broken, but the user should know this.
     Remark(String),
-    /// With the reason.
+    /// The runs prove neither harm nor its absence, for this reason. The source line does not count as judged.
     NotJudged(&'static str),
     /// The second client, which is another call than the first, cannot run at this point. That is reported with its reason,
     /// and makes a pass partial. The source line still counts as judged by its other faults.
@@ -104,6 +114,7 @@ pub(crate) async fn judge(
     let trial = Trial { repairs, ..Trial::new(session, &second.recording, first, second, &point, sites) };
     Ok(match trial.run(second).await? {
         Verdict::Alarm(again) if again.cause == finding.cause => Verdict::Alarm(finding),
+        // Only the second trial runs the clean-up of `--repair`, which has mended what the crash left.
         Verdict::Passed if repairs && matches!(point.kind, Kind::Crash | Kind::MissingTtl) => Verdict::Passed,
         _ => Verdict::NotJudged("an alarm did not come again in a second run"),
     })
@@ -204,12 +215,12 @@ impl<'a> Trial<'a> {
         Replay { requests, statistics: statistics(self.base, operation), ..Replay::default() }
     }
 
-    /// Runs the test with a fault, whatever becomes of that.
+    /// Runs the test with a fault. The caller has to check whether the fault has taken place.
     async fn attempt(&mut self, fault: Fault) -> Result<Recording, Abort> {
         self.session.inject(self.base, fault).await.map_err(Abort::Interrupted)
     }
 
-    /// Runs the test with a fault, which has to take place.
+    /// Runs the test with a fault. The point is not judged if the fault is not reached, or if its replay diverges.
     async fn inject(&mut self, fault: Fault) -> Result<Recording, Abort> {
         injected(self.attempt(fault).await?)
     }

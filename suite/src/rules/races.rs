@@ -132,8 +132,10 @@ impl Trial<'_> {
             Some(write) => self.interrupt_replay(once, write).await?,
             None => self.hold_operation(once).await?,
         };
+        // A lock or WATCH has stopped the second client, which is how correct code prevents this race.
         let Some(run) = attempt else { return Ok(Verdict::Passed) };
         let found = Call::of(&run, id)?;
+        // Code that detects the conflict and fails leaves it to its caller to try again.
         if self.gives_way(once, found) {
             return Ok(Verdict::Passed);
         }
@@ -152,7 +154,9 @@ impl Trial<'_> {
             wrong_things.extend(self.wrong_effect(once, found, serial)?);
         }
         if wrong_things.is_empty() {
-            // An interrupted replay has had its recorded replies, so it has not noticed the other client.
+            // Data, result and callbacks are as in the serial run, as with code that retries after WATCH. But masks
+            // could hide a lost update in a key that was written from a stale read. An interrupted replay has had
+            // its recorded replies, so its write is always such a one.
             let stale = if write.is_some() {
                 self.point.raced_key(self.base).into_iter().collect()
             } else {
@@ -168,6 +172,18 @@ impl Trial<'_> {
         if checks_own_token(self.base, self.point.neighbour) {
             return Err(Abort::NotJudged(OWN_TOKEN));
         }
+        Ok(self.race_alarm(write, serial, &difference, wrong_things))
+    }
+
+    /// Describes the harm of a race between two equal calls. `interrupted_write` is the request before which
+    /// the replay was interrupted, if it was.
+    fn race_alarm(
+        &self,
+        interrupted_write: Option<usize>,
+        serial: Call<'_>,
+        difference: &Difference,
+        wrong_things: Vec<WrongData>,
+    ) -> Verdict {
         let other = format!("another client runs {} to its end", operation_name(self.request()));
         let (harm, interruption) = match &self.point.key {
             Some(lease) => {
@@ -175,18 +191,22 @@ impl Trial<'_> {
             }
             None if serial.has_changes() && difference.is_empty() => (SAME_RESULT, other),
             None if serial.has_changes() => (LOST_UPDATE, other),
+            // In the serial run the second client writes nothing, so a check has refused it.
             None => (BOTH_PASS, other),
         };
         let harm = if difference.is_empty() { Harm { severity: Severity::Low, ..harm } } else { harm };
-        let write = if self.request().watches() { self.point.partner } else { write };
+        let write = if self.request().watches() { self.point.partner } else { interrupted_write };
         let write = &self.base.requests[write.unwrap_or(self.point.request)];
         let steps = vec![self.answered(self.neighbour()), event(interruption), self.sent(write)];
-        Ok(self.alarm(&harm, self.common_culprit(self.neighbour(), write), steps, wrong_things))
+        self.alarm(&harm, self.common_culprit(self.neighbour(), write), steps, wrong_things)
     }
 
-    /// After an earlier write of the real operation, such as drawing an ID, a replay would get other replies. Then the two
-    /// swap their parts, and the replay is interrupted before the write at the position that this returns. That does not
-    /// work with a lock, which the replay would hold.
+    /// The position of the write before which the replay is interrupted, or `None` if the real operation is held
+    /// instead.
+    ///
+    /// Holding is the usual way. But if the operation has written before the hold, for example to draw an ID, a
+    /// replay during the hold would diverge. The two then swap their parts. They cannot do so if there is a lock,
+    /// because the real operation would wait for the interrupted replay to release it.
     fn interrupted_write(&self, once: Judged<'_>) -> Option<usize> {
         let earlier = self.replay(once.operation, |position| position < self.point.request);
         let has_written = earlier.requests.iter().any(|request| !request.changes.is_empty());
@@ -288,7 +308,8 @@ impl Trial<'_> {
             return Ok(Verdict::Unsuitable(DIVERGED));
         }
         let found = Call::of(&run, &later.operation.id)?;
-        // Unless it writes what it has read, the outcome may be that of the opposite order, which no run shows.
+        // A call that raises an error has reported the conflict. One that does not write the key may have the
+        // outcome of the opposite order, which is correct too, although no run shows it.
         let overwrites = found.after_hold().any(|request| request.change_of(key).is_some());
         if found.judged.operation.result().is_none() || !overwrites {
             return Ok(Verdict::Passed);
@@ -387,6 +408,8 @@ impl Trial<'_> {
             let effects = operation.answer().into_iter().flat_map(|answer| &answer.effects);
             effects.map(|(name, text)| format!("{name} {text}")).collect::<Vec<_>>().join(", ")
         };
+        // `was_told` sees what its second call has and the first lacks. If each call has such an effect, they have
+        // taken different branches. An extra effect on one side alone may be a line in a log.
         match (self.was_told(serial, found), self.was_told(found, serial)) {
             (Told::Yes, Told::Yes) => {
                 let place = "what the second client is told".to_owned();
@@ -397,7 +420,8 @@ impl Trial<'_> {
         }
     }
 
-    /// The operation has noticed the other client, and has told its caller that it did nothing.
+    /// Whether the operation has noticed the other client: it has raised an error, or it has done no real work and
+    /// has told its caller so.
     fn gives_way(&self, once: Judged<'_>, found: Call<'_>) -> bool {
         let operation = found.judged.operation;
         let locks = transients(self.base, once.operation);
@@ -410,7 +434,8 @@ impl Trial<'_> {
         operation.result().is_none() || !has_written && self.was_told(once.operation, operation) == Told::Yes
     }
 
-    /// Two clients that fill a cache at once both report a miss, and return the same value. That is no harm.
+    /// Whether the operation fills an entry of a cache, and returns its content. If two clients do that at once,
+    /// both report a miss and both write, which does no harm.
     pub(super) fn returns_its_fill(&self, once: Judged<'_>) -> bool {
         let result = once.operation.result().unwrap_or_default().to_lowercase();
         // A result such as `True` says that the call has won, and has nothing of an entry.

@@ -58,6 +58,7 @@ impl Trial<'_> {
         let requests: Vec<Request> = rewound.requests().cloned().collect();
         let Some(write_position) = requests.iter().rposition(|request| request.change_of(key).is_some())
         else {
+            // With the earlier data, the later call does not write the key, so no update of it can be lost.
             return Ok(Verdict::Passed);
         };
         let replay = Replay { requests, ignores_counts: true, ..self.replay(later.operation, |_| false) };
@@ -72,6 +73,7 @@ impl Trial<'_> {
         let hold = self.request().label.clone();
         let race = Fault::Race { hold, replay: rival.replay.clone(), lease: None, rewind_to: None };
         let run = self.attempt(race).await?;
+        // Both calls take the same lock.
         if self.is_locked_out(once, &run, &rival.replay) {
             return Ok(Verdict::Passed);
         }
@@ -80,7 +82,7 @@ impl Trial<'_> {
         }
         let run = injected(run)?;
         let found = Call::of(&run, id)?;
-        // It has told its caller of the conflict.
+        // The operation has raised an error, and so has told its caller of the conflict.
         if found.judged.operation.result().is_none() {
             return Ok(Verdict::Passed);
         }
@@ -102,10 +104,12 @@ impl Trial<'_> {
             return Ok(Verdict::Unsuitable(OTHER_TYPE));
         }
         let difference = self.difference(found.judged, rival_first.judged, is_left_out);
+        // The outcome is that of the rival first, as when the write is an atomic increment.
         if difference.is_empty() {
             self.check_masks(found.judged, rival_first.judged, [key], Concealed::Token)?;
             return Ok(Verdict::Passed);
         }
+        // The outcome is that of the operation first, as when it only copies what it has read to another key.
         if self.is_as_if_first(found.judged, rival, is_left_out).await? {
             return Ok(Verdict::Passed);
         }

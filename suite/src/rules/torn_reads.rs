@@ -57,6 +57,7 @@ impl Trial<'_> {
 
         let name = operation_name(self.request());
         let write = &self.base.requests[write];
+        // The reader finds nothing, although what it looks for exists both before and after the writer.
         let overlooks = !finds_something(&run, found)
             && finds_something(self.base, reader)
             && finds_something(&opposite_run, opposite);

@@ -18,8 +18,10 @@ use crate::recording::{ConsumerFate, Request};
 
 /// Somebody who reads a connection notices its end within this time.
 const NOTICES_WITHIN: Nanos = Nanos::from_secs(2);
-/// A library may subscribe again by itself just before the application replaces the connection. That is over by now.
+/// A library may subscribe again by itself just before the application replaces the connection. The message is held
+/// back this long, so that it does not go to that short-lived subscription.
 const SETTLES_WITHIN: Nanos = Nanos::from_millis(1_200);
+/// A consumer that is not back within this time counts as stopped.
 const RETURNS_WITHIN: Nanos = Nanos::from_secs(30);
 /// If the test ends sooner than this after the fault, it may have stopped a consumer that was only backing off.
 const PATIENCE_MIN: Nanos = Nanos::from_secs(4);
@@ -96,7 +98,7 @@ impl Run {
         }
     }
 
-    /// The write has been executed.
+    /// Finds out whether the consumer gets the write, which the server has just executed.
     pub(super) async fn await_consumer(&self, consumer: &Consumer) {
         if !self.progress.consumer.is_pending.get() {
             return;
@@ -116,7 +118,8 @@ impl Run {
         self.conclude(ConsumerFate::Deaf);
     }
 
-    /// Returns whether the client has noticed.
+    /// Closes the connection, and returns whether the client has closed its side too. That shows that somebody
+    /// reads it.
     async fn hang_up(&self, connection: usize) -> bool {
         self.shared.signal(connection, Signal::HangUp);
         self.wait_for(NOTICES_WITHIN, || !self.shared.is_open(connection)).await

@@ -21,7 +21,7 @@ const FIRST_FRESH_STREAM: u64 = 100;
 const REPAIR_TIME_MAX: Nanos = Nanos::from_secs(600);
 /// An operation that has not ended this long after its fault hangs, unless it took that long without the fault.
 pub(super) const HANGS_AFTER: Nanos = Nanos::from_secs(60);
-/// So does one that has sent this many more requests.
+/// An operation also hangs if it has sent this many requests more than the whole test did without the fault.
 const HANGS_AFTER_REQUESTS: usize = 3_000;
 /// These values mark a lock as taken, but not by whom. The next holder would write the same.
 const FLAGS: [&str; 10] = ["", "1", "true", "yes", "lock", "locked", "held", "busy", "taken", "running"];
@@ -104,8 +104,10 @@ impl Run {
         self.shared.stage.suite.reseed(FIRST_FRESH_STREAM + self.recording.borrow().take);
     }
 
-    /// Only what the dead process has left behind expires. The keys of the test get more time, or the restart would find
-    /// another world than the recording did.
+    /// Runs the replay as the process that dies, and moves the clocks past its downtime.
+    ///
+    /// Only what the dead process has left behind may expire. All other TTLs are extended by the downtime, or the
+    /// restart would find other data than the recording did.
     async fn crash(&self, replay: &Replay, downtime: Nanos, leases: &[Key], inspector: &mut Inspector) {
         let Some(before) = self.watch(inspector).await else { return };
         if !self.replay(&mut self.replayer(), replay, inspector).await {
@@ -165,7 +167,8 @@ impl Run {
         }
     }
 
-    /// The request waits until this returns.
+    /// Injects the fault if this request triggers it, and returns where to cut the connection. The request waits
+    /// meanwhile.
     pub(super) async fn before_request(&self, request: &mut Request) -> Option<Cut> {
         if self.progress.consumer.cuts_poll(request) {
             return Some(Cut::BeforeRequest);
@@ -176,7 +179,8 @@ impl Run {
         }
         self.is_watching.set(true);
         request.is_hit = true;
-        // It has fired only once the request has had an effect.
+        // The proxy notes this injection after the reply. If the server lacks a script, the request has had no
+        // effect, and the fault has to hit its repetition instead.
         if matches!(fault, Fault::LostReply(_)) {
             return Some(Cut::BeforeReply);
         }
@@ -206,7 +210,7 @@ impl Run {
         None
     }
 
-    /// The reply waits until this returns.
+    /// Holds back the reply to a write until the fate of its disconnected consumer is known.
     pub(super) async fn after_request(&self, label: &Label) {
         if let Some(Fault::Disconnect { write, consumer }) = &self.fault
             && write == label
@@ -241,8 +245,10 @@ impl Run {
         let Some(id) = self.fault.as_ref().and_then(Fault::operation).filter(|id| self.is_open(id)) else {
             return false;
         };
-        let delay = self.world().now().since(since + usual.0);
-        let extra_requests = (self.requests_seen.get() - requests_before).saturating_sub(usual.1);
+        let (usual_duration, usual_requests) = usual;
+        let delay = self.world().now().since(since + usual_duration);
+        let extra_requests = (self.requests_seen.get() - requests_before).saturating_sub(usual_requests);
+        // The leases end well before either limit, so that an operation which waits for one has time to finish.
         let is_slow = delay.0 > HANGS_AFTER.0 / 6 || extra_requests > HANGS_AFTER_REQUESTS / 3;
         if is_slow && !self.progress.has_ended_leases.replace(true) {
             self.end_own_leases(id).await;

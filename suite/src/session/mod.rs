@@ -236,6 +236,8 @@ impl Session {
         while !run.is_over.get() && self.world().now() < deadline {
             self.pause().await?;
             if let Some(status) = self.shared.stage.suite.exit_status() {
+                // A runner with a plugin reports the result of a test itself. If it exits before that, even with
+                // status 0, the test has not passed.
                 let has_passed = status.success() && !run.recording.borrow().has_plugin;
                 let failure = format!("the command has ended with {status}{}", self.last_output());
                 run.finish(if has_passed { TestStatus::Passed } else { TestStatus::Failed(failure) });

@@ -44,7 +44,7 @@ impl Replayer {
     /// The error is the position of the request that got another reply.
     pub(super) async fn play(&mut self, replay: &Replay) -> Result<(), usize> {
         for (position, request) in replay.requests.iter().enumerate() {
-            // It has only waited.
+            // A blocking command that has timed out has changed nothing, and would only delay the replay.
             if request.blocks() && !request.found_something() {
                 continue;
             }
@@ -58,11 +58,13 @@ impl Replayer {
             let replayed = self.send(request, &recorded).await.ok_or(position)?;
             let is_last = position + 1 == replay.requests.len();
             for (recorded, replayed) in recorded.iter().zip(&replayed) {
-                let is_ignored = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink")
-                    || recorded.name.contains("incr")
-                        && recorded.keys.iter().any(|key| replay.statistics.contains(key))
-                    || replay.ignores_counts && is_unused_count(replayed, is_last)
-                    || notes_a_time(recorded);
+                let is_invalidation = replay.ignores_deletions && matches!(recorded.name, "del" | "unlink");
+                let counts_a_statistic = recorded.name.contains("incr")
+                    && recorded.keys.iter().any(|key| replay.statistics.contains(key));
+                let is_ignored_count = replay.ignores_counts && is_unused_count(replayed, is_last);
+                // The project's code is assumed not to act on these replies, so they may differ.
+                let is_ignored =
+                    is_invalidation || counts_a_statistic || is_ignored_count || notes_a_time(recorded);
                 if !is_ignored && !self.accept_reply(recorded, replayed) {
                     return Err(position);
                 }
@@ -88,9 +90,10 @@ impl Replayer {
         Some(replayed)
     }
 
+    /// Whether the reply is the recorded one, apart from identifiers, times and the order of its elements.
     fn accept_reply(&mut self, recorded: &Command, replayed: &Command) -> bool {
         let (Some(expected), Some(found)) = (&recorded.reply, &replayed.reply) else { return false };
-        // Some time has always passed.
+        // A remaining TTL differs from run to run, so any two positive ones count as equal.
         if let ("ttl" | "pttl", Value::Integer(1..), Value::Integer(1..)) = (recorded.name, expected, found) {
             return true;
         }

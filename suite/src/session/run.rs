@@ -141,7 +141,8 @@ impl Run {
         }
     }
 
-    /// The first status counts.
+    /// Ends the run. Later calls change nothing, so that the end of a process cannot replace the result of its
+    /// test.
     pub(super) fn finish(&self, status: TestStatus) {
         if !self.is_over.replace(true) {
             self.note_body(false);
@@ -268,6 +269,7 @@ impl Run {
         !is_void
     }
 
+    /// Marks the keys that this request has changed as foreign in all other operations that are running.
     fn note_disturbance(&self, request: &Request) {
         let has_popped = request.blocks() && request.may_write() && request.found_something();
         let changed = request.changes.iter().map(|change| &change.key);
@@ -296,6 +298,8 @@ impl Run {
         let mut inspector = self.shared.inspector.lock().await;
         let Some(position) = self.open_operations.borrow_mut().remove(id) else { return };
         self.after_operation(id, &mut inspector).await;
+        // Services write past the proxy. Their changes are the difference between what the proxy knows, and a fresh
+        // read of all keys.
         let known = if self.shared.stage.has_services { self.watch(&mut inspector).await } else { None };
         let after = self.watch_bound(&mut inspector).await;
         drop(inspector);
