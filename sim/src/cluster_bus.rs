@@ -148,12 +148,12 @@ impl World {
         from: MachineId,
         to: MachineId,
         messages: &[BusMessage],
-        meddling: BusFault,
+        fault: BusFault,
     ) -> u64 {
         let mut state = self.state();
         state.bus.last_rule += 1;
         let number = state.bus.last_rule;
-        state.bus.rules.push(BusRule { id: number, from, to, messages: messages.to_vec(), fault: meddling });
+        state.bus.rules.push(BusRule { id: number, from, to, messages: messages.to_vec(), fault });
         number
     }
 
@@ -205,9 +205,9 @@ impl WorldState {
                 self.record_vote(&frame, to);
             }
             let rule = self.fault_for(from, to, message);
-            let dropped = frame.len();
+            let frame_len = frame.len();
             match rule {
-                Some(BusFault::Dropped) => self.free_window(id, side, dropped),
+                Some(BusFault::Dropped) => self.free_window(id, side, frame_len),
                 Some(BusFault::Delayed(delay)) => self.hold_frame(id, side, frame, self.now + delay),
                 Some(BusFault::Garbled) => passing.extend_from_slice(&self.corrupted(frame)),
                 None if self.has_held_frames(id, side) => self.hold_frame(id, side, frame, self.now),
@@ -230,10 +230,10 @@ impl WorldState {
     fn corrupted(&mut self, mut frame: BytesMut) -> BytesMut {
         let mut rng = seeded_rng(self.seed, "garbled", self.bus.corrupted_frames);
         self.bus.corrupted_frames += 1;
-        if let Some(said) = frame.get_mut(HEADER_BYTES..).filter(|said| !said.is_empty()) {
+        if let Some(body) = frame.get_mut(HEADER_BYTES..).filter(|body| !body.is_empty()) {
             for _ in 0..CORRUPTED_BITS {
-                let at = below(&mut rng, said.len() as u64) as usize;
-                said[at] ^= 1 << below(&mut rng, 8);
+                let at = below(&mut rng, body.len() as u64) as usize;
+                body[at] ^= 1 << below(&mut rng, 8);
             }
         }
         frame

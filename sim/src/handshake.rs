@@ -59,16 +59,16 @@ impl World {
             if let (Some(to), Some(arrives)) = (to, arrives) {
                 self.sleep_until(arrives).await;
                 let target = SocketAddrV4::new(ip, address.port);
-                let (knock, answer) = {
+                let (outcome, answer) = {
                     let mut state = self.state();
                     let now = state.now;
                     (state.handle_syn(from, to, target), state.paths.arrival_time(now, to, from, 0))
                 };
-                let half_open = match knock {
+                let half_open = match outcome {
                     SynOutcome::Accepted(id) => Some(HalfOpen { world: self.clone(), id: Some(id) }),
                     SynOutcome::Refused | SynOutcome::Dropped => None,
                 };
-                if !matches!(knock, SynOutcome::Dropped)
+                if !matches!(outcome, SynOutcome::Dropped)
                     && let Some(arrives) = answer
                 {
                     self.sleep_until(arrives).await;
@@ -152,11 +152,13 @@ impl WorldState {
         Ok((machine, ip))
     }
 
-    /// Whether the address belongs to no running machine, over an open path. A cut path drops packets instead.
+    /// Whether the sender gets "host unreachable": no machine with power has the address. Over a cut path it gets
+    /// no answer at all.
     fn is_unreachable(&self, from: MachineId, to: Option<MachineId>, ip: Ipv4Addr) -> bool {
         let Some(to) = to else { return true };
         let machine = &self.machines[to.index()];
-        self.paths.is_open(from, to) && (!machine.has_power() || !ip.is_loopback() && machine.ip != ip)
+        let has_other_address = !ip.is_loopback() && machine.ip != ip;
+        self.paths.is_open(from, to) && (!machine.has_power() || has_other_address)
     }
 
     pub(crate) fn listen(

@@ -13,8 +13,9 @@ impl World {
         self.running().all(Cluster::is_ok)
             && self.running().all(|cluster| {
                 let owners = slot_owners(cluster);
-                let known = owners.iter().flatten().all(|id| self.is_live(*id));
-                first.get_or_insert_with(|| owners.clone()) == &owners && known
+                let are_owners_live = owners.iter().flatten().all(|id| self.is_live(*id));
+                let agrees_with_first = *first.get_or_insert_with(|| owners.clone()) == owners;
+                agrees_with_first && are_owners_live
             })
     }
 
@@ -22,8 +23,8 @@ impl World {
         self.machine_of(id).is_some_and(|machine| self.machines[machine].cluster.is_some())
     }
 
-    /// Checks one owner per slot after convergence, one vote per epoch, unique epochs of slot owners, and no replicas
-    /// of replicas.
+    /// Checks a cluster that has come to rest. Panics if a node has voted for two candidates in one epoch, two slot
+    /// owners share an epoch, a replica follows a replica, or the cluster has not converged.
     pub fn check_invariants(&self) {
         for machine in &self.machines {
             let mut seen: BTreeMap<u64, NodeId> = BTreeMap::new();

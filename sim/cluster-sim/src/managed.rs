@@ -39,7 +39,7 @@ impl World {
         self.running().all(|cluster| cluster.is_ok() && cluster.plan()[0].starts_with("settled"))
     }
 
-    /// The running machines that own slots.
+    /// The number of running machines that own slots, for each zone.
     pub fn primaries_by_zone(&self) -> [usize; ZONES] {
         let is_primary = |machine: &usize| {
             self.machines[*machine].cluster.as_ref().is_some_and(|cluster| cluster.myself().is_voter())
@@ -47,12 +47,12 @@ impl World {
         std::array::from_fn(|zone| self.machines_in_zone(zone).filter(is_primary).count())
     }
 
-    /// Whether so many running machines own slots, and all running machines serve.
+    /// Whether exactly `primaries` running machines own slots, and all running machines serve.
     pub fn serves_with(&self, primaries: usize) -> bool {
         self.running().all(Cluster::is_ok) && self.primaries_by_zone().iter().sum::<usize>() == primaries
     }
 
-    /// The machines have no keys.
+    /// Tells the cluster's management that this machine has no keys.
     pub(crate) fn inform_management(&mut self, machine: usize) {
         if let Some(cluster) = self.machines[machine].cluster.as_mut().filter(|cluster| cluster.is_managed())
         {

@@ -14,7 +14,7 @@ use crate::world::{Action, MS, World};
 /// Duration of one step of a node's work.
 const WORK: u64 = 2 * MS;
 
-/// The slot data in a machine's memory.
+/// The slot data of a machine. It survives a restart, as if the log were synced with every write.
 #[derive(Default)]
 pub struct SlotData {
     /// Writes that each slot has seen.
@@ -22,7 +22,7 @@ pub struct SlotData {
     pub records: BTreeMap<JobId, MigrationRecord>,
     /// Counts changes, so that replicas can follow.
     version: u64,
-    /// The disk holds the same data as the memory, because the log is synced at once.
+    /// The number of the connection behind each link.
     links: BTreeMap<MigrationLink, u64>,
     /// Jobs whose record has not reached the replicas yet.
     unacknowledged: Vec<(JobId, u64)>,

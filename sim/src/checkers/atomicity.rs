@@ -21,10 +21,10 @@ impl AtomicityViolations {
 
 /// Checks that no read and no final value shows a half-applied transaction or script.
 pub fn check_atomicity(history: &[Operation], final_data: &FinalData) -> AtomicityViolations {
-    let apart =
+    let torn_reads =
         history.iter().filter(|operation| matches!(operation.outcome, Outcome::Done(Answer::Torn(..))));
     AtomicityViolations {
-        observed: apart.map(|operation| operation.id).collect(),
+        observed: torn_reads.map(|operation| operation.id).collect(),
         at_end: final_data.split_pairs.clone(),
     }
 }

@@ -160,8 +160,8 @@ impl ClusterView {
     }
 }
 
-/// Slots whose owner differs between two views, or whose owner does not claim them itself: the names of both nodes,
-/// and a slot.
+/// One entry for each pair of views that name different owners of a slot: the names of both nodes, and the first
+/// such slot.
 pub fn owner_conflicts(views: &[ObservedView]) -> Vec<(String, String, u16)> {
     let mut conflicts = Vec::new();
     for (number, one) in views.iter().enumerate() {
@@ -175,7 +175,8 @@ pub fn owner_conflicts(views: &[ObservedView]) -> Vec<(String, String, u16)> {
     conflicts
 }
 
-/// Two owners that have claimed one slot under the same configuration epoch: the slot, the epoch, both names.
+/// Pairs of primaries that have claimed one slot under the same configuration epoch: the slot, the epoch, and both
+/// node IDs. The higher epoch wins a slot, so other nodes cannot decide between such claims.
 pub fn epoch_conflicts(views: &[ObservedView]) -> Vec<(u16, u64, String, String)> {
     let mut claims: BTreeMap<u64, Vec<(&str, SlotRange)>> = BTreeMap::new();
     for observed in views {
@@ -203,9 +204,10 @@ pub fn epoch_conflicts(views: &[ObservedView]) -> Vec<(u16, u64, String, String)
     conflicts
 }
 
-/// Views in which a chain of replicas leads back to its start: the reporting node, and a node of the cycle.
+/// Views in which replicas follow each other in a cycle: the name and the ID of the reporting node.
 pub fn replication_cycles(views: &[ObservedView]) -> Vec<(String, String)> {
-    let round = |view: &ClusterView, start: &str| {
+    // A chain with as many links as the cluster has members must pass one of them twice.
+    let leads_into_cycle = |view: &ClusterView, start: &str| {
         let mut at = start;
         for _ in 0..view.members.len() {
             match view.members.get(at).and_then(|member| member.primary.as_deref()) {
@@ -215,9 +217,10 @@ pub fn replication_cycles(views: &[ObservedView]) -> Vec<(String, String)> {
         }
         true
     };
-    let goes_round =
-        |observed: &&ObservedView| observed.view.members.keys().any(|id| round(&observed.view, id));
-    let found = views.iter().filter(goes_round);
+    let has_cycle = |observed: &&ObservedView| {
+        observed.view.members.keys().any(|id| leads_into_cycle(&observed.view, id))
+    };
+    let found = views.iter().filter(has_cycle);
     found.map(|observed| (observed.node.clone(), observed.view.myself.clone())).collect()
 }
 

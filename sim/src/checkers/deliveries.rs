@@ -3,6 +3,9 @@
 //! A pop delivers *at most once*: no element is delivered twice. A claim delivers *at least once*: an element whose
 //! put was acknowledged has been delivered, or it is still queued. A popped element is nowhere else, so each pop
 //! without a reply may have lost one element. A claim without a reply loses nothing.
+//!
+//! An element is the number of the operation that has put it. Operations are numbered from 1, in the order of the
+//! history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,10 +29,10 @@ pub struct DeliveryReport {
 /// Checks the delivery guarantees of all queues and streams.
 pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> DeliveryReport {
     let mut report = DeliveryReport::default();
-    let given = count_deliveries(history, &mut report);
-    let mut excuses = unanswered_pops(history);
+    let deliveries = count_deliveries(history, &mut report);
+    let mut pops_without_reply = unanswered_pops(history);
     for put in history.iter().filter(|operation| is_put(operation)) {
-        let times = given.get(&put.id.0).copied().unwrap_or(0);
+        let times = deliveries.get(&put.id.0).copied().unwrap_or(0);
         // Append-only workloads have no consumers, so they are skipped.
         let Some(waiting) = final_data.undelivered.get(&put.key) else { continue };
         let waiting = waiting.contains(&put.id.0);
@@ -37,10 +40,11 @@ pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> Delive
             report.resurrected.push(put.id);
         }
         // An entry that the stream has lost is a lost write, not a missing delivery.
-        let held = final_data.appended.get(&put.key).is_some_and(|entries| entries.contains(&put.id.0));
-        let owed = put.is_acknowledged() && (put.action == Action::Put || held);
-        if owed && times == 0 && !waiting {
-            match excuses.get_mut(put.key.as_str()).filter(|left| **left > 0) {
+        let is_in_stream =
+            final_data.appended.get(&put.key).is_some_and(|entries| entries.contains(&put.id.0));
+        let must_be_delivered = put.is_acknowledged() && (put.action == Action::Put || is_in_stream);
+        if must_be_delivered && times == 0 && !waiting {
+            match pops_without_reply.get_mut(put.key.as_str()).filter(|left| **left > 0) {
                 Some(left) => *left -= 1,
                 None => report.missing.push(put.id),
             }
@@ -51,7 +55,7 @@ pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> Delive
 
 /// Counts the deliveries of each element, and records those that were popped too often or never put.
 fn count_deliveries(history: &[Operation], report: &mut DeliveryReport) -> BTreeMap<u64, u64> {
-    let mut given: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut deliveries: BTreeMap<u64, u64> = BTreeMap::new();
     let mut repeated = BTreeSet::new();
     for operation in history {
         let Outcome::Done(Answer::Taken(Some(number))) = operation.outcome else { continue };
@@ -60,8 +64,9 @@ fn count_deliveries(history: &[Operation], report: &mut DeliveryReport) -> BTree
             report.resurrected.push(OpId(number));
             continue;
         };
-        let times = given.entry(number).or_default();
+        let times = deliveries.entry(number).or_default();
         *times += 1;
+        // A put that the client has sent again may have queued its element once for each attempt.
         match operation.action {
             Action::Pop if *times > u64::from(put.sends) => {
                 repeated.insert(put.id);
@@ -70,23 +75,23 @@ fn count_deliveries(history: &[Operation], report: &mut DeliveryReport) -> BTree
             _ => {}
         }
     }
-    report.delivered = given.len() as u64;
+    report.delivered = deliveries.len() as u64;
     report.repeated = repeated.into_iter().collect();
-    given
+    deliveries
 }
 
 /// For each queue, the number of pops without a reply. Each may have removed one element.
 fn unanswered_pops(history: &[Operation]) -> BTreeMap<&str, u64> {
-    let mut unheard: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut unanswered: BTreeMap<&str, u64> = BTreeMap::new();
     for operation in history.iter().filter(|operation| operation.action == Action::Pop) {
         // If a pop was sent several times, its reply belongs to the last attempt.
         let lost = match operation.outcome {
             Outcome::Unknown(_) | Outcome::Pending => operation.sends,
             Outcome::Done(_) | Outcome::Refused(_) => operation.sends - 1,
         };
-        *unheard.entry(&operation.key).or_default() += u64::from(lost);
+        *unanswered.entry(&operation.key).or_default() += u64::from(lost);
     }
-    unheard
+    unanswered
 }
 
 /// Streams keep their entries, so an append to a stream also counts as a put.

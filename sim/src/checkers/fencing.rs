@@ -44,9 +44,11 @@ pub fn check_fencing(history: &[Operation]) -> FencingReport {
     report
 }
 
-/// In the order of time.
+/// The writes that the holders would make to their resources, in the order of time.
 fn resource_writes(history: &[Operation]) -> Vec<ResourceWrite<'_>> {
-    let (mut writes, mut held) = (Vec::new(), BTreeMap::new());
+    let mut writes = Vec::new();
+    // For each client that holds a lock, its first write.
+    let mut held = BTreeMap::new();
     for operation in history {
         match (operation.action, &operation.outcome, operation.completed) {
             (Action::Acquire, Outcome::Done(Answer::Count(token)), Some(at)) => {

@@ -36,6 +36,7 @@ impl LostWrites {
 /// Compares the final data with the acknowledged writes.
 pub fn lost_writes(history: &[Operation], final_data: &FinalData) -> LostWrites {
     let mut report = LostWrites::default();
+    // Each append writes its operation's number. This counts how often each number is in the final data.
     let mut found: BTreeMap<u64, u64> = BTreeMap::new();
     for entry in final_data.appended.values().flatten() {
         *found.entry(*entry).or_default() += 1;
@@ -55,6 +56,7 @@ pub fn lost_writes(history: &[Operation], final_data: &FinalData) -> LostWrites 
             _ => {}
         }
     }
+    // The numbers that are left belong to no append.
     report.resurrected.extend(found.into_keys().map(OpId));
     lost.sort();
     report.window = lost.first().zip(lost.last()).map(|(first, last)| (first.0, last.0));
@@ -63,10 +65,12 @@ pub fn lost_writes(history: &[Operation], final_data: &FinalData) -> LostWrites 
     report
 }
 
+/// A counter has to end between the number of increments that were surely applied, and that number plus the
+/// attempts that were perhaps applied.
 fn count_increments(history: &[Operation], final_data: &FinalData, report: &mut LostWrites) {
-    let mut told: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
+    let mut increments_by_key: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
     for operation in history.iter().filter(|operation| operation.action == Action::Increment) {
-        let (surely, perhaps) = told.entry(&operation.key).or_default();
+        let (surely, perhaps) = increments_by_key.entry(&operation.key).or_default();
         // Each attempt of an unanswered operation may have been applied.
         let sends = i64::from(operation.sends);
         match operation.outcome {
@@ -75,7 +79,7 @@ fn count_increments(history: &[Operation], final_data: &FinalData, report: &mut 
             Outcome::Refused(_) => {}
         }
     }
-    for (key, (surely, perhaps)) in told {
+    for (key, (surely, perhaps)) in increments_by_key {
         let held = final_data.counters.get(key).copied().unwrap_or(0);
         report.acknowledged += surely as u64;
         report.increments_lost += (surely - held).max(0) as u64;

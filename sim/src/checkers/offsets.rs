@@ -9,7 +9,7 @@ use squall_clock::Mono;
 /// The role, replication ID and offset of one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OffsetSample {
-    /// When the request was sent, and when the reply arrived. The offset was valid at some moment between.
+    /// When the request was sent. The offset was valid at some moment between this time and `answered`.
     pub at: Mono,
     /// When the reply arrived.
     pub answered: Mono,
@@ -34,14 +34,15 @@ pub struct ImpossibleOffset {
     pub later: OffsetSample,
 }
 
-/// `positions` must be sorted by the time of the request.
+/// Finds the samples of primaries that contradict an earlier sample. `positions` must be sorted by the time of the
+/// request.
 pub fn impossible_offsets(positions: &[OffsetSample]) -> Vec<ImpossibleOffset> {
     let mut found = Vec::new();
     let mut last: BTreeMap<(&str, u32, &str), &OffsetSample> = BTreeMap::new();
     // The samples of replicas by replication ID, sorted by offset.
     let mut of_replicas: BTreeMap<&str, Vec<&OffsetSample>> = BTreeMap::new();
     for position in positions {
-        let mut refuse = |earlier: &OffsetSample| {
+        let mut report = |earlier: &OffsetSample| {
             found.push(ImpossibleOffset { earlier: earlier.clone(), later: position.clone() });
         };
         if position.is_primary {
@@ -50,12 +51,14 @@ pub fn impossible_offsets(positions: &[OffsetSample]) -> Vec<ImpossibleOffset> {
             let went_back =
                 |before: &&OffsetSample| before.offset > position.offset && before.answered <= position.at;
             if let Some(before) = last.insert(process, position).filter(went_back) {
-                refuse(before);
+                report(before);
             }
+            // A replica's higher offset is impossible only if it was reported before the primary was asked.
+            // Otherwise the primary may have written more in between.
             let known = of_replicas.get(position.replid.as_str()).into_iter().flatten().rev();
             let mut ahead = known.take_while(|known| known.offset > position.offset);
             if let Some(ahead) = ahead.find(|ahead| ahead.answered < position.at) {
-                refuse(ahead);
+                report(ahead);
             }
         } else {
             let known = of_replicas.entry(&position.replid).or_default();

@@ -47,14 +47,16 @@ pub fn check_pubsub(
     let mut report = PubSubReport {
         received: received.len() as u64,
         missed: missed(history, received, subscriptions),
-        longest_gap: longest_deafness(subscriptions),
+        longest_gap: longest_subscription_gap(subscriptions),
         ..Default::default()
     };
     let mut times: BTreeMap<(&str, u64, OpId, Option<&str>), u32> = BTreeMap::new();
     // For each subscriber, connection, channel and publishing node: the latest start of a publication whose message
     // was received.
     let mut latest: BTreeMap<(&str, u64, &str, &str), Mono> = BTreeMap::new();
-    let (mut repeated, mut reordered, mut risen) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut repeated = BTreeSet::new();
+    let mut reordered = BTreeSet::new();
+    let mut resurrected = BTreeSet::new();
     for ReceivedMessage {
         message,
         channel,
@@ -70,14 +72,14 @@ pub fn check_pubsub(
         let event = event.as_deref().map(|event| if event == "evicted" { "expired" } else { event });
         let publication =
             usize::try_from(message.0).ok().and_then(|number| history.get(number.checked_sub(1)?));
-        let meant = |operation: &&Operation| {
+        let could_have_sent_it = |operation: &&Operation| {
             operation.action == Action::Publish
                 && operation.key == *channel
                 && event.is_none_or(|event| EVENTS_OF_A_WRITE.contains(&event))
                 && !matches!(operation.outcome, Outcome::Refused(_))
         };
-        let Some(publication) = publication.filter(meant) else {
-            risen.insert(*message);
+        let Some(publication) = publication.filter(could_have_sent_it) else {
+            resurrected.insert(*message);
             continue;
         };
         let count = times.entry((listener, *connection, *message, event)).or_default();
@@ -102,29 +104,30 @@ pub fn check_pubsub(
     }
     report.repeated = repeated.into_iter().collect();
     report.reordered = reordered.into_iter().collect();
-    report.resurrected = risen.into_iter().collect();
+    report.resurrected = resurrected.into_iter().collect();
     report
 }
 
 fn missed(history: &[Operation], received: &[ReceivedMessage], subscriptions: &[Subscription]) -> Vec<OpId> {
+    // Of a write's events, only `set` is required. The key may expire after the subscription has ended.
     let received =
         received.iter().filter(|one| one.event.as_deref().is_none_or(|event| event == EVENTS_OF_A_WRITE[0]));
     let received: BTreeSet<(&str, u64, OpId)> =
         received.map(|one| (one.subscriber.as_str(), one.connection, one.message)).collect();
     let published = history.iter().filter(|one| one.action == Action::Publish && one.is_acknowledged());
-    let is_missed = |message: &&Operation, by: &Subscription| {
-        let stood = by.since <= message.invoked
-            && message.completed.is_some_and(|completed| completed + DELIVERY_TIME_MAX <= by.until);
-        let key = (by.subscriber.as_str(), by.connection, message.id);
-        stood && by.channels.contains(&message.key) && !received.contains(&key)
+    let is_missed = |message: &&Operation, subscription: &Subscription| {
+        let was_subscribed_throughout = subscription.since <= message.invoked
+            && message.completed.is_some_and(|completed| completed + DELIVERY_TIME_MAX <= subscription.until);
+        let key = (subscription.subscriber.as_str(), subscription.connection, message.id);
+        was_subscribed_throughout && subscription.channels.contains(&message.key) && !received.contains(&key)
     };
     published
-        .filter(|message| subscriptions.iter().any(|by| is_missed(message, by)))
+        .filter(|message| subscriptions.iter().any(|subscription| is_missed(message, subscription)))
         .map(|one| one.id)
         .collect()
 }
 
-fn longest_deafness(subscriptions: &[Subscription]) -> Nanos {
+fn longest_subscription_gap(subscriptions: &[Subscription]) -> Nanos {
     let mut ended: BTreeMap<&str, Mono> = BTreeMap::new();
     let gaps = subscriptions.iter().filter_map(|one| {
         let before = ended.insert(&one.subscriber, one.until);

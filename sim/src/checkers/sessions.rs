@@ -42,6 +42,7 @@ pub fn check_sessions(history: &[Operation]) -> SessionViolations {
             }
             (Action::Read, Outcome::Done(Answer::Value(value))) => {
                 let seen = match value {
+                    // A missing key counts as a value that was written before all others.
                     None => Some(WriteInterval { began: Mono(0), acknowledged: Some(Mono(0)) }),
                     Some(number) => write_of(history, *number).map(written),
                 };
@@ -64,6 +65,7 @@ fn is_older(value: WriteInterval, than: WriteInterval) -> bool {
     value.acknowledged.is_some_and(|acknowledged| acknowledged < than.began)
 }
 
+/// The write of a value. Each write stores its own number, and operations are numbered from 1.
 fn write_of(history: &[Operation], number: u64) -> Option<&Operation> {
     history.get(usize::try_from(number).ok()?.checked_sub(1)?)
 }

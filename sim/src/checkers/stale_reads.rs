@@ -45,14 +45,16 @@ pub fn stale_reads(history: &[Operation]) -> StaleReads {
         report.reads += 1;
         // A write of unknown outcome, or one sent again, may have been applied after all others, so reads of its
         // value never count as stale.
-        let seen = value.and_then(|number| history.get(usize::try_from(number).ok()?.checked_sub(1)?));
-        let after = match (value, seen) {
+        let write_of_value =
+            value.and_then(|number| history.get(usize::try_from(number).ok()?.checked_sub(1)?));
+        let written_by = match (value, write_of_value) {
             (None, _) => Some(Mono(0)),
             (Some(_), Some(write)) if write.is_acknowledged() && write.sends == 1 => write.completed,
             _ => None,
         };
-        let overwritten =
-            after.zip(keys.get(read.key.as_str())).and_then(|(after, key)| key.overwritten(after));
+        let overwritten = written_by
+            .zip(keys.get(read.key.as_str()))
+            .and_then(|(written_by, key)| key.overwritten(written_by));
         if let Some(overwritten) = overwritten.filter(|overwritten| *overwritten < read.invoked) {
             report.stale.push((read.id, read.invoked.since(overwritten)));
         }

@@ -137,7 +137,7 @@ fn is_false(flag: &bool) -> bool {
 impl fmt::Display for DiskFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let failing = || self.fails.iter().map(DiskOp::to_string).collect::<Vec<_>>().join(", ");
-        let told = [
+        let parts = [
             self.latency.map(|latency| format!("{latency} slower")),
             self.bandwidth.map(|rate| format!("bandwidth {rate}")),
             self.capacity.map(|capacity| format!("full at {capacity}")),
@@ -149,9 +149,9 @@ impl fmt::Display for DiskFault {
             self.loses_names.then(|| "loses names".to_owned()),
             (!self.rots.is_empty()).then(|| format!("turns bits in {}", self.rots)),
         ];
-        let told: Vec<String> = told.into_iter().flatten().collect();
-        f.write_str(if told.is_empty() { "healthy" } else { "" })?;
-        f.write_str(&told.join(", "))
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        f.write_str(if parts.is_empty() { "healthy" } else { "" })?;
+        f.write_str(&parts.join(", "))
     }
 }
 

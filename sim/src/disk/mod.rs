@@ -55,8 +55,8 @@ impl SimDisk {
         let disk = self.clone();
         async move {
             let state = disk.state();
-            let turn = state.borrow_mut().next_operation();
-            if turn == OperationFate::Ignored {
+            let fate = state.borrow_mut().next_operation();
+            if fate == OperationFate::Ignored {
                 return std::future::pending().await;
             }
             let (outcome, done) = {
@@ -75,7 +75,7 @@ impl SimDisk {
             if done > disk.world.now() {
                 disk.world.sleep_until(done).await;
             }
-            turn.reply(outcome).await
+            fate.reply(outcome).await
         }
     }
 
@@ -90,8 +90,8 @@ impl SimDisk {
         let disk = self.clone();
         async move {
             let state = disk.state();
-            let turn = state.borrow_mut().next_operation();
-            if turn == OperationFate::Ignored {
+            let fate = state.borrow_mut().next_operation();
+            if fate == OperationFate::Ignored {
                 return std::future::pending().await;
             }
             let now = disk.world.now();
@@ -108,7 +108,7 @@ impl SimDisk {
                 allowed.and_then(|()| change(&mut state))
             };
             disk.trace(op, &path, 0, outcome.as_ref().err());
-            turn.reply(outcome).await
+            fate.reply(outcome).await
         }
     }
 

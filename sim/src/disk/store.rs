@@ -60,9 +60,11 @@ struct HangPoint {
 /// What happens to an operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OperationFate {
+    /// The operation takes effect and completes.
     Answered,
     /// The operation takes effect, but never completes.
     Unanswered,
+    /// The operation has no effect, and never completes.
     Ignored,
 }
 
@@ -356,18 +358,18 @@ impl Inode {
         let cut = self.data.len() - len;
         if len < self.durable_len {
             let mut tail = self.data[len..self.durable_len].to_vec();
-            for missed in self.lost_ranges.iter().filter(|missed| missed.end > len) {
+            for lost in self.lost_ranges.iter().filter(|lost| lost.end > len) {
                 // The truncated tail may contain a part of a lost range.
-                let end = missed.end.min(self.durable_len) - len;
-                tail[missed.start.saturating_sub(len).min(end)..end].fill(0);
+                let end = lost.end.min(self.durable_len) - len;
+                tail[lost.start.saturating_sub(len).min(end)..end].fill(0);
             }
             tail.append(&mut self.truncated_tail);
             (self.truncated_tail, self.durable_len) = (tail, len);
         }
         self.data.truncate(len);
-        self.lost_ranges.retain_mut(|missed| {
-            missed.end = missed.end.min(len);
-            missed.start < missed.end
+        self.lost_ranges.retain_mut(|lost| {
+            lost.end = lost.end.min(len);
+            lost.start < lost.end
         });
         cut
     }
@@ -380,7 +382,7 @@ impl Inode {
     /// The unsynced bytes stay readable, but no later sync writes them.
     pub(crate) fn fail_sync(&mut self) {
         // An earlier failed sync, without a successful one since, covered the beginning of the same bytes.
-        self.lost_ranges.retain(|missed| missed.end <= self.durable_len);
+        self.lost_ranges.retain(|lost| lost.end <= self.durable_len);
         if self.durable_len < self.data.len() {
             self.lost_ranges.push(self.durable_len..self.data.len());
         }
@@ -388,20 +390,20 @@ impl Inode {
 
     /// Applies a power loss. Afterwards `durable_len` is the first byte that it affected.
     fn lose_power(&mut self, torn: TornTail, rng: &mut ChaCha8Rng) {
-        let mut missed = std::mem::take(&mut self.lost_ranges);
+        let mut lost = std::mem::take(&mut self.lost_ranges);
         if !self.truncated_tail.is_empty() && rng.next_u32().is_multiple_of(2) {
-            // The truncated tail has not been replaced by new data either.
-            missed.retain(|missed| missed.end <= self.durable_len);
+            // The truncation was not durable: the old tail returns, and what was written since is gone.
+            lost.retain(|lost| lost.end <= self.durable_len);
             self.data.truncate(self.durable_len);
             self.data.append(&mut self.truncated_tail);
         } else {
             // A lost range at the end of the durable data is the same as an unsynced tail.
-            while let Some(last) = missed.pop_if(|last| last.end >= self.durable_len) {
+            while let Some(last) = lost.pop_if(|last| last.end >= self.durable_len) {
                 self.durable_len = self.durable_len.min(last.start);
             }
             self.tear_unsynced(torn, rng);
         }
-        for hole in missed {
+        for hole in lost {
             self.durable_len = self.durable_len.min(hole.start);
             self.data[hole].fill(0);
         }

@@ -169,52 +169,55 @@ impl Experiment {
         B: Fn(Trial) -> F + Clone + Send + 'static,
         F: Future<Output = Result<(), String>> + 'static,
     {
-        let asked = self.configured_by_environment();
+        let experiment = self.configured_by_environment();
         let begun = Instant::now();
-        let (first, last) = (*asked.seeds.start(), *asked.seeds.end());
-        let (mut passed, mut cases) = (Passed { seeds: 0, simulated: Nanos::ZERO }, Vec::new());
-        let mut told = begun;
-        for seed in first..=if asked.hunt.is_some() { u64::MAX } else { last } {
-            if seed > last && asked.hunt.is_some_and(|time| begun.elapsed() >= time) {
+        let first = *experiment.seeds.start();
+        let last = *experiment.seeds.end();
+        let mut passed = Passed { seeds: 0, simulated: Nanos::ZERO };
+        let mut cases = Vec::new();
+        let mut last_progress = begun;
+        // A hunt plays all chosen seeds, and then further ones until its time is over.
+        for seed in first..=if experiment.hunt.is_some() { u64::MAX } else { last } {
+            if seed > last && experiment.hunt.is_some_and(|time| begun.elapsed() >= time) {
                 break;
             }
-            let (plan, started) = (asked.plan_of(seed), Instant::now());
-            let played = asked.play(seed, &plan, &body, None);
+            let (plan, started) = (experiment.plan_of(seed), Instant::now());
+            let played = experiment.play(seed, &plan, &body, None);
             let problem = problem_of(&played);
-            asked.note(&mut cases, seed, started.elapsed(), &played);
+            experiment.add_junit_case(&mut cases, seed, started.elapsed(), &played);
             if let Some(problem) = problem {
-                let found = asked.describe(seed, problem, plan, &body);
-                asked.write_junit(&cases);
+                let found = experiment.reduce_and_save(seed, problem, plan, &body);
+                experiment.write_junit(&cases);
                 return Err(Box::new(found));
             }
             passed.seeds += 1;
             passed.simulated = Nanos(passed.simulated.0 + played.map_or(0, |run| run.simulated.0));
-            if told.elapsed() > PROGRESS_EVERY {
-                told = Instant::now();
-                eprintln!("{}: {} seeds passed", asked.name, passed.seeds);
+            if last_progress.elapsed() > PROGRESS_EVERY {
+                last_progress = Instant::now();
+                eprintln!("{}: {} seeds passed", experiment.name, passed.seeds);
             }
         }
-        asked.write_junit(&cases);
+        experiment.write_junit(&cases);
         Ok(passed)
     }
 
     #[allow(clippy::disallowed_methods, reason = "people choose seeds and folders by the environment")]
     fn configured_by_environment(self) -> Experiment {
-        let asked = |name: &str| std::env::var(name).ok().filter(|text| !text.is_empty());
+        let variable = |name: &str| std::env::var(name).ok().filter(|text| !text.is_empty());
         let refuse = |name: &str, text: &str| -> ! { panic!("{name}: `{text}` is not understood") };
         let mut experiment = self;
-        if let Some(text) = asked("SQUALL_SEEDS") {
+        if let Some(text) = variable("SQUALL_SEEDS") {
             let (first, last) = text.split_once("..").unwrap_or((&text, &text));
             let (Ok(first), Ok(last)) = (first.trim().parse(), last.trim().parse()) else {
                 refuse("SQUALL_SEEDS", &text)
             };
             experiment.seeds = first..=last;
         }
-        if let Some(text) = asked("SQUALL_HUNT") {
+        if let Some(text) = variable("SQUALL_HUNT") {
             let time: Span = text.parse().unwrap_or_else(|_| refuse("SQUALL_HUNT", &text));
             experiment.hunt = Some(Duration::from_nanos(time.0.0));
         }
-        experiment.artefacts = asked("SQUALL_ARTEFACTS").map(PathBuf::from).or(experiment.artefacts);
+        experiment.artefacts = variable("SQUALL_ARTEFACTS").map(PathBuf::from).or(experiment.artefacts);
         experiment
     }
 
@@ -256,7 +259,7 @@ impl Experiment {
     }
 
     /// Reduces the failure, and writes it down.
-    fn describe<B, F>(&self, seed: u64, problem: String, plan: FaultPlan, body: &B) -> Found
+    fn reduce_and_save<B, F>(&self, seed: u64, problem: String, plan: FaultPlan, body: &B) -> Found
     where
         B: Fn(Trial) -> F + Clone + Send + 'static,
         F: Future<Output = Result<(), String>> + 'static,
@@ -282,7 +285,7 @@ impl Experiment {
         Ok(folder)
     }
 
-    fn note(
+    fn add_junit_case(
         &self,
         cases: &mut Vec<Case>,
         seed: u64,
@@ -324,7 +327,7 @@ fn problem_of(played: &Result<Run<Played>, RunFailure>) -> Option<String> {
     }
 }
 
-/// A problem without its numbers.
+/// A problem without its numbers. A reduced plan has the same failure if its problem is of the same kind.
 fn kind(problem: &str) -> String {
     problem.chars().filter(|letter| !letter.is_ascii_digit()).collect()
 }

@@ -17,8 +17,10 @@ impl Fault {
             }
             Fault::Isolate { .. } => {
                 let all = world.machine_ids();
-                let of = |id: MachineId| all.iter().filter(move |other| **other != id).map(move |o| (id, *o));
-                let mut paths: Vec<_> = resolve_side(world, &left, &[]).into_iter().flat_map(of).collect();
+                let paths_from =
+                    |id: MachineId| all.iter().filter(move |other| **other != id).map(move |o| (id, *o));
+                let mut paths: Vec<_> =
+                    resolve_side(world, &left, &[]).into_iter().flat_map(paths_from).collect();
                 paths = both_ways(paths);
                 paths.sort();
                 paths.dedup();
@@ -26,7 +28,8 @@ impl Fault {
             }
             Fault::Bridge { .. } | Fault::Ring { .. } => {
                 let nodes = resolve_side(world, &left, &right);
-                let apart = |one: usize, other: usize| match self {
+                // In a ring, only neighbours stay connected. With a bridge, none of the nodes do.
+                let is_cut = |one: usize, other: usize| match self {
                     Fault::Ring { .. } => {
                         let distance = one.abs_diff(other);
                         distance > 1 && distance < nodes.len() - 1
@@ -35,7 +38,7 @@ impl Fault {
                 };
                 let count = nodes.len();
                 let all = (0..count).flat_map(|one| (0..count).map(move |other| (one, other)));
-                let paths = all.filter(|(one, other)| apart(*one, *other));
+                let paths = all.filter(|(one, other)| is_cut(*one, *other));
                 Ok(Some(cut_paths(world, paths.map(|(one, other)| (nodes[one], nodes[other])).collect())))
             }
             Fault::Flapping { down, up, .. } => {
@@ -68,10 +71,10 @@ impl Fault {
                 })))
             }
             Fault::Bus { messages, delay, garbled, .. } => {
-                let meddling = BusFault::from_options(delay.map(|span| span.0), *garbled);
+                let bus_fault = BusFault::from_options(delay.map(|span| span.0), *garbled);
                 let rules: Vec<u64> = machine_pairs(world, &left, &right)
                     .into_iter()
-                    .map(|(from, to)| world.add_bus_fault(from, to, messages, meddling))
+                    .map(|(from, to)| world.add_bus_fault(from, to, messages, bus_fault))
                     .collect();
                 Ok(Some(Box::new(move |world| {
                     rules.into_iter().for_each(|rule| world.remove_bus_fault(rule))

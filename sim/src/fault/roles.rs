@@ -17,14 +17,14 @@ impl Fault {
     pub(super) fn resolve_roles(&self, roles: &RoleResolver) -> Option<Fault> {
         let mut fault = self.clone();
         for list in fault.name_lists() {
-            let played = |name: String| if is_role(&name) { roles(&name) } else { vec![name] };
-            *list = std::mem::take(list).into_iter().flat_map(played).collect();
+            let machines_of = |name: String| if is_role(&name) { roles(&name) } else { vec![name] };
+            *list = std::mem::take(list).into_iter().flat_map(machines_of).collect();
         }
         if let Some(node) = fault.node_mut().filter(|node| is_role(node)) {
             *node = roles(node).into_iter().next()?;
         }
-        let is_whole = fault.name_lists().iter().all(|list| !list.is_empty());
-        is_whole.then_some(fault)
+        let has_machines_on_each_side = fault.name_lists().iter().all(|list| !list.is_empty());
+        has_machines_on_each_side.then_some(fault)
     }
 
     pub(super) fn node_mut(&mut self) -> Option<&mut String> {

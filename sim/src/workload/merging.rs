@@ -8,13 +8,14 @@ use super::WorkSpec;
 use super::requests::{Request, words};
 use crate::random::below;
 
-/// The reason of an operation of `promises`, `caches` or `sessions` that has found one broken begins with this. It ends with
-/// the keys that disagree.
+/// An operation of `promises`, `caches` or `sessions` that finds a broken promise is refused with a reason that
+/// begins with this text, and ends with the keys that disagree.
 pub const BROKEN_PROMISE: &str = "BROKEN";
 
 /// Clients race for a key for this long. Then nobody writes it again, so a difference stays to the end.
 const RACE_NANOS: u64 = 1_500_000_000;
 
+/// Each list has the commands that race for one key. `k` stands for the key, and `#` for the operation's number.
 pub(super) const RACES: &[&[&str]] = &[
     &["SET k #", "INCRBY k #", "INCRBY k #", "DEL k"],
     &["INCRBY k #", "INCRBY k #", "INCRBY k #", "DEL k"],
@@ -62,7 +63,9 @@ pub(super) const EDIT_RACES: &[&[&str]] = &[
 /// leave the excuse to whoever observes the servers. The operation has made its own change all the same.
 pub const LOST_PROLONGED_KEY: &str = "BROKEN: a prolonged key has other writes than were made:";
 
-/// What holds in every state that has the causes of each of its writes. `k` names a key, and `id` is unique.
+/// Checks what must hold at any site that applies each write after those that its writer had seen. [`CHANGES`] add
+/// a member to the set `live` and count it in `added`, copy that count into the hash `effects`, and move all
+/// members to the set `dead`. In the script, `k` gives the full name of a key, and `id` is the operation's number.
 ///
 /// A member leaves `live` only for `dead`. A reconciliation may bring deleted members back, and may lose increments of `added`.
 /// But it unites two sets, and a rebased DEL removes only what its site had seen, so it takes no member from both. The reason
@@ -106,7 +109,9 @@ const CHANGES: [&str; 5] = [
      if session and call('PERSIST', k(session)) == 1 then call('SADD', k'kept', session) end",
 ];
 
-/// Checks the hashes of all clients, and adds to this one's. Each has one writer, so no merge explains a part of it.
+/// Checks the hashes of all clients, and adds a field to this client's own. A whole hash has a time to live, the
+/// fields `count` and `body`, and `count` further fields. Each hash has only one writer, so a merge cannot explain
+/// a partial one. The arguments are the operation's number, the client, the size of the body and the time to live.
 const CACHE: &str = "local call, own = redis.call, KEYS[1] .. ':' .. ARGV[2]
 local is_new = call('EXISTS', own) == 0
 if call('INFO', 'sites'):find('site_writes_id:0+\\r') then return 'BROKEN: a site without data answers a read' end
@@ -125,6 +130,10 @@ if is_new then call('HSET', own, 'body', ('x'):rep(ARGV[3])) call('PEXPIRE', own
 ///
 /// The types `n` and `d` are a counter and a document that each visit creates with NX if they are missing. The type `f` is a
 /// field with a time of its own. That is only ever made persistent, since of a field's concurrent times the newest counts.
+///
+/// Each entry of `types` has the command that makes a visit, the one that reads the number of visits, and perhaps
+/// one that creates the key. The arguments are the operation's number, the lease, the step and the type of a new
+/// session.
 const SESSION: &str = r#"local function k(name) return KEYS[1] .. ':' .. name end
 local call, id, lease = redis.call, ARGV[1], tonumber(ARGV[2])
 local types = {

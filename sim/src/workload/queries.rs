@@ -108,12 +108,14 @@ impl Queries {
 }
 
 impl Written {
-    /// Whether a document may hold this: nothing if it is absent, or one number.
+    /// Whether a document may hold this number: that of the last acknowledged write, or of any uncertain one.
+    /// `held` is empty for a missing document, which is right only if no write was acknowledged.
     fn may_be_last(&self, held: &[u64]) -> bool {
         held.first() == self.acknowledged.last() || held.first().is_some_and(|it| self.uncertain.contains(it))
     }
 
-    /// Whether a series may have exactly these samples.
+    /// Whether a series may have these samples: all acknowledged ones in their order, and otherwise only uncertain
+    /// ones.
     fn may_be_all(&self, held: &[u64]) -> bool {
         held.iter().filter(|sample| !self.uncertain.contains(sample)).eq(&self.acknowledged)
     }

@@ -66,9 +66,9 @@ impl<H: TestbedHost> Subscriber<H> {
                 let connection = self.client.connection_number().expect("the answer came over one");
                 let (listener, node) = (self.name.clone(), self.client.current_node());
                 let (channels, since) = (self.channels.clone(), self.subscribed_at);
-                let stands =
+                let subscription =
                     Subscription { subscriber: listener, channels, node, connection, since, until: since };
-                let number = self.history.record_subscription(stands);
+                let number = self.history.record_subscription(subscription);
                 self.receive_all(number, &stop).await;
                 if !stop() {
                     self.complete(Outcome::Unknown("the subscription has ended".to_owned()));
@@ -107,7 +107,7 @@ impl<H: TestbedHost> Subscriber<H> {
 
     /// Receives messages until the node stops answering or ends the subscription.
     async fn receive_all(&mut self, subscription: usize, stop: &impl Fn() -> bool) {
-        let mut asked = false;
+        let mut has_pinged = false;
         while !stop() {
             let Some(connection) = self.client.connection_number() else { return };
             if self.work.subscribers_publish && !self.publish_if_due().await {
@@ -117,7 +117,7 @@ impl<H: TestbedHost> Subscriber<H> {
                 // The history may have been taken.
                 _ if stop() && self.publication.is_some() => return,
                 Ok(Some(value)) => {
-                    asked = false;
+                    has_pinged = false;
                     self.history.extend_subscription(subscription, self.host.now().mono);
                     if ends_subscription(&value) {
                         return;
@@ -130,8 +130,8 @@ impl<H: TestbedHost> Subscriber<H> {
                         _ => {}
                     }
                 }
-                Ok(None) if !asked => {
-                    asked = true;
+                Ok(None) if !has_pinged => {
+                    has_pinged = true;
                     if self.client.send(&[b"PING"]).await.is_err() {
                         return;
                     }

@@ -17,8 +17,11 @@ use crate::history::{Action, Answer, OpId, Operation, Outcome};
 /// interval; otherwise it held the value at some moment between `last_start` and `first_end`. `None` means before the
 /// first operation.
 struct Zone {
+    /// When the write of the value began.
     written: Option<Mono>,
+    /// The earliest completion among the write and the reads of its value.
     first_end: Option<Mono>,
+    /// The latest start among them.
     last_start: Option<Mono>,
 }
 
@@ -43,7 +46,9 @@ fn is_explained(history: &[&Operation], until: Mono) -> bool {
     let end = |operation: &Operation| completion(operation).filter(|end| *end <= until);
     let mut values = BTreeMap::from([(None, Zone { written: None, first_end: None, last_start: None })]);
     for write in history.iter().filter(|operation| operation.action == Action::Write) {
-        let (written, first_end) = (Some(write.invoked), Some(end(write).unwrap_or(Mono(u64::MAX))));
+        let written = Some(write.invoked);
+        // A write without an acknowledgement may take effect at any later time.
+        let first_end = Some(end(write).unwrap_or(Mono(u64::MAX)));
         values.entry(Some(write.id.0)).or_insert(Zone { written, first_end, last_start: written });
     }
     for read in history {
@@ -53,16 +58,20 @@ fn is_explained(history: &[&Operation], until: Mono) -> bool {
                 zone.first_end = zone.first_end.min(Some(end));
                 zone.last_start = zone.last_start.max(Some(read.invoked));
             }
+            // Nobody has written this value, or its write began only after the read had ended.
             _ => return false,
         }
     }
     let (mut spans, moments): (Vec<Zone>, Vec<Zone>) =
         values.into_values().partition(|zone| zone.first_end < zone.last_start);
     spans.sort_unstable_by_key(|span| span.first_end);
-    let apart = spans.windows(2).all(|pair| pair[0].last_start <= pair[1].first_end);
-    apart
-        && moments.iter().all(|moment| {
-            let begun = spans.partition_point(|span| span.first_end < moment.last_start);
-            begun == 0 || spans[begun - 1].last_start <= moment.first_end
-        })
+    // The register cannot hold two values at once.
+    let spans_are_disjoint = spans.windows(2).all(|pair| pair[0].last_start <= pair[1].first_end);
+    // A value has no moment of its own if all its possible moments lie within another value's span. Among disjoint
+    // spans, that can only be the last one that begins before them.
+    let lies_within_a_span = |moment: &Zone| {
+        let begun = spans.partition_point(|span| span.first_end < moment.last_start);
+        begun > 0 && moment.first_end < spans[begun - 1].last_start
+    };
+    spans_are_disjoint && !moments.iter().any(lies_within_a_span)
 }

@@ -1,5 +1,9 @@
 //! The general search of Wing and Gong, with Lowe's cache of visited states: try each operation that may come next,
 //! backtrack if none fits, and never try the same set of operations with the same value twice.
+//!
+//! An operation is *placed* once it has its position in the order that is being built. A linked list has the starts
+//! and ends of all other operations, sorted by time. Those that start before the first end in that list may come
+//! next.
 
 use std::collections::BTreeSet;
 
@@ -40,12 +44,12 @@ pub(super) fn apply(held: KeyState, operation: &Operation) -> Option<KeyState> {
         (KeyState::Register(value), Action::Read, Outcome::Done(Answer::Value(read))) => {
             (value == *read).then_some(held)
         }
-        (KeyState::Counter(count), Action::Increment, Outcome::Done(Answer::Count(told))) => {
-            (count + 1 == *told).then_some(KeyState::Counter(*told))
+        (KeyState::Counter(count), Action::Increment, Outcome::Done(Answer::Count(replied))) => {
+            (count + 1 == *replied).then_some(KeyState::Counter(*replied))
         }
         (KeyState::Counter(count), Action::Increment, _) => Some(KeyState::Counter(count + 1)),
-        (KeyState::Counter(count), Action::Read, Outcome::Done(Answer::Count(told))) => {
-            (count == *told).then_some(held)
+        (KeyState::Counter(count), Action::Read, Outcome::Done(Answer::Count(replied))) => {
+            (count == *replied).then_some(held)
         }
         _ => None,
     }
@@ -54,8 +58,8 @@ pub(super) fn apply(held: KeyState, operation: &Operation) -> Option<KeyState> {
 /// The counter's value before the operation, as its reply implies.
 fn expected_count(operation: &Operation) -> Option<i64> {
     match (operation.action, &operation.outcome) {
-        (Action::Increment, Outcome::Done(Answer::Count(told))) => Some(told - 1),
-        (Action::Read, Outcome::Done(Answer::Count(told))) => Some(*told),
+        (Action::Increment, Outcome::Done(Answer::Count(replied))) => Some(replied - 1),
+        (Action::Read, Outcome::Done(Answer::Count(replied))) => Some(*replied),
         _ => None,
     }
 }
@@ -111,10 +115,14 @@ impl Search {
         // At equal times, starts come before ends: operations that touch count as concurrent.
         let mut times: Vec<(Mono, bool, usize)> = Vec::new();
         for (number, operation) in operations.iter().enumerate() {
-            let sure = operation.is_acknowledged();
+            let is_acknowledged = operation.is_acknowledged();
             times.push((operation.invoked, false, number));
-            if sure || operation.action != Action::Increment {
-                times.push((operation.completed.filter(|_| sure).unwrap_or(Mono(u64::MAX)), true, number));
+            if is_acknowledged || operation.action != Action::Increment {
+                times.push((
+                    operation.completed.filter(|_| is_acknowledged).unwrap_or(Mono(u64::MAX)),
+                    true,
+                    number,
+                ));
             }
         }
         times.sort();
@@ -134,8 +142,8 @@ impl Search {
         let mut begun = vec![0; operations.len()];
         for (_, is_end, operation) in times {
             let place = search.entries.len();
-            let alike = operations[operation].action == Action::Increment;
-            if alike && !operations[operation].is_acknowledged() {
+            let is_increment = operations[operation].action == Action::Increment;
+            if is_increment && !operations[operation].is_acknowledged() {
                 search.unknown_increments.push(place);
                 continue;
             }
@@ -151,7 +159,8 @@ impl Search {
     }
 
     fn run(&mut self, operations: &[&Operation], initial: KeyState) -> Linearizability {
-        let (mut held, mut placed) = (initial, LinearizedSet::default());
+        let mut held = initial;
+        let mut placed = LinearizedSet::default();
         let mut path: Vec<(Choice, KeyState)> = Vec::new();
         let mut place = self.entries[HEAD].after;
         while self.entries[HEAD].after != HEAD {
@@ -160,6 +169,8 @@ impl Search {
                 return Linearizability::Undecided { steps: self.steps };
             }
             let operation = self.entries[place].operation;
+            // An entry without `end` is itself an end. Whatever starts after it has to follow its operation, so no
+            // listed operation is left to try.
             if self.entries[place].end.is_none() {
                 if let Some(next) = self.next_unknown_increment(place, held, placed) {
                     path.push((Choice::UnknownIncrement, held));
@@ -215,8 +226,9 @@ impl Search {
             return None;
         }
         let next = KeyState::Counter(count + 1);
-        let open = begins <= place && self.visited.insert((placed, self.unknown_increments_used + 1, next));
-        open.then_some(next)
+        let is_worth_trying =
+            begins <= place && self.visited.insert((placed, self.unknown_increments_used + 1, next));
+        is_worth_trying.then_some(next)
     }
 
     /// Undoes steps until one has an alternative; returns where the search continues.
@@ -244,6 +256,7 @@ impl Search {
         }
     }
 
+    /// Unlinks the start and the end of an operation. They keep their own links, by which `unlift` puts them back.
     fn lift(&mut self, begin: usize) {
         let end = self.entries[begin].end.expect("only a beginning is taken out");
         for place in [begin, end] {
