@@ -34,10 +34,10 @@ pub fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped:
     let mut outages = Vec::new();
     for operation in history {
         let client = operation.client.as_str();
-        let before = waiting.remove(client);
-        let from = before.unwrap_or(operation.invoked);
+        let unserved_since = waiting.remove(client);
+        let from = unserved_since.unwrap_or(operation.invoked);
         match operation.completed.filter(|_| operation.is_served()) {
-            Some(to) if before.is_some() || !waits_for_elements(operation) => {
+            Some(to) if unserved_since.is_some() || !waits_for_elements(operation) => {
                 outages.push((client, from, to));
             }
             Some(_) => {}
@@ -45,7 +45,7 @@ pub fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped:
         }
     }
     outages.extend(waiting.into_iter().map(|(client, from)| (client, from, stopped.max(from))));
-    // Of equal outages, the first.
+    // `max_by_key` returns the last of equal outages, so the reversal makes it the first.
     let longest = outages.into_iter().rev().max_by_key(|(_, from, to)| to.since(*from));
     longest.map(|(client, from, to)| Outage { client: client.to_owned(), from, to })
 }

@@ -64,7 +64,7 @@ pub(super) struct Success {
     pub(super) is_of_dead_server: bool,
     /// The backup must need no object that was archived before this time.
     pub(super) knows_archive_of: Mono,
-    /// The store when it did so.
+    /// The store at the moment of the report.
     pub(super) store: FrozenStore,
 }
 

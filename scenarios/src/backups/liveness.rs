@@ -7,13 +7,14 @@ use squall_clock::Nanos;
 use super::Backups;
 use super::store::{StoreClient, sequence_of};
 
-/// A job gives its lease one second.
+/// A job waits at most one second for the store to accept its lease. The rest is a margin for latency.
 const LEASE_WAIT_MAX: Nanos = Nanos::from_millis(1_500);
-/// The announcement of a single piece fits.
+/// Enough room for the object with which retention announces the removal of a single piece.
 const ANNOUNCEMENT_BYTES: u64 = 128;
 
 impl Backups {
-    /// A backup needs neither its lease nor an archived object, and replaces no object.
+    /// A backup may blame the store only if a read or a write has failed, or if the store was full. A refused
+    /// lease, an archived object and a write-once rule are no causes, since a backup has to work in spite of them.
     pub(super) fn judge_failed_backup(&self, client: &StoreClient, error: &BackupError) {
         let trouble = client.trouble.get();
         let has_cause =

@@ -81,7 +81,8 @@ impl Backups {
         self.world.start(self.machine, Rc::new(program));
     }
 
-    /// The nodes agree, and the clients have stopped.
+    /// Heals the store, lets the jobs end, and checks all backups. The clients must have stopped, and the nodes
+    /// must have converged.
     pub(crate) async fn check(self: &Rc<Self>) -> BackupVerdict {
         self.store.heal();
         self.world.sleep(SETTLING).await;

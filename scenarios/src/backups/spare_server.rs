@@ -12,7 +12,7 @@ use squall_sim::{MachineId, MachineStatus, Process, SimHost, World};
 use crate::nodes::state_history::Digest;
 
 const POLL_INTERVAL: Nanos = Nanos::from_millis(5);
-/// It refuses a log with a torn end, which no restore may leave.
+/// With this configuration, the server refuses a log with a torn end, which no restore may leave.
 const CONFIG: &str =
     "bind *\nprotected-mode no\nsave \"\"\naof-load-truncated no\naof-load-corrupt-tail-max-size 0\n";
 
@@ -21,7 +21,7 @@ const CONFIG: &str =
 pub(super) struct Files(pub(super) BTreeMap<String, Vec<u8>>);
 
 impl Files {
-    /// Those below a folder of a machine.
+    /// Reads all files below a folder of a machine.
     pub(super) fn read(world: &World, machine: MachineId, folder: &str) -> Files {
         let prefix = format!("{folder}/");
         let read =
@@ -54,7 +54,8 @@ impl Files {
 pub(super) struct SpareServer(RunningServer<SimHost>);
 
 impl SpareServer {
-    /// The error is the server's last warning.
+    /// Starts a server with these files, and waits until it is ready. If it exits instead, the error has its last
+    /// warning.
     pub(super) async fn start(
         world: &World,
         machine: MachineId,

@@ -17,9 +17,10 @@ use squall_sim::random::{below, chance, seeded_rng};
 
 use super::bucket::Bucket;
 
-/// The longest way of a request, or of its answer, to a healthy store.
+/// The longest time that a request to a healthy store, or its answer, is in transit.
 const HEALTHY_LATENCY: Nanos = Nanos::from_millis(4);
-/// A request that `stalls_at` names is so late. So, at most, is one that takes effect after its sender has given up.
+/// The delay of the request that `stalls_at` names. It is also the longest time by which a request can take effect
+/// after its sender was told that it failed.
 const STALL: Nanos = Nanos::from_secs(2);
 /// The library of a real store repeats a write that was answered with 503 after this time, for minutes.
 const RETRY_PAUSE: Nanos = Nanos::from_secs(1);
@@ -56,7 +57,7 @@ struct State {
     has_foreign_objects: bool,
 }
 
-/// The way of one process to the store.
+/// One process's client of the store. It can kill or delay its process at the first request of a given kind.
 pub(super) struct StoreClient {
     store: ObjectStore,
     killed_at: Option<StoreRequest>,
@@ -197,6 +198,7 @@ impl ObjectStore {
         self.fail(0.0, Nanos::ZERO);
     }
 
+    /// Damages one piece or index: it removes a piece, truncates the object, or flips one of its bits.
     pub(super) fn rot(&self) {
         let State { bucket: Bucket { objects, .. }, random, has_rotted, .. } = &mut *self.state.borrow_mut();
         let is_data = |name: &&String| name.starts_with("pieces/") || name.starts_with("backups/");
@@ -241,6 +243,8 @@ impl ObjectStore {
         let arrival = Nanos(1 + below(random, latency.0.max(1)));
         let answer = arrival + Nanos(1 + below(random, latency.0.max(1)));
         let fails = now < failing.0 && chance(random, failing.1);
+        // An error does not mean that nothing has happened. A quarter of the failed requests take effect on
+        // arrival, and another quarter only after their sender has got the error.
         let effect = match below(random, 4) {
             _ if !fails => Some(arrival),
             0 => Some(arrival),

@@ -1,4 +1,7 @@
 //! What restored data has to be, judged by the states that the nodes have held.
+//!
+//! A *state* is the digest of a node's dataset, with the time from which the node held it. Its `start` tells the
+//! processes of a machine apart. A *term* is a sequence of states in which one process has one role.
 
 use squall_clock::Mono;
 use squall_sim::World;
@@ -8,7 +11,8 @@ use super::Backups;
 use super::jobs::Moment;
 use crate::nodes::state_history::{Digest, HeldState, NodeHistory, Recorded};
 
-/// More nodes than this that all take themselves for primaries are not combined.
+/// At most this many primaries are combined into candidates for a cluster's data, since all their subsets are
+/// tried.
 const PRIMARIES_MAX: usize = 16;
 const EMPTY: Digest = [0; 20];
 
@@ -24,7 +28,9 @@ impl Recorded {
             || self.nodes.values().flat_map(|node| &node.states).any(|state| state.digest == digest)
     }
 
-    /// Whether a backup that was made within `moment` may have this data. A snapshot has the data of its last save.
+    /// Whether a backup that was made within `moment` may have this data. With a log, it must be at least as new as
+    /// what was logged when the backup began. A snapshot has the data of its last save, which may be any earlier
+    /// state.
     pub(super) fn was_within(
         &self,
         backups: &Backups,
@@ -66,14 +72,14 @@ impl Recorded {
         let mut succeeded_at = None;
         let mut last_held = Mono(0);
         for node in self.nodes.values() {
-            for run in terms(node) {
-                let Some(place) = run.iter().rposition(|state| state.is_primary && state.digest == older)
+            for term in terms(node) {
+                let Some(place) = term.iter().rposition(|state| state.is_primary && state.digest == older)
                 else {
                     continue;
                 };
-                last_held = last_held.max(run.get(place + 1).map_or(Mono(u64::MAX), |next| next.at));
+                last_held = last_held.max(term.get(place + 1).map_or(Mono(u64::MAX), |next| next.at));
                 succeeded_at =
-                    succeeded_at.or(run[place..].iter().find(|state| state.digest == newer).map(|it| it.at));
+                    succeeded_at.or(term[place..].iter().find(|state| state.digest == newer).map(|it| it.at));
             }
         }
         older != newer && succeeded_at.is_some_and(|at| last_held <= at)
@@ -86,6 +92,7 @@ impl Recorded {
         let begun: Vec<&HeldState> =
             terms(&self.nodes[name]).map(|term| &term[0]).filter(|first| first.at <= moment.ended).collect();
         let [.., before, last] = begun[..] else { return false };
+        // A new term within one process is a change of role, and not a restart.
         before.start == last.start && last.is_primary && last.digest == digest
     }
 
@@ -111,14 +118,15 @@ fn terms(node: &NodeHistory) -> impl Iterator<Item = &[HeldState]> {
     node.states.chunk_by(|one, other| one.start == other.start && one.is_primary == other.is_primary)
 }
 
-/// The place of the oldest state with which the node's log may end at the beginning of `moment`.
+/// The index of the oldest state with which the node's log may end at the beginning of `moment`.
 fn first_logged_state(world: &World, node: &NodeHistory, moment: &Moment) -> usize {
     let Some(last) = node.states.iter().rfind(|state| state.at <= moment.began) else { return 0 };
     // A loss of power takes any part of the log that was not synced.
     if world.power_losses(node.host.machine()).iter().any(|lost| (last.at..=moment.ended).contains(lost)) {
         return 0;
     }
-    // A process that is killed or paused after a turn has not appended its writes, and has not acknowledged them.
+    // A process that is killed or paused after a turn has neither logged nor acknowledged that turn's writes. So
+    // only a state that is known to be in the log can be demanded.
     node.states.iter().rposition(|state| state.logged_by.is_some_and(|by| by < moment.began)).unwrap_or(0)
 }
 

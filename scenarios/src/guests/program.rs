@@ -117,7 +117,8 @@ impl SimulatedProgram {
         self.world().machine_name(self.0.machine)
     }
 
-    /// The end of a fault starts the machine again, but a program that has ended stays so.
+    /// Runs one process of the program. The end of a fault starts the machine again, but a program that has ended
+    /// is not run again.
     async fn run(self, host: SimHost) {
         if self.has_ended() {
             return;
@@ -156,8 +157,9 @@ impl SimulatedProgram {
         self.0.supervision.unmet(&self.0.spec, self.world(), self.0.machine)
     }
 
-    /// Why it is not in working order, unless a fault holds it down.
-    fn ailment(&self) -> Option<String> {
+    /// Why the program is not in working order. It need not be ready while a fault has stopped or paused its
+    /// machine.
+    fn malfunction(&self) -> Option<String> {
         if self.0.supervision.keeps_ending(self.world().now()) {
             return Some("keeps ending, and being restarted".to_owned());
         }
@@ -234,11 +236,11 @@ impl Guest for SimulatedProgram {
     }
 
     fn is_recovering(&self) -> bool {
-        let is_new = !self.0.supervision.is_stable(self.world().now());
-        self.is_background() && !self.has_ended() && (is_new || self.ailment().is_some())
+        let was_just_restarted = !self.0.supervision.is_stable(self.world().now());
+        self.is_background() && !self.has_ended() && (was_just_restarted || self.malfunction().is_some())
     }
 
-    /// A service with `ready` has shown in that way that it is at work.
+    /// A service with `ready` counts as having sent, because its readiness shows that it is at work.
     fn has_sent(&self) -> bool {
         self.0.wiretap.has_sent() || self.is_background() && self.0.spec.ready.is_some()
     }
@@ -252,14 +254,14 @@ impl Guest for SimulatedProgram {
     }
 
     fn stop(&self) {
-        let is_astray = self.0.has_dialed_localhost.get()
+        let has_only_tried_localhost = self.0.has_dialed_localhost.get()
             && self.traffic().borrow().commands.is_empty()
             && !self.world().listens_at(self.0.machine, DEFAULT_PORT);
         self.set_end(match self.world().status(self.0.machine) {
-            _ if self.is_background() && is_astray => {
+            _ if self.is_background() && has_only_tried_localhost => {
                 ProgramEnd::Failed("looked for Redis at localhost, and never reached a node".to_owned())
             }
-            _ if self.is_background() => self.ailment().map_or(ProgramEnd::Passed, ProgramEnd::Failed),
+            _ if self.is_background() => self.malfunction().map_or(ProgramEnd::Passed, ProgramEnd::Failed),
             MachineStatus::Off | MachineStatus::Stopped => {
                 ProgramEnd::Failed("was killed for good, and never finished".to_owned())
             }

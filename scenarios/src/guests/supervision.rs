@@ -17,9 +17,9 @@ const STABLE_AFTER: Nanos = Nanos::from_secs(5);
 pub(super) struct Supervision {
     has_printed: Cell<bool>,
     has_passed_probe: Cell<bool>,
-    /// When it last ended by itself, and was to be restarted.
+    /// When the program last ended by itself, and was to be restarted.
     last_exit: Cell<Option<Mono>>,
-    /// That end came soon after the one before.
+    /// Whether that end came within `STABLE_AFTER` of the one before.
     ended_again: Cell<bool>,
 }
 
@@ -75,6 +75,7 @@ impl Supervision {
         self.last_exit.get().is_some()
     }
 
+    /// Whether the program has ended twice in quick succession, and has not run for `STABLE_AFTER` since.
     pub(super) fn keeps_ending(&self, now: Mono) -> bool {
         self.ended_again.get() && !self.is_stable(now)
     }

@@ -22,6 +22,7 @@ const NO_PRIMARY: &str = "?";
 /// A hand-over that was ordered takes less than this.
 const HAND_OVER_MAX: Nanos = Nanos::from_secs(5);
 
+/// The failover time of the first unplanned promotion that has led to an acknowledged write.
 pub(crate) fn failover(record: &RunRecord) -> Option<Nanos> {
     let ordered = record.completed_orders.iter().find_map(|order| Some((order.at, order.promoted()?)));
     let promotions = match ordered {
@@ -43,7 +44,9 @@ pub(crate) fn failover(record: &RunRecord) -> Option<Nanos> {
 /// The replicas that a cluster, a group or sentinels have made primaries after the first fault.
 fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
     let Some(fault) = record.first_fault() else { return Vec::new() };
-    let (mut replicas, mut elected) = (BTreeMap::<&str, (Mono, &str)>::new(), Vec::new());
+    // For each replica: the time of its last sample, and the primary that it followed.
+    let mut replicas: BTreeMap<&str, (Mono, &str)> = BTreeMap::new();
+    let mut elected = Vec::new();
     for sample in record.samples.iter().filter(|_| record.elects_primaries) {
         let node = sample.node.as_str();
         if !sample.state.is_primary {
@@ -65,18 +68,22 @@ fn predecessor<'a>(record: &'a RunRecord, node: &str, before: Mono) -> Option<&'
     own.rfind(|sample| !sample.state.is_primary).map(|sample| sample.state.primary.as_str())
 }
 
+/// Whether the operator has ordered a hand-over on this node at about the time of its promotion.
 fn is_planned(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
     record.completed_orders.iter().any(|order| {
         let until = order.at + HAND_OVER_MAX;
-        let is_it = order.machines.iter().any(|machine| machine == promotion.node);
+        let names_the_node = order.machines.iter().any(|machine| machine == promotion.node);
         order.is_hand_over()
-            && is_it
+            && names_the_node
             && (promotion.since <= until && order.at <= promotion.since + HAND_OVER_MAX)
     })
 }
 
-/// The fault because of which the predecessor was replaced: first one that stopped it or cut it off, by name; then one
-/// that cut off others from it; then one that only slowed it down.
+/// The fault because of which the predecessor was replaced. In the order of preference, that is:
+///
+/// 1. a fault that stops service, and names the predecessor;
+/// 2. a fault that stops service, and covers the predecessor through `*`;
+/// 3. any other fault that names the predecessor, such as a slow link.
 fn answered_fault<'a>(record: &'a RunRecord, promotion: &Promotion<'_>) -> Option<&'a InjectedFault> {
     let before: Vec<&InjectedFault> =
         record.injected_faults.iter().filter(|fault| fault.from <= promotion.since + HAND_OVER_MAX).collect();

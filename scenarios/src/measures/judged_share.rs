@@ -1,5 +1,8 @@
 //! Whether the checkers could judge enough of the programs' traffic for a verdict.
 //!
+//! A *question* is what a checker asks about each case, such as "was this write lost?". Its *tally* counts the
+//! cases that it could answer, and those that it could not.
+//!
 //! A question of the checkers counts only if its answer could change the verdict. Doubt about lost writes, for example,
 //! says nothing against a run that would pass with any number of them.
 
@@ -20,10 +23,12 @@ pub(crate) fn decisive_tallies(scenario: &Scenario, measures: &Measures, seeks_h
             let Some(at_most) = &expectation.at_most else { return false };
             let limit = at_most.number_in(unit).expect("the scenario has been checked");
             let known = measures.bounded_by(scenario, expectation).0.number().unwrap_or_default();
-            // An unread connection can hide any number of cases.
+            // The only question without a measure is whether a connection could be read. An unread connection can
+            // hide any number of cases. For the others, assume that each unjudged case is a violation.
             question.measure().is_none() || known + tally.unjudged > limit
         });
         let is_unbounded_harm = match question.measure().and_then(measure_by_name) {
+            // An expectation for one program leaves the harm to all others unbounded.
             Some(measure) => measure.is_finding && bounds.iter().all(|it| it.program.is_some()),
             None => true,
         };

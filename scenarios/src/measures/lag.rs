@@ -2,6 +2,9 @@
 //! until the replica had applied it. A write that a replica never gets counts for the peak only, until the replica
 //! turns to another history. The PINGs of an idle primary are no writes.
 //!
+//! A *track* has the offsets of one process in one role under one replication ID. A *step* is one of these offsets,
+//! with the earliest and the latest time at which the process may have reached it.
+//!
 //! Outside the simulator only samples exist. There all figures are lower bounds, and the peak has an upper bound as well.
 
 use std::collections::BTreeMap;
@@ -41,6 +44,7 @@ struct Stream<'a> {
     steps: Vec<Step>,
     /// The steps other than PINGs.
     writes: Vec<Step>,
+    /// The replication ID and the offset at which a promotion began this stream.
     continues: Option<(&'a str, u64)>,
 }
 
@@ -109,6 +113,7 @@ impl Lag {
         }
     }
 
+    /// Raises the peaks by a replica's wait for `write`, which lasted until `end`.
     fn add_wait(&mut self, write: Step, end: Step) {
         self.peak = self.peak.max(end.earliest.since(write.latest));
         self.peak_at_most = self.peak_at_most.map(|bound| bound.max(end.latest.since(write.earliest)));

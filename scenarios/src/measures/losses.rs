@@ -1,5 +1,8 @@
-//! Which acknowledged writes are lost. An append is missing from its key. An increment leaves no mark of its own, but
-//! its reply does: a count above the final one is lost, and of several increments with one count only one survives.
+//! Finds the acknowledged writes that are lost.
+//!
+//! A lost append is missing from its key. An increment leaves no mark of its own, so it is judged by the count in
+//! its reply. A count above the final value is lost, and of several increments that got the same count, only one
+//! can have survived.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +21,7 @@ pub(crate) struct Losses {
     pub(crate) operations: Vec<OpId>,
     /// When the first and the last of them were acknowledged.
     pub(crate) window: Option<(Mono, Mono)>,
-    /// The one that had been safe for longest, as far as its client could know, and for how long.
+    /// The lost write that was followed by the longest undisturbed time, and that time.
     pub(crate) oldest: Option<(Nanos, OpId)>,
 }
 
@@ -30,9 +33,10 @@ impl Losses {
         checked: &LostWrites,
         transactions: &[OpId],
     ) -> Losses {
-        // Sites count at once, so equal replies say nothing there.
+        // Sites increment concurrently and add their counts up later, so equal replies prove no loss there.
         let has_sites = record.samples.iter().any(|sample| sample.state.site.is_some());
         let mut lost = if has_sites { Vec::new() } else { lost_increments(record, data) };
+        // The totals and the replies each give a lower bound of the lost increments, so the higher one holds.
         let count =
             (checked.lost.len() + transactions.len()) as u64 + checked.increments_lost.max(lost.len() as u64);
         lost.extend(checked.lost.iter().chain(transactions).filter_map(|id| record.operation(*id)));
@@ -74,17 +78,18 @@ fn lost_increments<'a>(record: &'a RunRecord, data: &FinalData) -> Vec<&'a Opera
     for sample in record.samples.iter().filter(|sample| !sample.state.is_primary) {
         as_replica.entry(&sample.node).or_default().push(sample.at);
     }
-    let promoted_after = |increment: &Operation| {
+    let last_seen_as_replica = |increment: &Operation| {
         let times = as_replica.get(increment.node.as_str())?;
         times[..times.partition_point(|at| Some(*at) <= increment.completed)].last().copied()
     };
     let mut lost = Vec::new();
     for ((key, count), mut rivals) in by_count {
         if data.counters.get(key).is_some_and(|held| count <= *held) {
-            // The survivor is that of the node that was promoted last. Behind a proxy only the time tells.
+            // One of these increments has survived: that of the node that was promoted last. A client behind a
+            // proxy does not know which node has executed its request, so there the latest reply is taken.
             let is_direct = rivals.iter().all(|increment| !record.proxy_clients.contains(&increment.client));
             rivals.sort_by_key(|increment| {
-                (promoted_after(increment).filter(|_| is_direct), increment.completed)
+                (last_seen_as_replica(increment).filter(|_| is_direct), increment.completed)
             });
             rivals.pop();
         }

@@ -1,5 +1,9 @@
-//! The checks of a cluster that runs itself, from what each node says of itself: no step lowers the copies of a slot,
-//! and few slots move. That its plan ends is part of the recovery.
+//! The checks of a cluster that runs itself: no step may leave a slot with too few copies, and the cluster may move
+//! at most half again as many slots as necessary. The check of the recovery makes sure that its plan comes to an
+//! end.
+//!
+//! The input is a log of *parts*. Each part is what one node says about itself at one time: its shard, the slots
+//! that it claims, and whether it has a *copy* of the shard's data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -15,17 +19,18 @@ use crate::run::run_record::RunRecord;
 
 /// A replica may learn the id of its shard a tick after its data, so copies are counted this long around a step.
 const TOLERANCE: Nanos = Nanos::from_millis(200);
-/// With less data, the number of slots says how much moves.
+/// If all datasets differ by less than this, their sizes give the cluster no reason to move further slots.
 const SMALL_DATASET_BYTES: u64 = 100_000;
 
-/// A node has had the data of a shard. It keeps it while it is down.
+/// The time in which one node has had the data of a shard. A node that is down still has its copy.
 struct Copy {
     shard: ShardId,
     from: Mono,
     until: Mono,
 }
 
-/// A step after which `shard` needs as many copies as `former` had, or as the cluster wants.
+/// A step that can cost copies: a node leaves `shard`, or `shard` takes slots from `former`. Afterwards `shard`
+/// needs as many copies as `former` had, but no more than the cluster is configured to keep.
 struct Change {
     at: Mono,
     shard: ShardId,
@@ -35,17 +40,19 @@ struct Change {
     excuse: Option<Excuse>,
 }
 
+/// What follows from going through the parts in order.
 #[derive(Default)]
 struct Replay {
     copies: Vec<Copy>,
     changes: Vec<Change>,
+    /// The shard that owns each slot.
     owners: Vec<Option<ShardId>>,
-    /// When each shard had slots last.
+    /// For each shard that has given away all its slots, when it did so.
     served_until: BTreeMap<ShardId, Mono>,
     /// The shards with slots, once all slots have had an owner.
     serving: BTreeSet<ShardId>,
     moved_slots: u64,
-    /// What the shards that came and went had to move.
+    /// The number of slots that had to move: an equal share for each shard that came or went.
     least_slots: u64,
 }
 
@@ -54,6 +61,7 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     let wanted = record.samples.iter().find_map(|sample| Some(sample.state.managed.as_ref()?.copies));
     let Some(wanted) = wanted else { return Vec::new() };
     let replay = Replay::of(record);
+    // Counts the copies that began no later than `from`, and lasted beyond `until`.
     let count = |shard: ShardId, from: Mono, until: Mono| {
         replay
             .copies
@@ -63,8 +71,10 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     };
     let mut violations = Vec::new();
     for Change { at, shard, former, what, excuse } in &replay.changes {
-        let (earlier, later) = (Mono(at.0.saturating_sub(TOLERANCE.0)), *at + TOLERANCE);
-        let (before, after) = (count(*former, earlier, earlier), count(*shard, later, *at));
+        let earlier = Mono(at.0.saturating_sub(TOLERANCE.0));
+        let later = *at + TOLERANCE;
+        let before = count(*former, earlier, earlier);
+        let after = count(*shard, later, *at);
         let needed = before.min(wanted);
         // A shard that has given away its last slots needs no copies.
         if replay.served_until.get(shard).is_some_and(|until| *until <= later) {
@@ -82,11 +92,11 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
         }
     }
     let sizes = || record.memory.iter().map(|sample| sample.dataset);
-    let is_small = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
+    let has_even_data = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
     let Replay { moved_slots, least_slots, .. } = replay;
     let slots_max = least_slots * 3 / 2;
     if least_slots > 0 && moved_slots > slots_max {
-        if is_small {
+        if has_even_data {
             violations.push(format!("{moved_slots} slots have moved where {least_slots} would have done"));
         } else {
             excuses.grant(Excuse::UnevenData, (moved_slots - slots_max) as usize);
@@ -105,16 +115,18 @@ fn has_failed(record: &RunRecord, node: NodeId, times: RangeInclusive<Mono>) -> 
 impl Replay {
     fn of(record: &RunRecord) -> Replay {
         let mut replay = Replay { owners: vec![None; SLOT_COUNT as usize], ..Replay::default() };
-        // The founding would hide later waste in its many moves.
+        // Moves count only once the cluster has settled for the first time. The many moves of its founding would
+        // hide later waste.
         let is_settled =
             |sample: &StateSample| sample.state.managed.as_ref().is_some_and(|it| it.pending.is_none());
         let mut moments = record.samples.chunk_by(|one, next| one.at == next.at);
         let settled = moments.find(|samples| samples.iter().all(is_settled)).map(|samples| samples[0].at);
-        // Of each machine: its latest part, and its place among the copies.
+        // For each machine: its latest part, and the index of its copy in `copies`.
         let mut machines: BTreeMap<&str, (&Part, Option<usize>)> = BTreeMap::new();
         for part in &record.parts {
             let Part { at, shard, .. } = *part;
-            let (mut copy, mut new_slots) = (None, part.slots.clone());
+            let mut copy = None;
+            let mut new_slots = part.slots.clone();
             match machines.get(part.node.as_str()) {
                 Some((before, place)) if (before.id, before.shard) == (part.id, shard) => {
                     copy = *place;
@@ -122,6 +134,7 @@ impl Replay {
                     let others = machines.values().map(|(other, _)| *other).filter(|it| it.node != part.node);
                     replay.withdraw_claim(before, part, &others.collect::<Vec<_>>());
                 }
+                // The node had a copy, and now has another shard or another ID.
                 Some((before, Some(place))) => {
                     replay.copies[*place].until = at;
                     // A group removes a failed member first, which may return before it is forgotten.
@@ -130,7 +143,7 @@ impl Replay {
                     let excuse = if was_given_up {
                         Some(Excuse::AbandonedMember)
                     } else {
-                        // Under another id it has lost its disk.
+                        // A machine returns under another ID only if it has lost its disk.
                         (before.id != part.id).then_some(Excuse::LostDisk)
                     };
                     if replay.owners.contains(&Some(before.shard)) {
@@ -161,8 +174,10 @@ impl Replay {
         replay
     }
 
-    /// A source that restarts just after a move claims its old slots again, until it hears of their owner. That owner has
-    /// claimed them all the time, so no new part of it tells that they are its own.
+    /// Gives the slots that a shard no longer claims back to a shard that still does.
+    ///
+    /// A source that restarts just after a move claims its old slots again, until it hears of their new owner. The
+    /// claim of that owner has never changed, so no later part would correct `owners`.
     fn withdraw_claim(&mut self, before: &Part, part: &Part, others: &[&Part]) {
         let mut withdrawn = before.slots.clone();
         withdrawn.subtract(&part.slots);

@@ -70,36 +70,38 @@ impl DatasetLog {
 }
 
 impl DatasetObserver {
-    /// A node writes to its log when it begins a snapshot, and when it shuts down.
+    /// Records a version of the node's dataset if its role or its place in the stream has changed, or if a digest
+    /// is taken. Digests are expensive, so they are taken only of the first version and of those that a restart may
+    /// load: shortly before a crash of a node with `appendonly`, and when the node `has_logged` a line, as it does
+    /// when it begins a snapshot and when it shuts down.
     pub(crate) fn observe(&self, server: &Node, at: Mono, has_logged: bool) {
         let State { nodes, before_crashes, .. } = &mut *self.log.0.borrow_mut();
         let versions = nodes.entry(self.node.clone()).or_default();
         versions.proxy_port = server.config().proxy_port;
         let last = versions.list.last().filter(|last| last.start == self.start);
-        let is_wanted =
-            has_logged || server.config().appendonly && before_crashes.iter().any(|time| time.contains(&at));
+        let is_crash_near = || before_crashes.iter().any(|period| period.contains(&at));
+        let needs_digest = has_logged || (server.config().appendonly && is_crash_near());
         let place = server.replication_history().map(|(is_primary, history)| (is_primary, history.offset.0));
+        let last_place = last.and_then(|last| Some((last.is_primary, last.position?.1)));
         let unsaved_changes = server.unsaved_changes();
-        if !is_wanted
-            && place.is_some()
-            && place == last.and_then(|last| Some((last.is_primary, last.position?.1)))
-        {
+        if !needs_digest && place.is_some() && place == last_place {
             return;
         }
         let Some(status) = server.replication_status() else { return };
         let position = place.map(|_| (xxh3_64(status.replid.as_bytes()), status.offset));
-        let (is_primary, mut digest) = (status.is_primary, None);
-        let same = last.filter(|it| {
-            (it.is_primary, it.position, it.unsaved_changes) == (is_primary, position, unsaved_changes)
+        let is_primary = status.is_primary;
+        let is_unchanged = last.is_some_and(|last| {
+            (last.is_primary, last.position, last.unsaved_changes) == (is_primary, position, unsaved_changes)
         });
-        if last.is_none() || is_wanted && self.digested_bytes.get() < DIGESTED_BYTES_MAX {
+        let mut digest = None;
+        if last.is_none() || (needs_digest && self.digested_bytes.get() < DIGESTED_BYTES_MAX) {
             self.digested_bytes.update(|bytes| bytes + server.memory_usage().dataset);
             digest = server
                 .dataset_digest()
                 .and_then(|digest| digest.first_chunk().copied())
                 .map(u64::from_le_bytes);
         }
-        if digest.is_some() || same.is_none() {
+        if digest.is_some() || !is_unchanged {
             versions.list.push(Version {
                 at,
                 start: self.start,

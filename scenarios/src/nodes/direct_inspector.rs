@@ -54,7 +54,9 @@ impl NodeInspector for DirectInspector {
     }
 }
 
-/// A node whose log is stuck takes no more writes from anyone, since they would pile up in its memory. Its own keys may expire.
+/// Asserts that a node whose append-only log is stuck takes no more writes, which would pile up in its memory. Its
+/// keys may still expire, so the log's intake may grow by the size that the dataset had when the log was first seen
+/// stuck at this position. `known` is the result of the previous call.
 fn check_stuck_log(node: &Node, known: Option<StuckLog>) -> Option<StuckLog> {
     const SLACK_BYTES: u64 = 64 << 10;
     let (written, intake_bytes) = node.intake_of_stuck_log()?;
@@ -68,7 +70,7 @@ fn check_stuck_log(node: &Node, known: Option<StuckLog>) -> Option<StuckLog> {
 
 fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<NodeState> {
     if let Some(shard) = node.config().shard {
-        // As its port shows it: one primary.
+        // A server with `shards` looks like one primary from outside, so only its first shard reports a state.
         let starting = || ManagedState {
             copies: 0,
             pending: Some("starting".to_owned()),

@@ -17,8 +17,8 @@ use crate::nodes::roles::RoleDirectory;
 pub(crate) type AgreedSince = Rc<Cell<Option<Mono>>>;
 
 const INTERVAL: Nanos = Nanos::from_millis(10);
-/// A replica has caught up when it has what its primary had at a look no longer ago than this. Under a steady stream of
-/// writes it never has everything.
+/// Under a steady stream of writes a replica never has everything. It counts as caught up when it has reached an
+/// offset that its primary had at most this long ago.
 const LAG_MAX: Nanos = Nanos::from_secs(1);
 
 /// The replication ids and offsets of the primaries, at the recent looks at which all nodes agreed.
@@ -26,6 +26,7 @@ const LAG_MAX: Nanos = Nanos::from_secs(1);
 struct Targets(VecDeque<(Mono, Vec<(String, u64)>)>);
 
 impl Targets {
+    /// Records the primaries' offsets, and returns whether every node has reached the oldest ones within `LAG_MAX`.
     fn are_reached(&mut self, now: Mono, states: &[&NodeState]) -> bool {
         let primaries = states.iter().filter(|state| state.is_primary);
         self.0.push_back((now, primaries.map(|state| (state.replid.clone(), state.offset)).collect()));
@@ -46,23 +47,30 @@ pub(crate) fn watch_recovery<W: Testbed>(
     at_each_look: impl Fn() + 'static,
 ) -> AgreedSince {
     let found = AgreedSince::default();
-    let (scenario, roles, faults, agreed) =
-        (Rc::clone(scenario), roles.clone(), faults.clone(), found.clone());
-    // The number of faults at the last look, and when all of them were found to have ended.
-    let (mut seen, mut calm_since, mut next) = (0, None, Mono(0));
+    let scenario = Rc::clone(scenario);
+    let roles = roles.clone();
+    let faults = faults.clone();
+    let agreed = found.clone();
+    let mut faults_seen = 0;
+    // When all faults were found to have ended.
+    let mut calm_since = None;
+    let mut next_check = Mono(0);
     let mut targets = Targets::default();
     world.watch(INTERVAL, move |now| {
         at_each_look();
         let count = faults.injected_count();
-        if count != seen || !faults.is_idle() {
-            (seen, calm_since, next) = (count, None, Mono(0));
+        if count != faults_seen || !faults.is_idle() {
+            faults_seen = count;
+            calm_since = None;
+            next_check = Mono(0);
             agreed.set(None);
             targets.0.clear();
         }
-        if agreed.get().is_none() && faults.is_idle() && now >= next {
-            // Looking is expensive in a large cluster. The result is accurate to a hundredth.
+        if agreed.get().is_none() && faults.is_idle() && now >= next_check {
+            // Reading all states is expensive in a large cluster, so the interval grows to 1% of the time since the
+            // faults ended. The measured recovery time is too long by at most one interval.
             let since = *calm_since.get_or_insert(now);
-            next = now + INTERVAL.max(Nanos(now.since(since).0 / 100));
+            next_check = now + INTERVAL.max(Nanos(now.since(since).0 / 100));
             let states = roles.states();
             let concerned = states.iter().filter(|(node, _)| !scenario.recovery.without.contains(node));
             let concerned: Vec<&NodeState> = concerned.map(|(_, state)| state).collect();
@@ -77,7 +85,8 @@ pub(crate) fn watch_recovery<W: Testbed>(
     found
 }
 
-/// A replica notices late that its primary's process has ended. The next process knows no replica yet.
+/// Whether the nodes count at least as many replicas as claim to be linked. A replica notices late that its primary
+/// has restarted, and reports its link as up while the new process does not know it.
 fn primaries_know_replicas(states: &[(String, NodeState)]) -> bool {
     let linked = states.iter().filter(|(_, state)| !state.is_primary && state.link_up).count() as u64;
     states.iter().map(|(_, state)| state.replicas).sum::<u64>() >= linked

@@ -8,14 +8,14 @@ use squall_clock::{Mono, Now};
 use squall_cluster::{NodeId, ShardId, SlotSet};
 use squall_driver::Node;
 
-/// The part of a node from this moment on.
+/// The shard, copy and slots that a node has from `at` until its next `Part`.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     pub at: Mono,
     pub node: String,
     pub id: NodeId,
     pub shard: ShardId,
-    /// This process has had all data of the shard.
+    /// Whether this process has been the shard's primary or a synchronized replica, and so has had all its data.
     pub has_copy: bool,
     pub slots: SlotSet,
     pub is_forgotten: bool,
@@ -33,12 +33,13 @@ impl ShardLog {
         move |server, now| {
             let Some(cluster) = server.cluster().filter(|cluster| cluster.is_managed()) else { return };
             let Some(shard) = cluster.myself().shard else { return };
-            let (me, mut parts) = (cluster.myself(), log.0.borrow_mut());
+            let me = cluster.myself();
+            let mut parts = log.0.borrow_mut();
             let before = latest.get().and_then(|place| parts.get(place));
             let before = before.filter(|part| (part.id, part.shard) == (me.id, shard));
             let has_copy = before.is_some_and(|part| part.has_copy)
                 || server.replication_status().is_some_and(|status| status.is_primary || status.link_is_up);
-            // A node that is alone with its slots is another cluster.
+            // A node that knows no other member is a cluster of its own, so its slots do not count for this one.
             let none = SlotSet::default();
             let is_alone = cluster.members().all(|node| node.id == me.id || !node.has_joined());
             let slots = if is_alone { &none } else { &me.slots };

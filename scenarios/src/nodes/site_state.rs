@@ -4,19 +4,19 @@ use squall_sim::checkers::{DatasetSample, info_fields};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SiteState {
-    /// Equal at all nodes that have the same writes.
+    /// `site_writes_id`, which is equal at all nodes that have the same writes, and all zeros without a dataset.
     pub writes: String,
     pub versions: u64,
     pub log_bytes: u64,
     pub version_bytes: u64,
     pub conflicts: u64,
-    /// Datasets of other sites that have replaced one that it had.
+    /// How often the node's dataset was replaced by that of another site.
     pub copies: u64,
-    /// Of the site that is furthest behind.
+    /// The largest lag among the node's links to other sites.
     pub lag_ms: u64,
-    /// It may lack keys that other sites have.
+    /// Whether the node has evicted keys, and so may lack some that other sites have.
     pub has_evicted: bool,
-    /// Why it does not exchange writes with all others.
+    /// The reason why the node does not exchange writes with all other sites, if there is one.
     pub trouble: Option<String>,
 }
 
@@ -57,8 +57,9 @@ impl SiteState {
         self.writes.contains(|digit| digit != '0')
     }
 
-    /// The same digest under the name of its writes, so that it is compared with those of other sites. That of a
-    /// cache keeps its name, and is compared within its site.
+    /// Labels a sample with the id of the node's writes instead of its replication id and offset, so that its
+    /// digest is compared with those of other sites. The sample of a node that has evicted keys keeps its label,
+    /// and is compared only within its site.
     pub(crate) fn by_writes(&self, sample: &DatasetSample) -> Option<DatasetSample> {
         if self.has_evicted {
             return Some(sample.clone()).filter(|sample| sample.offset > 0);

@@ -40,9 +40,11 @@ pub(crate) fn apply_site_links(scenario: &Scenario, world: &impl Testbed) {
     }
 }
 
-/// Without clients, all sites come to have the same writes, and keep neither versions nor a log.
+/// Checks the state that sites must reach after the clients have stopped: all have the same writes, and none keeps
+/// versions or a log.
 pub(crate) fn check_at_rest(scenario: &Scenario, states: &[(String, NodeState)]) -> Result<(), String> {
-    // The id of a node is the sum of those of its ranges of slots.
+    // The id of a node's writes is the sum of those of its ranges of slots. The sum over a cluster's primaries is
+    // therefore the same however the slots are distributed.
     let of_cluster = |node: &str| {
         let primaries = states
             .iter()
@@ -75,10 +77,8 @@ pub(crate) async fn compare_clusters<H: Host>(
 ) -> Result<(), String> {
     let mut sites: BTreeMap<&str, BTreeMap<Vec<u8>, String>> = BTreeMap::new();
     for NodeClient { node, client, .. } in nodes {
-        let (silent, digests) = (
-            || format!("{node} does not list its keys"),
-            sites.entry(scenario.site_of(node).unwrap_or_default()).or_default(),
-        );
+        let silent = || format!("{node} does not list its keys");
+        let digests = sites.entry(scenario.site_of(node).unwrap_or_default()).or_default();
         let Ok(Value::Array(keys)) = client.call(&[b"KEYS", b"*"]).await else { return Err(silent()) };
         let keys: Vec<Vec<u8>> = keys
             .into_iter()

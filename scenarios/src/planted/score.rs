@@ -63,9 +63,9 @@ pub struct BugResult {
     pub was_missed: bool,
     /// Whether one of them timed out, although the bug is not known to hang.
     pub has_timed_out: bool,
-    /// Whether in one of them an invariant did, before any checker.
+    /// Whether, in one of them, an invariant detected the bug before any checker.
     pub by_invariant: bool,
-    /// Whether the first seeds of the swarm did.
+    /// Whether the first seeds of the swarm detected the bug.
     pub by_swarm: bool,
     /// The CPU time until a hunt found it.
     pub by_hunt: Option<Duration>,
@@ -119,9 +119,9 @@ impl fmt::Display for Score {
         row("timed out without a verdict", &|result| result.has_timed_out)?;
         let Some(cap) = self.hunt_limit else { return Ok(()) };
         row("by the first 100 seeds of a swarm", &|result| result.by_swarm)?;
-        for probe in TIME_STEPS.into_iter().filter(|probe| *probe < cap).chain([cap]) {
-            let within = |result: &BugResult| result.by_hunt.is_some_and(|time| time <= probe);
-            row(&format!("by a hunt within {} s", probe.as_secs()), &within)?;
+        for limit in TIME_STEPS.into_iter().filter(|limit| *limit < cap).chain([cap]) {
+            let within = |result: &BugResult| result.by_hunt.is_some_and(|time| time <= limit);
+            row(&format!("by a hunt within {} s", limit.as_secs()), &within)?;
         }
         match self.median() {
             Some(median) => writeln!(f, "median {:.1} s", median.as_secs_f64()),

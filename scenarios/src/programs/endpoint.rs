@@ -79,11 +79,14 @@ impl Endpoint {
         }
     }
 
+    /// Queues a change of the roles to take effect after `moves_after`, applies the changes that are due, and
+    /// schedules the next look. The front of `targets` is in force.
     fn look<W: Testbed>(&self, world: &W, roles: RoleDirectory) {
-        let (mut state, now) = (self.0.borrow_mut(), world.now());
-        let is_first = state.was_primary.is_empty();
-        let (seen, due) =
-            (state.observe(&roles), if is_first { now } else { now + state.spec.moves_after.0 });
+        let mut state = self.0.borrow_mut();
+        let now = world.now();
+        let is_first_look = state.was_primary.is_empty();
+        let seen = state.observe(&roles);
+        let due = if is_first_look { now } else { now + state.spec.moves_after.0 };
         if state.targets.back().is_some_and(|(_, last)| *last != seen) {
             state.targets.push_back((due, seen));
         }
@@ -101,6 +104,8 @@ impl Endpoint {
 }
 
 impl State {
+    /// The nodes to which the endpoint should lead. It follows a node that was promoted since the last look, or any
+    /// primary if its own has become a replica. A primary that is merely down stays the target.
     fn observe(&mut self, roles: &RoleDirectory) -> Targets {
         let mut primary = self.targets.back().expect("some are in force").1.primary.clone();
         let states = roles.states();

@@ -123,15 +123,10 @@ impl Column {
         values.sort_by(f64::total_cmp);
         match values.as_slice() {
             [] => "-".to_owned(),
-            [only] => mean_cell(*only),
-            [least, .., most] if mean_cell(*least) == mean_cell(*most) => mean_cell(*least),
+            [only] => rounded(*only),
+            [least, .., most] if rounded(*least) == rounded(*most) => rounded(*least),
             [least, .., most] => {
-                format!(
-                    "{} ({} to {})",
-                    mean_cell(values[values.len() / 2]),
-                    mean_cell(*least),
-                    mean_cell(*most)
-                )
+                format!("{} ({} to {})", rounded(values[values.len() / 2]), rounded(*least), rounded(*most))
             }
         }
     }
@@ -163,7 +158,7 @@ impl Line {
 }
 
 /// Rounded to a useful precision.
-fn mean_cell(value: f64) -> String {
+fn rounded(value: f64) -> String {
     match value {
         value if value.fract() == 0.0 => format!("{value:.0}"),
         value if value >= 100.0 => format!("{value:.0}"),

@@ -128,6 +128,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
         outcome
     });
     let run = outcome.map_err(environment)??;
+    // Real processes report no probes, so the scenario's `covers` cannot be judged.
     let checked = Scenario { covers: Vec::new(), ..scenario.clone() };
     let mut report = Report::new(name, &checked, options.seed, &run, Detail::Full);
     report.unjudged_probes.clone_from(&scenario.covers);

@@ -181,7 +181,7 @@ impl Pipe {
             arrives = world.arrival_time(world.now(), self.from, self.to, len);
         }
         let mut wait = RETRANSMIT_FIRST;
-        let mut again = segment.sent + wait;
+        let mut next_retransmission = segment.sent + wait;
         for attempt in 0..RETRANSMIT_ATTEMPTS_MAX {
             if let Some(arrives) = arrives {
                 world.sleep_until(arrives).await;
@@ -189,9 +189,9 @@ impl Pipe {
                     return (!self.forgotten.get()).then_some(attempt);
                 }
             }
-            world.sleep_until(again).await;
+            world.sleep_until(next_retransmission).await;
             wait = Nanos(wait.0 * 2).min(RETRANSMIT_INTERVAL_MAX);
-            again = world.now() + wait;
+            next_retransmission = world.now() + wait;
             arrives = match self.blackholed.get() {
                 true => None,
                 false => world.arrival_time(world.now(), self.from, self.to, len),

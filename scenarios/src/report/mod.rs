@@ -165,7 +165,7 @@ impl Report {
         let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(program_failures(scenario, record));
-        let causes = failures.len();
+        let possible_causes_of_no_start = failures.len();
         failures.extend(
             lack_of_program(scenario).filter(|_| record.programs.is_empty()).map(Failure::without_proof),
         );
@@ -190,11 +190,13 @@ impl Report {
         }
         failures.extend(unmet_expectations(scenario, &measures));
         if record.never_began() {
-            failures.truncate(causes);
+            // The other failures only follow from the fact that the run never began.
+            failures.truncate(possible_causes_of_no_start);
         }
         let mut harm = list_harm(scenario, &measures);
         let halt = record.guests.halt.clone();
         if let Some(halt) = &halt {
+            // A halted run was cut short, so the halt is its only finding.
             harm.clear();
             failures = vec![Failure::without_proof(halt.text.clone())];
         }
@@ -506,10 +508,13 @@ fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<Failure> 
         }
         let (amount, proof) = measures.bounded_by(scenario, expectation);
         let whose = program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
-        let least = at_least.as_ref().map(bound).filter(|least| amount.number().is_none_or(|is| is < *least));
-        let most = at_most.as_ref().map(bound).filter(|most| amount.number().is_none_or(|is| is > *most));
+        // An amount that is no number breaks every bound.
+        let is_below = |least: &u64| amount.number().is_none_or(|number| number < *least);
+        let is_above = |most: &u64| amount.number().is_none_or(|number| number > *most);
+        let broken_minimum = at_least.as_ref().map(bound).filter(is_below);
+        let broken_maximum = at_most.as_ref().map(bound).filter(is_above);
         let rule = known.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
-        for (limit, bound) in [("least", least), ("most", most)] {
+        for (limit, bound) in [("least", broken_minimum), ("most", broken_maximum)] {
             let Some(bound) = bound.map(|bound| known.unit.amount(bound)) else { continue };
             let text = format!("{measure}{whose} is {amount}; at {limit} {bound} expected{rule}");
             unmet.push(Failure::new(text, proof.clone()));

@@ -96,6 +96,7 @@ pub(crate) async fn run_orders<H: TestbedHost>(
 }
 
 impl<H: TestbedHost> Operator<H> {
+    /// Carries out an order, and returns whether it was completed.
     async fn execute(&self, order: &Order, completed: &RefCell<Vec<CompletedOrder>>) -> bool {
         let Operator { host, deadline, .. } = self;
         match order {

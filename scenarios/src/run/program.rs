@@ -142,18 +142,24 @@ impl ProgramRun {
         Some(format!("the program `{command}` {}{reason}{}", self.place(), cause.unwrap_or_default()))
     }
 
-    /// Why the run says nothing about the program, if it does not. The first fault or order lasts from `begin` to `end`.
+    /// The text of a failure if the program missed the first fault or order, which lasts from `begin` to `end`.
+    /// Such a run says nothing about the program.
     pub(crate) fn missed_fault(&self, begin: Mono, end: Mono) -> Option<String> {
-        let (command, place) = (self.command.as_deref().filter(|_| !self.is_background)?, self.place());
-        let how = match self.first_sent {
-            Some(first) if first <= end && self.ended >= begin => return None,
-            Some(first) if first <= end && self.end != ProgramEnd::Passed => return None,
-            Some(first) if first <= end => "ended before the first fault began",
-            // Its own failure says more.
-            None if self.end != ProgramEnd::Passed && self.ended <= begin && !self.output.is_empty() => {
-                return None;
-            }
-            _ => "sent nothing before the first fault ended",
+        let command = self.command.as_deref().filter(|_| !self.is_background)?;
+        let place = self.place();
+        let has_sent_in_time = self.first_sent.is_some_and(|first| first <= end);
+        let has_met_fault = has_sent_in_time && self.ended >= begin;
+        let has_quit_with_message =
+            self.first_sent.is_none() && self.ended <= begin && !self.output.is_empty();
+        // The program's own failure explains more than the missed fault would.
+        let has_own_failure = self.end != ProgramEnd::Passed && (has_sent_in_time || has_quit_with_message);
+        if has_met_fault || has_own_failure {
+            return None;
+        }
+        let how = if has_sent_in_time {
+            "ended before the first fault began"
+        } else {
+            "sent nothing before the first fault ended"
         };
         Some(format!("the program `{command}` {place}{how}"))
     }
@@ -202,8 +208,9 @@ impl ProgramRun {
             .count()
     }
 
+    /// Counts the commands that the program abandoned while it ran, and those whose reply was overdue by a second
+    /// or more when it ended. A command that was merely under way at the end does not count.
     fn unanswered(&self) -> usize {
-        // What was under way when the program ended has not been missed.
         let is_missed = |command: &&Command| match self.traffic.abandoned(command) {
             Some(at) if at < self.ended => true,
             _ => {

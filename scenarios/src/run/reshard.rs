@@ -72,26 +72,31 @@ impl<H: TestbedHost> SlotMover<'_, H> {
 
     /// One attempt to move a slot; returns whether the slot has moved. A repeated attempt overwrites the keys that the
     /// previous one left at the target: the source still owns the slot, so its data is correct.
-    async fn move_slot(&self, from: &str, to: &str, slot: u16, again: bool) -> bool {
+    async fn move_slot(&self, from: &str, to: &str, slot: u16, is_repeated: bool) -> bool {
         let (Some(source), Some(target)) = (self.roles.resolve(from), self.roles.resolve(to)) else {
             return false;
         };
         let views = self.roles.views();
-        let (Some(theirs), Some(mine)) = (views.get(&source), views.get(&target)) else { return false };
+        let (Some(source_view), Some(target_view)) = (views.get(&source), views.get(&target)) else {
+            return false;
+        };
         let mut ends = SlotMove::new(self, &source, &target, slot);
-        let owner = mine.owner(slot).map(str::to_owned);
-        if owner.as_deref() == Some(&mine.myself) && theirs.owner(slot) == Some(&mine.myself) {
-            return ends.close_everywhere(&views, mine).await;
+        let owner = target_view.owner(slot).map(str::to_owned);
+        if owner.as_deref() == Some(&target_view.myself)
+            && source_view.owner(slot) == Some(&target_view.myself)
+        {
+            return ends.close_everywhere(&views, target_view).await;
         }
-        if theirs.owner(slot) == Some(&theirs.myself) {
-            let prepared = ends.tell_target("IMPORTING", &theirs.myself).await
-                && ends.tell_source("MIGRATING", &mine.myself).await;
-            if !prepared || !ends.move_keys(&target, again).await {
+        if source_view.owner(slot) == Some(&source_view.myself) {
+            let prepared = ends.tell_target("IMPORTING", &source_view.myself).await
+                && ends.tell_source("MIGRATING", &target_view.myself).await;
+            if !prepared || !ends.move_keys(&target, is_repeated).await {
                 return false;
             }
         }
         // The target first. Otherwise no node would own the slot for a while.
-        ends.tell_target("NODE", &mine.myself).await && ends.tell_source("NODE", &mine.myself).await
+        ends.tell_target("NODE", &target_view.myself).await
+            && ends.tell_source("NODE", &target_view.myself).await
     }
 }
 
@@ -159,13 +164,8 @@ impl<'a, H: TestbedHost> SlotMove<'a, H> {
         for view in views.values().filter(|view| view.own_member().open_slots.contains(&slot)) {
             let Some(node) = self.mover.roles.machine_of(&view.myself) else { return false };
             let mut client = client(self.mover.host, &node, TIMEOUT);
-            let text = match view.own_member().is_primary {
-                true => {
-                    send_ok(&mut client, &["CLUSTER", "SETSLOT", &self.slot, "NODE", &owner.myself]).await
-                }
-                false => true,
-            };
-            if !text {
+            let request = ["CLUSTER", "SETSLOT", &self.slot, "NODE", &owner.myself];
+            if view.own_member().is_primary && !send_ok(&mut client, &request).await {
                 return false;
             }
         }

@@ -1,7 +1,13 @@
-//! What the checkers have to know of a run with sites. A reconciliation excuses lost writes, split pairs and broken promises,
-//! of those keys only that a node has recorded in its file as reconciled. An eviction excuses the loss of a prolonged key, if a
-//! site has evicted that very key. Neither excuses what a client had found before it. Nothing excuses a write that is there
-//! too often, and an expiry excuses nothing.
+//! Takes out of the record of a run with sites what the sites are allowed to lose, before the checkers see it.
+//!
+//! A key is *reconciled* if a node has recorded in its file of lost values that one site's value has replaced
+//! another's. A key is *prolonged* if a client has put off its expiry, so that it must not vanish.
+//!
+//! - A reconciliation excuses lost writes, split pairs and broken promises, but only those of the reconciled key.
+//! - An eviction excuses the loss of a prolonged key, if a site has evicted that very key.
+//! - Neither excuses what a client had found before it happened. What is missing only from the final data is
+//!   excused whenever it was written.
+//! - Nothing excuses a write that was applied too often, and an expiry excuses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,6 +106,7 @@ fn recorded_keys(
         while let Ok(Some((Value::Array(words), used))) = squall_resp::decode(rest) {
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
             if let [_, unix_ms, _, cause, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
+                // These two causes are those of a reconciliation.
                 let reconciled_ms = unix_ms.parse().ok().filter(|_| matches!(cause, "here" | "there"));
                 let first_ms: &mut Option<u64> = keys.entry(key.to_owned()).or_default();
                 *first_ms = [*first_ms, reconciled_ms].into_iter().flatten().min();
@@ -110,10 +117,11 @@ fn recorded_keys(
     keys
 }
 
-/// An operation that is excused counts as one whose outcome nobody knows.
+/// Excuses the findings about reconciled keys. An excused operation gets the outcome `Unknown`, so that the
+/// checkers accept it whether or not it took effect.
 fn excuse(record: &mut RunRecord, keys: &Reconciled) {
     let Some(data) = &mut record.final_data else { return };
-    let has_pair = |key: &str| keys.contains_key(key) || keys.contains_key(&pair_key(key));
+    let is_pair_reconciled = |key: &str| keys.contains_key(key) || keys.contains_key(&pair_key(key));
     let lost: BTreeSet<_> = lost_writes(&record.history, data).lost.into_iter().collect();
     let mut counts: BTreeMap<String, i64> = data.counters.clone();
     for operation in &mut record.history {
@@ -139,6 +147,6 @@ fn excuse(record: &mut RunRecord, keys: &Reconciled) {
             record.excuses.grant(Excuse::ReconciledKey, 1);
         }
     }
-    let split_pairs = data.split_pairs.extract_if(.., |key| has_pair(key)).count();
+    let split_pairs = data.split_pairs.extract_if(.., |key| is_pair_reconciled(key)).count();
     record.excuses.grant(Excuse::ReconciledKey, split_pairs);
 }

@@ -10,8 +10,8 @@ use crate::run::program::Guest;
 
 const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
 
-/// Completes when all have started, and all with `ready` are so. `guests` begins with the scenario's own programs, in
-/// their order.
+/// Completes when all programs have started and the faults need not wait for any. Fails if a program that something
+/// waits for ends, or does not get ready in time. `guests` begins with the scenario's own programs, in their order.
 pub(crate) async fn start_in_order(
     world: &impl Testbed,
     scenario: &Scenario,
@@ -28,11 +28,13 @@ pub(crate) async fn start_in_order(
                 guest.start();
             }
         }
-        let is_waiting = started.contains(&None);
-        let mut is_done = !is_waiting;
+        let has_unstarted = started.contains(&None);
+        let mut is_done = !has_unstarted;
         for (((machine, spec), guest), since) in specs.iter().zip(guests).zip(&started) {
-            let is_awaited = spec.ready.is_some() && !scenario.fault_phase.from_start
-                || is_waiting && specs.iter().any(|(_, other)| other.after.contains(&spec.name));
+            let delays_faults = spec.ready.is_some() && !scenario.fault_phase.from_start;
+            let delays_programs =
+                has_unstarted && specs.iter().any(|(_, other)| other.after.contains(&spec.name));
+            let is_awaited = delays_faults || delays_programs;
             let Some(since) = since.filter(|_| is_awaited && !guest.is_ready()) else { continue };
             if guest.has_ended() || world.now().since(since) >= scenario.recovery.within.0 {
                 guest.stop();

@@ -10,14 +10,14 @@ use super::unspanned;
 pub(super) fn without_node(scenario: &Scenario, name: &str) -> Option<Scenario> {
     let mut smaller = scenario.clone();
     let gone = smaller.nodes.iter().position(|node| node.get_ref().name == name)?;
-    let above = smaller.nodes.remove(gone).into_inner().replica_of;
+    let its_primary = smaller.nodes.remove(gone).into_inner().replica_of;
     if smaller.nodes.is_empty() {
         return None;
     }
     for node in &mut smaller.nodes {
         let mut spec = node.get_ref().clone();
         if spec.replica_of.as_deref() == Some(name) {
-            spec.replica_of.clone_from(&above);
+            spec.replica_of.clone_from(&its_primary);
         }
         *node = unspanned(spec);
     }

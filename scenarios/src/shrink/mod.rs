@@ -87,7 +87,8 @@ pub struct ShrinkGoal {
 struct Shrinker<'a, F: FnMut(u64, ScenarioSize)> {
     seed: u64,
     wanted: Cause,
-    /// With programs or harm: the kinds of all failures of the original. A scenario with others would fail with their fix, too.
+    /// The kinds of all failures of the original scenario, if it has programs or harm. A candidate with any other
+    /// kind is rejected, because it would still fail after the original failures have been mended.
     allowed: Option<Vec<String>>,
     best: Scenario,
     /// How the best scenario fails.
@@ -116,7 +117,7 @@ struct Cause {
     covered: usize,
 }
 
-const CHAOS_MIN: Nanos = Nanos::from_secs(1);
+const FAULT_PHASE_MIN: Nanos = Nanos::from_secs(1);
 /// A round tries every reduction once. The result is small enough after this many rounds.
 const ROUNDS_MAX: usize = 6;
 
@@ -229,7 +230,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     fn cut_programs(&mut self) {
         self.cut(|scenario| &mut scenario.programs);
         for number in 0..self.best.programs.len() {
-            // One copy would have another name.
+            // Two copies stay, because the machine of a single copy is named differently.
             while self.best.programs[number].get_ref().count > 2 {
                 let mut candidate = self.best.clone();
                 candidate.programs[number].get_mut().count -= 1;
@@ -303,11 +304,11 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
 
     /// Shortens everything at once, the end, and each fault.
     fn shorten(&mut self) {
-        while self.best.fault_phase.duration.0 > CHAOS_MIN && self.try_change(shortened(&self.best)) {}
-        while self.best.fault_phase.duration.0 > CHAOS_MIN {
+        while self.best.fault_phase.duration.0 > FAULT_PHASE_MIN && self.try_change(shortened(&self.best)) {}
+        while self.best.fault_phase.duration.0 > FAULT_PHASE_MIN {
             let mut candidate = self.best.clone();
-            let half = Nanos((candidate.fault_phase.duration.0.0 * 3 / 4).max(CHAOS_MIN.0));
-            candidate.fault_phase.duration = Span::from_millis(half.as_millis());
+            let three_quarters = Nanos((candidate.fault_phase.duration.0.0 * 3 / 4).max(FAULT_PHASE_MIN.0));
+            candidate.fault_phase.duration = Span::from_millis(three_quarters.as_millis());
             if !self.try_change(candidate) {
                 break;
             }
@@ -376,6 +377,8 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
 }
 
 impl Cause {
+    /// Whether this counts as the same failure: it is of the same kind, it shares a kind of fault with the `wanted`
+    /// one if that names any, and the run has reached at least as many of the covered probes.
     fn is_like(&self, wanted: &Cause) -> bool {
         let same_fault =
             wanted.faults.is_empty() || self.faults.iter().any(|kind| wanted.faults.contains(kind));
@@ -405,7 +408,7 @@ fn shortened(scenario: &Scenario) -> Scenario {
     let sooner = |span: Span| Span::from_millis(span.0.as_millis() * 3 / 4);
     let mut candidate = scenario.clone();
     candidate.fault_phase.duration =
-        sooner(candidate.fault_phase.duration).max(Span::from_millis(CHAOS_MIN.as_millis()));
+        sooner(candidate.fault_phase.duration).max(Span::from_millis(FAULT_PHASE_MIN.as_millis()));
     for fault in &mut candidate.faults {
         let mut step = fault.get_ref().clone();
         (step.at, step.lasting) = (sooner(step.at), step.lasting.map(sooner));
@@ -481,6 +484,6 @@ impl Failed {
 
 /// The failure without numbers and short names, so that `lost-writes is 3; at most 0 expected` matches any count.
 fn failure_kind(failure: &str) -> String {
-    let detail = |word: &&str| word.len() > 2 && !word.chars().any(|c| c.is_ascii_digit());
-    failure.split_whitespace().filter(detail).collect::<Vec<_>>().join(" ")
+    let is_kept = |word: &&str| word.len() > 2 && !word.chars().any(|c| c.is_ascii_digit());
+    failure.split_whitespace().filter(is_kept).collect::<Vec<_>>().join(" ")
 }

@@ -105,8 +105,8 @@ impl<'a> Call<'a> {
         self.reply.is_none() && (self.arrived.is_some() || !self.link.is_tapped)
     }
 
-    /// The value of a counter or the length of a list before and after the command, if the command raised it.
-    fn growth(&self) -> Option<(i64, i64)> {
+    /// What the command did to a counter or to the length of a list, if it raised that in a known term.
+    fn growth(&self) -> Option<Growth<'a>> {
         let &Value::Integer(after) = self.result()? else { return None };
         let step = match self.name {
             "incr" => 1,
@@ -114,8 +114,18 @@ impl<'a> Call<'a> {
             "lpush" | "rpush" => self.words.len() as i64 - 2,
             _ => return None,
         };
-        (step > 0).then(|| (after.saturating_sub(step), after))
+        let Execution { term, at, fate, .. } = self.execution;
+        (step > 0).then_some(Growth { term: term?, at, fate, before: after.saturating_sub(step), after })
     }
+}
+
+/// A write that raised a counter, or the length of a list, from `before` to `after`.
+struct Growth<'a> {
+    term: Term<'a>,
+    at: Mono,
+    fate: Fate,
+    before: i64,
+    after: i64,
 }
 
 /// Adds an operation for the checkers of simulated clients, and returns its number.
@@ -237,30 +247,28 @@ impl<'a> Calls<'a> {
         for uses in
             grouped(writes().flat_map(|call| call.all_keys().map(move |key| (key, call))), |it| it.0).values()
         {
-            let steps =
-                uses.iter().map(|(_, call)| Some((call.execution.term?, call.growth()?, call.execution)));
+            let steps: Option<Vec<Growth<'a>>> = uses.iter().map(|(_, call)| call.growth()).collect();
             // A single write of another kind may have lowered the value, so the key then proves nothing.
-            let steps = steps.collect::<Option<Vec<_>>>().unwrap_or_default();
-            // The heir is the term of the last write, and `base` is the value that it found.
-            let heirs = steps.iter().filter(|(term, ..)| steps.last().is_some_and(|last| last.0 == *term));
-            let Some(&(heir, (base, _), first)) = heirs.min_by_key(|step| step.1) else { continue };
-            let mut limit = base;
-            let earlier =
-                grouped(steps.iter().filter(|step| step.0 != heir && first.fate == Fate::Kept), |step| {
-                    step.0
-                });
-            let mut earlier: Vec<_> = earlier.into_values().collect();
-            earlier.sort_by_key(|steps| std::cmp::Reverse(steps[0].2.at));
-            for steps in earlier {
-                for &&(term, (_, after), Execution { at, .. }) in &steps {
-                    if after <= limit {
+            let Some(steps) = steps else { continue };
+            // The heir is the term of the last write. Its lowest step shows the value that it took over.
+            let Some(heir) = steps.last().map(|step| step.term) else { continue };
+            let steps_of_heir = steps.iter().filter(|step| step.term == heir);
+            let lowest = steps_of_heir.min_by_key(|step| (step.before, step.after));
+            let Some(lowest) = lowest.filter(|step| step.fate == Fate::Kept) else { continue };
+            let mut inherited = lowest.before;
+            let earlier_terms = grouped(steps.iter().filter(|step| step.term != heir), |step| step.term);
+            let mut earlier_terms: Vec<_> = earlier_terms.into_values().collect();
+            earlier_terms.sort_by_key(|steps| std::cmp::Reverse(steps[0].at));
+            for steps in earlier_terms {
+                for &&Growth { term, at, after, .. } in &steps {
+                    if after <= inherited {
                         kept_until.entry(term).and_modify(|it| *it = at.max(*it)).or_insert(at);
                     } else {
                         lost_since.entry(term).and_modify(|it| *it = at.min(*it)).or_insert(at);
                     }
                 }
                 // A write of a still earlier term has survived only if this term took it over too.
-                limit = steps.iter().map(|step| step.1.0).fold(limit, i64::min);
+                inherited = steps.iter().map(|step| step.before).fold(inherited, i64::min);
             }
         }
         for Execution { term, at, fate, .. } in self.all.iter_mut().map(|call| &mut call.execution) {

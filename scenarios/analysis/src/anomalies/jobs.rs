@@ -1,5 +1,9 @@
 //! Jobs that were lost, or delivered twice. A job is lost if the write that queued it is lost, if the server
 //! popped it for a reply that never arrived, or if its queue was evicted.
+//!
+//! A **put** queues a job, and a **take** hands it to a consumer. A take is a **pop** if it removes the job, and a
+//! **claim** if the server keeps the job until the consumer confirms it. A queue is **followed** if some program
+//! takes jobs from it and no script of unknown meaning changes it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -87,8 +91,9 @@ pub(super) fn check(
         }
         // An undelivered job is not missing while a copy of it is still queued. Each surviving put has added
         // a copy, and a pop whose reply was lost has removed one.
-        let is_queued = life.missed.is_none()
-            && life.puts.iter().filter(|put| !put.is_lost()).count() > usize::from(life.dropped.is_some());
+        let copies_added = life.puts.iter().filter(|put| !put.is_lost()).count();
+        let copies_dropped = usize::from(life.dropped.is_some());
+        let is_queued = life.missed.is_none() && copies_added > copies_dropped;
         data.undelivered.insert(key, Vec::from_iter(is_queued.then_some(id)));
         by_put.insert(OpId(id), life);
     }
@@ -182,8 +187,8 @@ fn count_judged(
     }
 }
 
-/// Whether a fault has kept the reply from the program. One that is under way when the program ends is not lost by a
-/// fault.
+/// Whether a fault has kept the reply from the program. A reply that was sent in the program's last second may only
+/// have been under way, and does not count.
 fn is_reply_lost(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     let ended = calls.record.programs[call.program].ended;
     call.answered.is_none() && call.replied.is_some_and(|at| ended.since(at).as_secs() > 0)
@@ -201,16 +206,16 @@ fn find_evicted<'c, 'a>(calls: &'c Calls<'a>, lives: &mut [Life<'c, 'a>]) {
     let mut empty_polls: BTreeMap<Key<'a>, Vec<&Call<'a>>> = BTreeMap::new();
     let mut edited = BTreeSet::new();
     for call in calls.all.iter().filter(|call| call.is_write()) {
-        let polled = if call.access == Access::Write && !call.name.starts_with('x') {
-            call.polled_queues()
-        } else {
-            Vec::new()
-        };
+        let is_of_stream = call.name.starts_with('x');
+        let polled =
+            if call.access == Access::Write && !is_of_stream { call.polled_queues() } else { Vec::new() };
+        // A write such as FLUSHALL may have emptied any queue.
         if call.has_written && call.has_unknown_keys() {
             return;
-        } else if polled.is_empty() && call.has_written && call.jobs_put().is_empty()
-            || call.reply.is_none() && !call.link.is_tapped
-        {
+        }
+        let is_neither_put_nor_take = call.has_written && polled.is_empty() && call.jobs_put().is_empty();
+        let has_unknown_result = call.reply.is_none() && !call.link.is_tapped;
+        if is_neither_put_nor_take || has_unknown_result {
             edited.extend(call.all_keys());
         } else if call.result().is_some() && call.execution.fate == Fate::Kept && call.jobs_taken().is_empty()
         {
@@ -336,6 +341,7 @@ fn report_jobs(
 
 /// The keys from which some program takes jobs, unless a script of unknown meaning changes them.
 fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
+    // A move from a list to itself only rotates the list, and takes no job.
     let takes = calls
         .all
         .iter()
@@ -415,6 +421,7 @@ fn lives<'c, 'a>(
             else {
                 continue;
             };
+            // The third word of XREADGROUP, XCLAIM and XAUTOCLAIM is the group.
             // Each consumer group gets every entry. The first one to get it is judged.
             let is_other_group = call.name.starts_with('x')
                 && life.deliveries.first().is_some_and(|first| first.words.get(2) != call.words.get(2));

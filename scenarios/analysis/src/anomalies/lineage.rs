@@ -4,6 +4,10 @@
 //! Real servers are only sampled, which leaves the exact moment of each such copy open. So the data is
 //! followed twice, with the earliest and with the latest possible moments. A write on which the two passes
 //! disagree has an unknown fate.
+//!
+//! A **version** is a state in which a node's dataset was observed, and a **track** lists the versions of one node.
+//! A `position` of type `usize` is an index into a track, whereas `Version::position` holds the hash of the
+//! replication ID and the replication offset.
 
 use std::collections::BTreeMap;
 
@@ -154,6 +158,7 @@ impl<'a> Lineage<'a> {
         };
         let mut position = last.versions.len() - 1;
         let mut until = FOR_EVER;
+        // The replication offset that the data had when it was last a replica's, once that is known.
         let mut offset = None;
         for _ in 0..HOPS_MAX {
             let track = &self.tracks[node];
@@ -184,11 +189,14 @@ impl<'a> Lineage<'a> {
             let earlier = &track.versions[..first];
             let loaded = track.versions[first];
             // Keys that have expired meanwhile change the digest, but a snapshot may carry its offset.
-            let stored =
+            let saved_offset =
                 |it: &Version| it.position.map(|it| it.1).filter(|offset| track.is_exact && *offset > 0);
-            let by_offset =
-                || earlier.iter().rposition(|it| stored(it).is_some() && stored(it) == stored(&loaded));
-            let same = || {
+            let by_offset = || {
+                earlier
+                    .iter()
+                    .rposition(|it| saved_offset(it).is_some() && saved_offset(it) == saved_offset(&loaded))
+            };
+            let loaded_version = || {
                 earlier
                     .iter()
                     .rposition(|it| it.digest.is_some() && it.digest == loaded.digest)
@@ -198,7 +206,7 @@ impl<'a> Lineage<'a> {
                 // The process is the same, so it has carried its data over in memory.
                 position = first - 1;
                 until = FOR_EVER;
-            } else if let Some(same) = same() {
+            } else if let Some(same) = loaded_version() {
                 // The node has restarted with an earlier version, and lost the writes after that version.
                 position = same;
                 until = earlier[same].at;
@@ -232,6 +240,7 @@ impl<'a> Lineage<'a> {
             if track.is_exact || !is_generous {
                 return Some((*node, last?, known[last?].at));
             }
+            // Between two samples, the copy may have all writes up to the first sample beyond its offset.
             let next = track.versions.iter().position(|it| offset_of(it).is_some_and(|own| own > offset));
             Some((*node, next.or(last)?, next.map_or(FOR_EVER, |next| track.versions[next].at)))
         });
@@ -271,6 +280,7 @@ impl<'a> Lineage<'a> {
             return None;
         }
         let term = (node, track.first_of_term(position));
+        // `None` means that the final data does not descend from this term at all.
         let is_in = |ancestry: &Ancestry<'_>| ancestry.kept_until.get(&term).map(|until| at <= *until);
         let fate = match (is_in(&self.surely), is_in(&self.possibly)) {
             (Some(true), _) => Fate::Kept,

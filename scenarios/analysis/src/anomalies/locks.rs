@@ -76,7 +76,7 @@ pub(super) fn lease(call: &Call<'_>) -> Option<Nanos> {
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let taken: BTreeSet<_> =
         calls.all.iter().filter(|call| acquires(calls, call)).flat_map(|call| &call.keys).collect();
-    let may_take = |call: &Call<'_>, key: &Bytes| {
+    let may_take_by_script = |call: &Call<'_>, key: &Bytes| {
         let is_scripted = call.is_foreign_script() && call.keys.len() <= 2;
         let is_exclusive = || calls.script(call).is_some_and(|script| may_set_exclusively(script, call));
         is_scripted && (has_lock_name(key) || is_exclusive())
@@ -86,22 +86,24 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         writes.flat_map(|call| call.keys.iter().map(move |key| (key, call)))
     };
     let scripted: BTreeSet<_> =
-        writes().filter(|(key, call)| may_take(call, key)).map(|(key, _)| key).collect();
+        writes().filter(|(key, call)| may_take_by_script(call, key)).map(|(key, _)| key).collect();
     let uses = writes().filter(|(key, _)| taken.contains(key) || scripted.contains(key));
     let gets = calls.all.iter().filter(|call| call.name == "get").flat_map(|call| &call.keys);
     let gets = grouped(gets.filter(|key| taken.contains(key)), |key| *key);
     let mut holds = Vec::new();
     let mut intervals = Vec::new();
-    let mut unread = Vec::new();
+    let mut unjudged = Vec::new();
     for (number, ((key, _), uses)) in
         grouped(uses, |(key, call)| (*key, call.database)).into_iter().enumerate()
     {
-        // A lock at several independent primaries, as in Redlock, is held by a majority. Two grants at single
-        // nodes would be mistaken for two holders.
-        if !taken.contains(key) || uses.iter().any(|(_, call)| call.home != uses[0].1.home) {
+        // A lock at several independent primaries, as in Redlock, is held by a majority. Two grants at single nodes
+        // would be mistaken for two holders.
+        let is_at_several_primaries = uses.iter().any(|(_, call)| call.home != uses[0].1.home);
+        let has_recognized_grant = taken.contains(key);
+        if !has_recognized_grant || is_at_several_primaries {
             // A key that nobody releases marks something as done, as the ID of a payment does.
             if has_lock_name(key) || uses.iter().any(|(_, call)| may_release(calls, call)) {
-                unread.push(uses[0].1.program);
+                unjudged.push(uses[0].1.program);
                 findings.tallies.count(Question::Locks, false, 1);
             }
             continue;
@@ -109,9 +111,11 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let own = holds_of(calls, uses.iter().map(|(_, call)| *call));
         // An entry of a cache is also added with NX, but it is read often, and anybody may delete it.
         let releases = || own.iter().filter_map(|hold| Some((hold.release?.sent, hold.superseded)));
-        let is_cache = releases().count() * 2 < own.len()
-            || gets.get(key).is_some_and(|gets| gets.len() > uses.len())
-            || releases().any(|(at, cleared)| cleared.is_some_and(|it| it < at));
+        let is_rarely_released = releases().count() * 2 < own.len();
+        let is_mostly_read = gets.get(key).is_some_and(|gets| gets.len() > uses.len());
+        let is_superseded_while_held =
+            releases().any(|(released, superseded)| superseded.is_some_and(|at| at < released));
+        let is_cache = is_rarely_released || is_mostly_read || is_superseded_while_held;
         if is_cache && !has_lock_name(key) {
             continue;
         }
@@ -135,7 +139,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             holds.push(hold);
         }
     }
-    for (program, locks) in grouped(unread, |program| *program) {
+    for (program, locks) in grouped(unjudged, |program| *program) {
         findings.not_judged(program, locks.len(), "lock", "taken by a script, or at several primaries");
     }
     report_overlaps(calls, &holds, &intervals, findings);
@@ -232,9 +236,11 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
                 let lease = given.or(lease(hold.taken).filter(|_| is_script));
                 hold.lease_end = lease.map_or(hold.lease_end, |lease| call.sent + lease);
             }
+            // The server has refused an extension.
             Some(hold) if call.is_acknowledged() && (is_script || call.name.contains("expire")) => {
                 hold.deposed.get_or_insert(call.sent);
             }
+            // A process that does not hold the lock has deleted it.
             None if deletes && is_granted => {
                 if let Some(hold) = holds.last_mut() {
                     hold.superseded = hold.superseded.or(Some(call.sent));
@@ -269,9 +275,9 @@ impl Hold<'_, '_> {
         let commands = &program.traffic.commands;
         let refused = dials.get(dials.partition_point(|dial| dial.begun < since)).map(|dial| dial.begun);
         if let Some(release) = self.release {
-            let has_waited = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
+            let has_waited_for_connection = release.sent.since(release.link.opened) < HANDSHAKE_MAX;
             return refused
-                .filter(|_| has_waited)
+                .filter(|_| has_waited_for_connection)
                 .into_iter()
                 .chain(self.deposed)
                 .fold(release.sent, Mono::min);

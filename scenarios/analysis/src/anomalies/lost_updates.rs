@@ -56,7 +56,7 @@ pub(super) fn series_of_updates<'c, 'a>(calls: &'c Calls<'a>) -> Vec<Vec<Update<
     uses_by_place(calls).values().flat_map(|uses| updates_by_process(calls, uses)).collect()
 }
 
-/// The same for the uses of one place.
+/// For each process, its updates among the uses of one place.
 fn updates_by_process<'c, 'a>(calls: &Calls<'_>, uses: &[Use<'c, 'a>]) -> Vec<Vec<Update<'c, 'a>>> {
     let by_process = grouped(uses, |it| process_of(calls, it.call));
     by_process.values().map(|own| updates(own)).collect()
@@ -190,11 +190,13 @@ fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
         }
         writes += 1;
         // A pool of connections may give the write another connection than the read had.
-        let is_known = |read: &&Use<'_, '_>| read.call.answered <= Some(current.call.sent);
-        let is_alike =
-            |read: &&Use<'_, '_>| is_known(read) && read.call.connection == current.call.connection;
-        let position =
-            unused_reads.iter().rposition(is_alike).or_else(|| unused_reads.iter().rposition(is_known));
+        let was_answered = |read: &&Use<'_, '_>| read.call.answered <= Some(current.call.sent);
+        let was_answered_on_this_connection =
+            |read: &&Use<'_, '_>| was_answered(read) && read.call.connection == current.call.connection;
+        let position = unused_reads
+            .iter()
+            .rposition(was_answered_on_this_connection)
+            .or_else(|| unused_reads.iter().rposition(was_answered));
         if let Some(position) = position {
             let read = unused_reads.remove(position);
             let pause_before = last_write.map_or(Nanos(u64::MAX), |at| read.call.sent.since(at));
@@ -207,11 +209,14 @@ fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
     // A process that writes only after a miss fills a cache, and one that mostly reads has other reasons for
     // its reads. Neither must be accused of overwriting an update.
     let hits = updates.iter().filter(|update| update.read.value.is_some());
-    let reads_to_write = hits.clone().count() * 2 >= writes && unused_reads.len() <= updates.len();
+    let mostly_writes_after_hit = hits.clone().count() * 2 >= writes;
+    let mostly_reads_to_write = unused_reads.len() <= updates.len();
+    // The writes follow from the reads if most of them add the same amount, or come promptly.
     let amounts = hits.filter_map(Update::amount).map(f64::to_bits);
     let same_amounts = grouped(amounts, |amount| *amount).values().map(Vec::len).max().unwrap_or(0);
     let prompt = updates.iter().filter(|update| update.is_prompt).count();
-    if reads_to_write && same_amounts.max(prompt) * 2 > updates.len() { updates } else { Vec::new() }
+    let follows_from_reads = same_amounts.max(prompt) * 2 > updates.len();
+    if mostly_writes_after_hit && mostly_reads_to_write && follows_from_reads { updates } else { Vec::new() }
 }
 
 /// Whether `other` changed the value between the read and the write of the update, at the same primary.

@@ -121,7 +121,8 @@ fn never_served(calls: &Calls<'_>, number: usize, attempts: &[Attempt<'_>]) -> O
 /// The outage after the last served attempt of a lane, if it has outlasted all trouble by [`UNENDED_FROM`].
 fn unended(calls: &Calls<'_>, lane: &[Attempt<'_>]) -> Option<Outage> {
     let failed = lane.rsplit(|attempt| attempt.is_served).next()?;
-    let (from, to) = (failed.first()?.from, failed.iter().map(|attempt| attempt.to).max()?);
+    let from = failed.first()?.from;
+    let to = failed.iter().map(|attempt| attempt.to).max()?;
     (to.since(from.max(calls.calm())) >= UNENDED_FROM).then(|| Outage { client: String::new(), from, to })
 }
 
@@ -276,17 +277,20 @@ fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<At
         Access::Read | Access::Publish | Access::Subscribe | Access::OtherPubSub => !only_writes,
         Access::Support | Access::None => false,
     };
-    let work: Vec<bool> = lane.iter().filter(|it| is_work(it)).map(|attempt| attempt.is_served).collect();
-    if only_writes && work.is_empty() {
+    let work_served: Vec<bool> =
+        lane.iter().filter(|it| is_work(it)).map(|attempt| attempt.is_served).collect();
+    if only_writes && work_served.is_empty() {
         return None;
     }
-    let mut done = 0_usize;
+    let mut work_seen = 0_usize;
     let mut counted = Vec::new();
     let mut history = Vec::new();
     for attempt in lane {
-        let is_failing = work[done.saturating_sub(1)..work.len().min(done + 1)].contains(&false);
-        done += usize::from(is_work(attempt));
-        if is_work(attempt) || !attempt.is_served || !is_failing {
+        // The window holds the last work before this attempt and the next work from it on.
+        let is_next_to_failed_work =
+            work_served[work_seen.saturating_sub(1)..work_served.len().min(work_seen + 1)].contains(&false);
+        work_seen += usize::from(is_work(attempt));
+        if is_work(attempt) || !attempt.is_served || !is_next_to_failed_work {
             let outcome =
                 if attempt.is_served { Outcome::Done(Answer::Acknowledged) } else { Outcome::Pending };
             add_operation(

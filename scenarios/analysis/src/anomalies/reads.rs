@@ -217,8 +217,8 @@ impl<'c, 'a> Registers<'c, 'a> {
             let is_apart = |write: &Call<'_>| {
                 may_miss(call, write) && (call.execution.term.is_none() || call.is_lost() || write.is_lost())
             };
-            (cells.is_none() || state.opaque.or(self.flushed).is_some())
-                && state.last_write.is_some_and(is_apart)
+            let has_unknown_values = cells.is_none() || state.opaque.is_some() || self.flushed.is_some();
+            has_unknown_values && state.last_write.is_some_and(is_apart)
         };
         !call.all_keys().filter_map(|key| self.keys.get(&key)).any(is_doubtful)
     }

@@ -123,7 +123,8 @@ fn pause_between(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>) -> Opti
     Some(second.sent.since(given_up))
 }
 
-/// Whether `second` comes too soon to be the next write of a program with this steady pause.
+/// Whether `second` comes too soon to be the next write of a program with this steady pause: within three quarters
+/// of it.
 fn is_early(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>, pace: Option<Nanos>) -> bool {
     pause_between(calls, first, second).zip(pace).is_some_and(|(pause, pace)| pause.0 < pace.0 / 4 * 3)
 }
@@ -339,7 +340,7 @@ fn has_effect_again(pair: &Pair<'_, '_>, script_runs: &BTreeMap<OpId, ScriptRun>
     (are_faithful || !has_repeated && first.reply.is_none()).then_some(has_repeated)
 }
 
-/// The shortest time from a reply to the next of these commands, if that is also the usual time.
+/// The shortest time from a reply to the next of these commands, if that is at least nine tenths of the median.
 fn steady_pause(equal: &[&Call<'_>]) -> Option<Nanos> {
     let mut pauses: Vec<Nanos> =
         equal.windows(2).filter_map(|pair| Some(pair[1].sent.since(pair[0].answered?))).collect();

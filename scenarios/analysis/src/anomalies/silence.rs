@@ -104,8 +104,8 @@ impl Comparison<'_, '_> {
         if !is_consumer && awaits_lock(self.calls, number, activity) {
             return Judgement::Doubtful;
         }
-        let is_suspect = is_consumer && activity.has_failed();
-        let undecided = if is_suspect { Judgement::Doubtful } else { Judgement::Harmless };
+        let is_failed_consumer = is_consumer && activity.has_failed();
+        let undecided = if is_failed_consumer { Judgement::Doubtful } else { Judgement::Harmless };
 
         // The silence counts only from the end of all trouble, since the program may have had no server
         // before.
@@ -113,11 +113,15 @@ impl Comparison<'_, '_> {
         let silence = program.ended.since(calm.max(activity.until));
         let has_missed_work = silence >= GRACE_MIN.max(calm.since(activity.until))
             && missed(self.calls, &as_consumer).next().is_some();
-        let had_time = silence >= patience(self.calls.scenario) || has_missed_work;
+        let had_time_to_resume = silence >= patience(self.calls.scenario) || has_missed_work;
         let mut lasting_faults = record.injected_faults.iter().filter(|fault| fault.until.is_none());
         let is_held_up = lasting_faults.any(|fault| fault.machines == [program.machine.as_str()]);
         // A program is not to blame while a fault still holds it up, or if the nodes have never recovered.
-        if is_held_up || !record.has_recovered || !had_time && !is_suspect {
+        if is_held_up || !record.has_recovered {
+            return undecided;
+        }
+        // Without enough time the comparison cannot convict. It is then made only to clear a doubtful consumer.
+        if !had_time_to_resume && !is_failed_consumer {
             return undecided;
         }
 
@@ -139,7 +143,7 @@ impl Comparison<'_, '_> {
         if record.programs.iter().any(|other| has_taken_over(&other.machine)) {
             return Judgement::HandedOver;
         }
-        if had_time && is_too_long_for_a_pause(silence, undisturbed) {
+        if had_time_to_resume && is_too_long_for_a_pause(silence, undisturbed) {
             Judgement::EndedByFault(self::as_consumer(activity, undisturbed))
         } else {
             undecided

@@ -10,10 +10,12 @@ use crate::backups::store::FrozenStore;
 use crate::excuses::Excuse;
 
 impl Checker<'_> {
-    /// A backup needs no object that was archived before it had to notice that.
+    /// A new backup must not reuse objects that cannot be read. It is excused only for those that were archived too
+    /// late for it to notice, which is after `knows_archive_of`.
     pub(super) async fn check_avoids_archive(&mut self, success: &Success) {
         let Success { made, store, knows_archive_of, .. } = success;
         let point = RestorePoint::Backup(made.name.clone());
+        // Nothing needs an excuse if the backup can be restored without any archived object.
         if !store.has_archived
             || self.restore(&store.with_archive_of(Mono(u64::MAX)), point.clone()).await.is_ok()
         {

@@ -1,5 +1,10 @@
 //! The check of a run's backups. Each backup that reported success, and each second that is listed, has to restore exactly
 //! the data of its time. Whatever else is asked for has to be refused.
+//!
+//! Data is compared by *digests* of whole datasets. The nodes record the digest of every state that they hold, and
+//! a spare server computes that of restored files. A store has *rotted* once a fault has damaged one of its
+//! objects. That excuses a refusal, but never wrong data. A *timeline* is the history of a dataset between two
+//! restores.
 
 mod archive;
 mod succession;
@@ -21,9 +26,11 @@ use crate::excuses::Excuse;
 use crate::nodes::state_history::Digest;
 use crate::run::run_record::BackupVerdict;
 
-/// Of a longer span, so many seconds at each end are restored. Only a clock that jumps makes a span much longer than a run.
+/// Only this many seconds at each end of a span are restored. That covers the whole span unless a clock has jumped,
+/// or the run is very long.
 const SPAN_END_SECONDS: u64 = 60;
-/// An idle primary has noted the time since.
+/// A backup of an idle primary must offer the second that lies this far back, since the primary has written a time
+/// note to its log in the meantime.
 const LISTED_AFTER_SECONDS: u64 = 7;
 /// A continuous backup of a healthy server reports at least this often that it has caught up.
 const CAUGHT_UP_WITHIN: Nanos = Nanos::from_secs(3);
@@ -32,17 +39,18 @@ struct Checker<'a> {
     backups: &'a Backups,
     host: &'a SimHost,
     verdict: BackupVerdict,
-    /// The data of the files that a server was started with.
+    /// The digests of files that have been loaded before, so that equal files need only one start of a server.
     loaded: BTreeMap<Files, Digest>,
     /// The data of each backup that has been restored by its name.
     by_name: BTreeMap<String, Digest>,
+    /// The number of restores so far. Each gets a folder of its own.
     folders: usize,
 }
 
 /// What a restore has yielded.
 struct Outcome {
     backup: String,
-    /// It has cut the log at a second.
+    /// Whether the restore has cut the log at a second, instead of taking the whole backup.
     is_cut: bool,
     has_log: bool,
     digest: Digest,
@@ -50,7 +58,7 @@ struct Outcome {
 
 enum Failure {
     Refused(BackupError),
-    /// The restore has reported success.
+    /// The restore has reported success, but no server starts with its result.
     Unloadable(String),
 }
 
@@ -63,7 +71,8 @@ pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
         by_name: BTreeMap::new(),
         folders: 0,
     };
-    // The last backup would repair the others, so they are checked before it.
+    // `check_last_backup` makes a new backup, which sends missing pieces again and could thereby repair the others.
+    // So it comes last, and the other checks see the store as it is now.
     let store = backups.store.freeze();
     let listed = checker.list(&store).await;
     let journal = backups.journal.take();
@@ -131,8 +140,11 @@ impl Checker<'_> {
                 continue;
             };
             let is_same = *self.by_name.entry(backup.name).or_insert(outcome.digest) == outcome.digest;
+            // The backup of a cluster unites several shards, so no single node has held its data.
             let is_of_cluster = self.backups.scenario.cluster.is_some();
-            if !is_same || !is_of_cluster && !self.backups.history.0.borrow().was_ever_held(outcome.digest) {
+            let is_invented =
+                !is_of_cluster && !self.backups.history.0.borrow().was_ever_held(outcome.digest);
+            if !is_same || is_invented {
                 self.violation(format!("a kept backup restores other data than it was made of: {what}"));
             }
         }
@@ -171,7 +183,7 @@ impl Checker<'_> {
                 }
                 continue;
             }
-            // The time of a backup stands for its name.
+            // No log covers this second. It may still select a whole backup that was made in it.
             let names: Vec<&String> = listed
                 .iter()
                 .filter(|it| it.content.as_ref().is_ok_and(|it| it.made == second))
@@ -179,6 +191,7 @@ impl Checker<'_> {
                 .collect();
             match self.restore(store, point).await {
                 Ok(outcome) if !outcome.is_cut && names.contains(&&outcome.backup) => {}
+                // A damaged backup might have covered the second, so damage is a true reason for the refusal.
                 Err(Failure::Refused(BackupError::Damaged(_)))
                     if listed.iter().any(|it| it.content.is_err()) || store.has_rotted => {}
                 Err(Failure::Refused(BackupError::NotThere(_))) if names.is_empty() => {}
@@ -194,7 +207,7 @@ impl Checker<'_> {
 
     /// The newest state is on the latest timeline, and no other backup has a state that follows from it.
     async fn check_newest(&mut self, journal: &Journal, store: &FrozenStore, listed: &[Listed]) {
-        // It is refused if the last backup is damaged, which `check_kept` has judged.
+        // With a damaged backup, the restore may rightly be refused. `check_kept` has judged the damage itself.
         if listed.is_empty() || listed.iter().any(|listed| listed.content.is_err()) {
             return;
         }
@@ -204,7 +217,7 @@ impl Checker<'_> {
             Some(summary.standing.timeline.number)
         };
         let mut of_newest = journal.successes.iter().filter(|success| success.made.name == newest.backup);
-        let just_promoted = of_newest.find(|success| {
+        let of_promoted_node = of_newest.find(|success| {
             self.backups.history.0.borrow().was_promoted_with(&success.moment, newest.digest)
         });
         for Success { made, .. } in journal.successes.iter().filter(|success| store.has(&success.made.name)) {
@@ -219,7 +232,7 @@ impl Checker<'_> {
             // A replica that was promoted and has not written yet still has a state of its former primary. That primary's
             // later writes follow from this state, but the promotion has given them up.
             let is_given_up = timeline_of(&made.name) == timeline_of(&newest.backup)
-                && just_promoted.and_then(|success| success.moment.node.as_ref()).is_some_and(|node| {
+                && of_promoted_node.and_then(|success| success.moment.node.as_ref()).is_some_and(|node| {
                     self.backups.history.0.borrow().nodes[node]
                         .states
                         .iter()
@@ -304,7 +317,8 @@ impl Checker<'_> {
         // No run lasts for days, so retention by age has to keep everything, whatever the clocks say.
         let least_count =
             keeps.filter_map(|keep| if let Keep::Count(count) = keep { Some(count) } else { None }).min();
-        // Two jobs that copy the same data at once make one and the same backup.
+        // A continuous backup removes its own earlier backups, so those do not count. The names form a set, because
+        // two jobs that copy the same data at once make one and the same backup.
         let lasting = journal.successes.iter().filter(|success| !success.is_continuous);
         let lasting: BTreeSet<&str> = lasting.map(|success| success.made.name.as_str()).collect();
         let is_enough = match least_count {
@@ -335,10 +349,11 @@ impl Checker<'_> {
         }
     }
 
-    /// Refusing everything is not enough: in the end, a backup of the primary succeeds, and has its data and its last seconds.
+    /// After all faults have ended, a backup of the primary must succeed, and have its data and its last seconds.
+    /// Without this check, a program that refuses everything would pass.
     async fn check_last_backup(&mut self, journal: &Journal) {
         let backups = self.backups;
-        self.check_last_rounds(journal);
+        self.check_last_shipments(journal);
         let is_primary = |name: &&String| {
             backups.history.0.borrow().nodes[*name].states.last().is_some_and(|it| it.is_primary)
         };
@@ -378,14 +393,17 @@ impl Checker<'_> {
         }
     }
 
-    /// The last backup of each continuous one has the last data of its server.
-    fn check_last_rounds(&mut self, journal: &Journal) {
+    /// The last backup that each continuous job has shipped must have the final data of its server.
+    fn check_last_shipments(&mut self, journal: &Journal) {
         for step in &self.backups.scenario.backups {
             let BackupJob::Follow { node, .. } = &step.get_ref().job else { continue };
-            let is_round =
+            let is_shipment =
                 |success: &&Success| success.is_continuous && success.moment.node.as_ref() == Some(node);
-            let shipped =
-                journal.successes.iter().rfind(is_round).and_then(|last| self.by_name.get(&last.made.name));
+            let shipped = journal
+                .successes
+                .iter()
+                .rfind(is_shipment)
+                .and_then(|last| self.by_name.get(&last.made.name));
             let held = self.backups.history.0.borrow().nodes[node].states.last().map(|state| state.digest);
             if self.can_be_backed_up(node) && shipped.is_some_and(|shipped| Some(*shipped) != held) {
                 self.violation(format!("a continuous backup lacks the last writes: that of {node}"));
@@ -393,6 +411,7 @@ impl Checker<'_> {
         }
     }
 
+    /// Whether a backup can get the node's current data: from its log, or in a cluster over the network.
     fn can_be_backed_up(&self, node: &str) -> bool {
         let history = self.backups.history.0.borrow();
         let is_running =
@@ -488,7 +507,8 @@ impl Checker<'_> {
     }
 }
 
-/// Whether the job may remove an index of its own, or lose its pieces while it is late.
+/// Whether the job can make a backup disappear after retention has counted it. A continuous backup replaces its
+/// earlier ones, and a slow backup withdraws its index if its pieces were collected meanwhile.
 fn replaces_or_withdraws(job: &BackupJob) -> bool {
     matches!(
         job,
