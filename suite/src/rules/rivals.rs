@@ -12,7 +12,7 @@ use crate::compare::Concealed;
 use crate::data::{Entry, Key};
 use crate::fault::{Fault, Replay};
 use crate::mask::one_line;
-use crate::patterns::auxiliary_keys;
+use crate::patterns::{auxiliary_keys, transients};
 use crate::recording::{Injection, Label, Request};
 
 const OTHER_TYPE: &str = "the second client comes from a test in which the key has another type";
@@ -58,6 +58,7 @@ impl Trial<'_> {
         let requests: Vec<Request> = rewound.requests().cloned().collect();
         let Some(write_position) = requests.iter().rposition(|request| request.change_of(key).is_some())
         else {
+            // With the earlier data, the later call does not write the key, so no update of it can be lost.
             return Ok(Verdict::Passed);
         };
         let replay = Replay { requests, ignores_counts: true, ..self.replay(later.operation, |_| false) };
@@ -72,6 +73,7 @@ impl Trial<'_> {
         let hold = self.request().label.clone();
         let race = Fault::Race { hold, replay: rival.replay.clone(), lease: None, rewind_to: None };
         let run = self.attempt(race).await?;
+        // Both calls take the same lock.
         if self.is_locked_out(once, &run, &rival.replay) {
             return Ok(Verdict::Passed);
         }
@@ -80,11 +82,11 @@ impl Trial<'_> {
         }
         let run = injected(run)?;
         let found = Call::of(&run, id)?;
-        // It has told its caller of the conflict.
+        // The operation has raised an error, and so has told its caller of the conflict.
         if found.judged.operation.result().is_none() {
             return Ok(Verdict::Passed);
         }
-        let auxiliary = auxiliary_keys(self.base, once.operation);
+        let auxiliary = auxiliary_keys(self.base, once.operation, &transients(self.base, once.operation));
         let mut stale_writes = found.writes_before_rereading(key);
         stale_writes.retain(|(_, written)| *written == key || !auxiliary.contains(written));
         let write_of_key = stale_writes.iter().find(|(_, written)| *written == key);
@@ -102,10 +104,12 @@ impl Trial<'_> {
             return Ok(Verdict::Unsuitable(OTHER_TYPE));
         }
         let difference = self.difference(found.judged, rival_first.judged, is_left_out);
+        // The outcome is that of the rival first, as when the write is an atomic increment.
         if difference.is_empty() {
             self.check_masks(found.judged, rival_first.judged, [key], Concealed::Token)?;
             return Ok(Verdict::Passed);
         }
+        // The outcome is that of the operation first, as when it only copies what it has read to another key.
         if self.is_as_if_first(found.judged, rival, is_left_out).await? {
             return Ok(Verdict::Passed);
         }
