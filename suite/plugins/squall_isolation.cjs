@@ -23,7 +23,11 @@ class Entropy {
   constructor(base = crypto.randomBytes(16).toString('hex')) {
     this.base = base;
     this.reseed('');
-    const fill = (buffer, offset = 0, size = buffer.byteLength - offset) => {
+    const fill = (buffer, first = 0, count = undefined) => {
+      // The position and the count are in elements of the array.
+      const width = buffer.BYTES_PER_ELEMENT ?? 1;
+      const offset = first * width;
+      const size = count === undefined ? buffer.byteLength - offset : count * width;
       this.bytes(size).copy(new Uint8Array(buffer.buffer ?? buffer, (buffer.byteOffset ?? 0) + offset, size));
       return buffer;
     };

@@ -3,6 +3,7 @@
 
 const childProcess = require('child_process');
 const { syncBuiltinESMExports } = require('module');
+const { basename } = require('path');
 const threads = require('worker_threads');
 const settings = require('./direct.json');
 
@@ -28,6 +29,12 @@ function vet(words, cwd, env) {
   if (status !== 0) throw new Error(`squall test cannot keep \`${words.join(' ')}\` away from the real Redis`);
 }
 
+/** The keeper finds a server that leaves its process group by its variables, which Redis overwrites with its title. */
+function withPlainTitle({ file, args, detached }) {
+  const leavesGroup = detached || /daemonize +yes/i.test(args.join(' '));
+  return leavesGroup && SERVER.test(basename(file)) ? [...args, '--set-proc-title', 'no'] : args;
+}
+
 /** Stands for SHUTDOWN, which is not sent: a real server may have had that port before the test's own. */
 function stopOwnServer(address) {
   const named = [...servers].filter((server) => server.spawnargs.join(' ').includes(address));
@@ -40,7 +47,8 @@ function install() {
     const env = withPlugins(Object.fromEntries(options.envPairs.map((pair) => pair.split(/=(.*)/s))));
     vet([options.file, ...options.args.slice(1)], options.cwd, env);
     if (SERVER.test(options.args.join(' '))) servers.add(this);
-    return spawn.call(this, { ...options, envPairs: Object.entries(env).map((entry) => entry.join('=')) });
+    const envPairs = Object.entries(env).map((entry) => entry.join('='));
+    return spawn.call(this, { ...options, args: withPlainTitle(options), envPairs });
   };
   // The functions that block do not pass through that method.
   for (const name of ['spawnSync', 'execFileSync', 'execSync']) {

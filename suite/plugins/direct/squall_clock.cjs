@@ -41,6 +41,13 @@ function install() {
   const prototype = Object.getPrototypeOf(performance);
   const elapsed = performance.now.bind(performance);
   prototype.now = () => elapsed() + skippedMilliseconds;
+  // Programs add these two to get a precise date, so their sum has to follow `Date.now()`.
+  const { timeOrigin } = performance;
+  const movedOrigin = () => {
+    now();
+    return timeOrigin + Number(offsetMicros) / 1000 - skippedMilliseconds;
+  };
+  Object.defineProperty(prototype, 'timeOrigin', { get: movedOrigin });
   const { bigint: realNanos } = process.hrtime;
   const bigint = () => realNanos() + BigInt(Math.round(skippedMilliseconds * 1e6));
   const hrtime = ([seconds, nanos] = [0, 0]) => {

@@ -44,8 +44,8 @@ function install() {
 
   const { dlopen } = process;
   process.dlopen = function (module, file, ...rest) {
-    if (settings.occupied_port && /valkey-glide/.test(file)) {
-      const reason = `a real server listens at port ${settings.occupied_port}, and GLIDE cannot be kept away from it`;
+    if (/valkey-glide/.test(file)) {
+      const reason = 'the direct mode cannot keep GLIDE away from real servers. Leave out the tests that load it';
       writeFileSync(`${__dirname}/refusal`, reason);
       throw new Error(reason);
     }

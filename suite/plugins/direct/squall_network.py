@@ -103,8 +103,8 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
         if port in SETTINGS["redis_ports"]:
             refuse()
         Network.has_other_peers |= port not in OWN_PORTS
-    elif event == "import" and arguments[0] in ("glide", "glide_sync") and SETTINGS["occupied_port"]:
-        reason = f"a real server listens at port {SETTINGS['occupied_port']}, and GLIDE cannot be kept away from it"
+    elif event == "import" and arguments[0] in ("glide", "glide_sync"):
+        reason = "the direct mode cannot keep GLIDE away from real servers. Leave out the tests that load it"
         with open(os.path.join(FOLDER, "refusal"), "w") as file:
             file.write(reason)
         raise ImportError(reason)

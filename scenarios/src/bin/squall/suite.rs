@@ -56,6 +56,8 @@ fails without faults, or too little of it could be judged); 4 to 6 as for `squal
 
 const TIMING_DECIDES: &str = "without a plugin, only their timing links a write and its TTL. A pair that this computer \
                               has delayed was not judged.";
+const JOBS_SHARE: &str = "In the direct mode, jobs share files and ports, and draw the same random names. \
+                          If your tests disturb each other that way, give --jobs 1.";
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Mode {
@@ -213,7 +215,11 @@ impl TestArguments {
         } else {
             print_text(&warning);
         }
+        let has_several_jobs = options.jobs > 1;
         let mut outcome = run_campaign(options, Arc::new(direct));
+        if has_several_jobs && outcome.inconclusive.is_some() {
+            outcome.notes.insert(JOBS_SHARE.to_owned());
+        }
         if outcome.runner.is_none() && outcome.coverage.commands > 0 {
             outcome.notes.insert(TIMING_DECIDES.to_owned());
         }
