@@ -3,6 +3,7 @@
 // connections to other servers are led to the proxy or counted. `src/session/wire.rs` reads the markers.
 
 const { AsyncResource } = require('async_hooks');
+const { createHash } = require('crypto');
 const net = require('net');
 const { setTimeout: sleep } = require('timers/promises');
 const tls = require('tls');
@@ -27,6 +28,8 @@ const CLIENT_PACKAGE =
 // Before version 4, one module of node-redis has the client and opens its connections.
 const CALLBACK_CLIENT = /^function RedisClient ?\(/m;
 const MULTI_METHODS = ['exec', 'EXEC', 'exec_atomic', 'exec_batch', 'exec_transaction'];
+// The options of ioredis, and of node-redis before version 4, that decide what follows a broken connection.
+const RETRY_OPTION = /retry|retries|resend|offline|commandTimeout|max_attempts/i;
 
 /** The code of a library's module, changed if it is one of those that have to be patched. */
 function patchClient(file, code) {
@@ -48,11 +51,19 @@ class Clients {
     this.direct = settings.is_simulated ? undefined : require('./squall_direct.cjs');
     this.pipelines = new WeakMap();
     this.lastPipeline = 0;
+    this.watchTimers(globalThis);
     // The clients get these in place of the modules of Node.js, so that no other connection is touched.
     const plain = (...parameters) => this.connect(net, optionsOf(...parameters));
     this.net = { ...net, connect: plain, createConnection: plain };
     this.tls = { ...tls, connect: (options) => this.connect(tls, options) };
     this.reset(false);
+  }
+
+  /** `global` is the global object that the clients see, before a test has run in it. */
+  watchTimers(global) {
+    const { setTimeout: real } = global;
+    // The fakes of jest can be in place from the start, and are recognised by these properties.
+    this.hasFakeTimers = () => global.setTimeout !== real || Boolean(real.clock || real._isMockFunction);
   }
 
   /** Prepares for another run. */
@@ -131,8 +142,10 @@ class Clients {
   }
 
   /** Where a command comes from that is being queued. Commands with the same `pipeline` form one request. */
-  origin(client, pipeline) {
+  origin(client, pipeline, options) {
     const origin = { client, ...this.tracker.origin() };
+    if (options) origin.retry_settings = retrySettings(options);
+    if (this.hasFakeTimers()) origin.fake_timers = true;
     if (pipeline) {
       if (!this.pipelines.has(pipeline)) this.pipelines.set(pipeline, ++this.lastPipeline);
       origin.pipeline = this.pipelines.get(pipeline);
@@ -148,7 +161,7 @@ class Clients {
     const { sendCommand } = prototype;
     prototype.sendCommand = function (command, stream, ...rest) {
       if (!command.squallOrigin) {
-        const origin = clients.origin('ioredis', stream);
+        const origin = clients.origin('ioredis', stream, this.options);
         const { toWritable } = command;
         command.squallOrigin = origin;
         command.toWritable = function (...parameters) {
@@ -213,7 +226,7 @@ class Clients {
     const origins = new WeakMap();
     let pipeline;
     const track = (client, callback) => {
-      const origin = this.origin('node-redis', pipeline);
+      const origin = this.origin('node-redis', pipeline, client.options);
       if (!callback) {
         // A callback of the plugin's own would keep the client from throwing or emitting the error.
         if (origin.operation) this.tracker.awaitReply(whenIdle(client));
@@ -265,6 +278,18 @@ class Clients {
       };
     }
   }
+}
+
+const retryDigests = new WeakMap();
+
+/** A short text that differs between clients that retry differently. A strategy counts by its source code. */
+function retrySettings(options) {
+  if (!retryDigests.has(options)) {
+    const names = Object.keys(options).filter((name) => RETRY_OPTION.test(name));
+    const settings = names.sort().map((name) => `${name}=${options[name]}`);
+    retryDigests.set(options, createHash('sha256').update(settings.join()).digest('hex').slice(0, 8));
+  }
+  return retryDigests.get(options);
 }
 
 /** The oldest versions of node-redis pass a port and a host, or a path, to `net.createConnection`. */

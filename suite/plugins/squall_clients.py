@@ -156,8 +156,17 @@ def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> l
         commands = sum(name.upper() not in GREETINGS for name in COMMAND_NAME.findall(payload))
         TRACKER.note_unseen(sender, route, commands)
         return [payload]
-    text = json.dumps(TRACKER.origin(client, sender, payload)).encode()
+    origin = TRACKER.origin(client, sender, payload)
+    text = json.dumps({**origin, "retry_settings": retry_settings(connection)}).encode()
     return [b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n%b" % (len(text), text, payload)]
+
+
+def retry_settings(connection: Any) -> str:
+    """A text that differs between connections that retry differently."""
+    retry = getattr(connection, "retry", None)
+    errors = [*getattr(retry, "_supported_errors", ()), *(getattr(connection, "retry_on_error", None) or ())]
+    names = sorted(getattr(error, "__name__", "") for error in errors)
+    return " ".join([str(getattr(retry, "_retries", 0)), *names])
 
 
 def joined(command: Any) -> bytes:

@@ -102,6 +102,7 @@ class Jest {
     this.isInSandbox = true;
     Object.defineProperty(environment.global, '__squall', { value: tracker });
     environment.global.Math.random = () => entropy.fraction();
+    tracker.clients.watchTimers(environment.global);
     this.session.direct?.clock.setDate(environment.global);
     if (isJasmine(framework)) return followJasmine(this.session, environment.global, runtime);
     const own = environment.handleTestEvent?.bind(environment);

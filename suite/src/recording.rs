@@ -67,6 +67,10 @@ pub(crate) struct Origin {
     pub(crate) caller: Option<Frame>,
     /// The name of the client library.
     pub(crate) client: String,
+    /// The settings that decide what the client does when its connection breaks. They are only compared.
+    pub(crate) retry_settings: String,
+    /// The test has replaced the timers, so the client's wait before it reconnects may never end.
+    pub(crate) fake_timers: bool,
     /// The library sends this request again by itself.
     pub(crate) resent: bool,
     /// Commands with the same number, other than zero, form one pipeline.

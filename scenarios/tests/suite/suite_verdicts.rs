@@ -685,6 +685,26 @@ def with_neither(errors):
     assert!(result["inconclusive"].is_null(), "{result:#}");
 }
 
+#[test]
+fn a_test_whose_client_gives_up_does_not_hide_the_retry_of_another_client() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = "def charge(client):\n    client.incrby('charged', 5)\n";
+    let tests = r#"
+import redis, redis.backoff, redis.retry
+def charge_with(retries):
+    retry = redis.retry.Retry(redis.backoff.NoBackoff(), retries)
+    app.charge(redis.Redis(retry=retry, retry_on_error=[redis.ConnectionError]))
+def test_gives_up():
+    charge_with(0)
+def test_retries():
+    charge_with(3)
+"#;
+    let result = result(project(app, tests), &["--only", "doubled-write"], "pytest");
+    assert_eq!(ids(&result), ["doubled-write:redis-py"], "{result:#}");
+}
+
 /// Simulated time stands still in this command. If the run waited for it, the watchdog would report it as stuck.
 #[test]
 fn the_budget_ends_a_command_that_only_computes() {

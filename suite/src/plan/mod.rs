@@ -251,10 +251,13 @@ pub(crate) fn common_depth(one: &[Frame], other: &[Frame]) -> Option<usize> {
 fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) -> String {
     let request = candidate.request();
     let neighbour = candidate.neighbour();
+    // A line that is safe with a client that gives up can write twice with one that retries.
+    let with_client =
+        |it: &Request| format!("{}\n{} {}", identify(it, 2), it.origin.client, it.origin.retry_settings);
     match candidate.point.kind {
         // What an error does is often decided by the caller of the function that sends the command.
-        Kind::Reset | Kind::LostReply => identify(request, 2),
-        Kind::Consumer => identify(neighbour, 2),
+        Kind::Reset | Kind::LostReply => with_client(request),
+        Kind::Consumer => with_client(neighbour),
         Kind::Unlock => identify(request, 1),
         _ => {
             let common = common_depth(&request.origin.frames, &neighbour.origin.frames).unwrap_or(0);

@@ -46,6 +46,9 @@ const HANG: Harm = Harm {
     remedy: "Give each command a timeout, and make sure that a lost connection fails the commands that wait on it.",
 };
 
+/// A correct client waits a moment before it reconnects, and under fake timers that moment does not pass.
+pub(super) const FAKE_TIMERS: &str = "the test has fake timers, which can keep its client from reconnecting";
+
 /// The remedy for the retries of a client library.
 fn retry_setting(client: &str) -> &'static str {
     match client {
@@ -78,6 +81,7 @@ impl Trial<'_> {
             Some(End::Hung) if self.request().origin.background => {
                 Err(Abort::NotJudged("background work was still waiting a minute after the fault"))
             }
+            Some(End::Hung) if self.request().origin.fake_timers => Err(Abort::NotJudged(FAKE_TIMERS)),
             Some(End::Hung) => Ok(self.hang(operation_name(self.request()))),
             // The caller of background work is a loop of the project, which may well swallow the error.
             Some(End::Raised)

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use super::connections::FAKE_TIMERS;
 use super::evidence::{Harm, event, wrong};
 use super::{Abort, Trial, Verdict, hit_of};
 use crate::command::{Access, masked_leaves};
@@ -55,6 +56,11 @@ impl Trial<'_> {
             }
             Some(ConsumerFate::Missed) if is_back && !is_subscriber => {
                 (SKIPS, "the consumer reads again, but not that")
+            }
+            Some(ConsumerFate::Missed)
+                if listening.origin.fake_timers || self.request().origin.fake_timers =>
+            {
+                return Err(Abort::NotJudged(FAKE_TIMERS));
             }
             Some(ConsumerFate::Missed) => (DEAD, "the consumer is not back 30 s later"),
         };
