@@ -8,6 +8,8 @@
 use std::cell::Cell;
 use std::fmt;
 
+use crate::work::{self, Work};
+
 pub const STEPS_PER_MS: usize = 100_000;
 
 /// What a request may make of each byte that it reads once. Text is longer than packed values.
@@ -97,12 +99,15 @@ impl Budget {
 
     #[inline]
     pub fn spend_steps(&self, steps: usize) -> Result<(), OverBudget> {
-        self.steps.take(steps).ok_or(OverBudget::Work)
+        self.steps.take(steps).ok_or(OverBudget::Work)?;
+        work::count(Work::Step, steps);
+        Ok(())
     }
 
     /// Spends steps, or all that are left. False once there are none: for a search that asks afterwards why it has stopped.
     #[inline]
     pub fn work(&self, steps: usize) -> bool {
+        work::count(Work::Step, steps.min(self.steps_left()));
         self.steps.left.set(self.steps_left().saturating_sub(steps));
         self.steps_left() > 0
     }

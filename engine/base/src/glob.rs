@@ -4,9 +4,12 @@
 //! If the text after a star does not match, the star takes one more byte. Only the last star ever needs a
 //! retry, so the time is at most the length of the pattern times that of the text.
 
+use crate::work::{self, Work};
+
 /// Whether the whole of `text` matches `pattern`. As in Redis, an empty text matches only an empty pattern,
 /// not even `*`; callers that treat `*` as "everything" check for it first.
 pub fn glob_match(pattern: &[u8], text: &[u8]) -> bool {
+    work::count(Work::MatchedByte, text.len());
     if text.is_empty() {
         return pattern.is_empty();
     }

@@ -1,5 +1,6 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
-//! patterns, formatted numbers, size classes, budgets, digests, invariants, and errors without passwords.
+//! patterns, formatted numbers, size classes, budgets, counts of work, digests, invariants, and errors without
+//! passwords.
 #![forbid(unsafe_code)]
 
 mod address;
@@ -12,6 +13,7 @@ pub mod invariants;
 pub mod number_format;
 mod secrets;
 mod slot;
+pub mod work;
 
 pub use address::{Address, host_of, is_local};
 pub use glob::glob_match;

@@ -6,6 +6,7 @@ use squall_clock::Nanos;
 use squall_dataset::Blocking;
 use squall_dataset::budgets::{limit_reply, may_repeat};
 use squall_resp::{Args, Output, Reply};
+use squall_store::work::{self, Work};
 
 use crate::admission::Admission;
 use crate::engine::Engine;
@@ -256,6 +257,8 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) {
+        work::count(Work::Command, 1);
+        work::count(Work::Argument, args.len());
         let read = self.process_info.stopwatch;
         let running = RunningCommand {
             row,

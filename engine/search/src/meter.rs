@@ -7,6 +7,7 @@ use std::cell::Cell;
 
 use squall_store::budget::Budget;
 pub use squall_store::budget::STEPS_PER_MS;
+use squall_store::work::{self, Work};
 
 pub const SLICE_STEPS: usize = STEPS_PER_MS / 5;
 
@@ -41,6 +42,7 @@ impl<'m> Meter<'m> {
 
     #[inline]
     pub fn spend(&self, steps: usize) {
+        work::count(Work::Step, steps);
         match self.left_in_slice.get().checked_sub(steps) {
             Some(left) => self.left_in_slice.set(left),
             None => self.end_slice(steps),

@@ -2,6 +2,7 @@
 
 use crate::dict::{BoxedSegment, Dict, Segment};
 use crate::entry::{Entry, Value};
+use crate::work::{self, Work};
 
 /// Smaller collections are freed at once.
 const IMMEDIATE_BYTES_MAX: usize = 64 * 1024;
@@ -55,6 +56,7 @@ impl LazyFreeQueue {
     pub fn free_step(&mut self, mut budget: usize) -> bool {
         while budget > 0 {
             if let Some(value) = self.values.last_mut() {
+                work::count(Work::MemberVisited, PART_ENTRIES);
                 match value.free_part() {
                     true => budget = budget.saturating_sub(PART_ENTRIES),
                     false => drop(self.values.pop()),

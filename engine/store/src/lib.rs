@@ -84,7 +84,9 @@ pub use list::{End, List};
 pub use number::parse_i64;
 pub use set::Set;
 pub use snapshot::{SnapshotOptions, SnapshotRunning, SnapshotState};
-pub use squall_base::{SLOT_COUNT, Slot, allocation, budget, fnv, glob_match, slot_of, slot_of_database};
+pub use squall_base::{
+    SLOT_COUNT, Slot, allocation, budget, fnv, glob_match, slot_of, slot_of_database, work,
+};
 pub use stream::Stream;
 pub use types::vector_set::{
     Added, Match, Projection, Quantization, Search, Searchable, StoredVector, UnitVector, VectorSet,

@@ -39,6 +39,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 use rand_core::Rng;
+use squall_base::work;
 use squall_resp::Args;
 use squall_store::budget::STEPS_PER_MS;
 
@@ -149,7 +150,7 @@ impl Rounds {
         if chosen.is_empty() {
             return Vec::new();
         }
-        let mut serial_run = self.compares.then(|| SerialRun::before(engine, &chosen));
+        let mut serial_run = self.compares.then(|| work::uncounted(|| SerialRun::before(engine, &chosen)));
         let mut repayments = run_loans(lend(engine, chosen));
         // Otherwise the replication stream would depend on which thread was faster.
         repayments.sort_unstable_by_key(|repayment| repayment.place);
@@ -163,7 +164,7 @@ impl Rounds {
         engine.stats.rounds += 1;
         engine.deliver_notifications();
         if let Some(serial_run) = serial_run {
-            serial_run.assert_same_as(engine);
+            work::uncounted(|| serial_run.assert_same_as(engine));
         }
         answered
     }

@@ -15,6 +15,7 @@ use squall_clock::Nanos;
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
 use squall_lua::errors::Failure;
 use squall_resp::{Args, Output, Protocol, Reply};
+use squall_store::work::{self, Work};
 
 use crate::admission::{Admission, check_site};
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
@@ -255,8 +256,9 @@ impl Engine {
                 let steps_before = self.budget.steps_left();
                 self.call(row, session, output, args, node);
                 let steps_left = std::mem::replace(&mut self.budget, outer_budget).steps_left();
-                call.steps +=
-                    steps_before.saturating_sub(steps_left) + steps_of_conversion(output.contiguous());
+                let conversion_steps = steps_of_conversion(output.contiguous());
+                work::count(Work::Step, conversion_steps);
+                call.steps += steps_before.saturating_sub(steps_left) + conversion_steps;
                 std::mem::swap(&mut session.field_sets, &mut script.field_sets);
                 self.data.now = script.started;
                 self.data.caller.in_script = false;

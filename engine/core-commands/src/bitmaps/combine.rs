@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use squall_config::EventClass;
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
+use squall_store::work::{self, Work};
 use squall_store::{StringValue, Value};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,6 +77,7 @@ impl Operation {
         let len = strings.iter().map(Bytes::len).max().unwrap_or(0);
         let mut first = strings[0].to_vec();
         first.resize(len, 0);
+        work::count(Work::ScannedByte, len.saturating_mul(strings.len()));
         match self {
             Operation::Not => first.iter_mut().for_each(|byte| *byte = !*byte),
             Operation::And => {

@@ -2,6 +2,7 @@
 
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::one_of;
+use squall_store::work::{self, Work};
 
 use super::read_string;
 
@@ -109,6 +110,7 @@ pub fn count_ones(bytes: &[u8], range: BitRange) -> u64 {
     let (head, whole, tail) = range.split();
     let count_partial = |end: PartialByte| end.map_or(0, |(at, mask)| (bytes[at] & mask).count_ones());
     let (words, rest) = bytes[whole].as_chunks::<8>();
+    work::count(Work::ScannedByte, size_of_val(words));
     let in_words: u64 = words.iter().map(|word| u64::from(u64::from_ne_bytes(*word).count_ones())).sum();
     let in_rest: u32 = rest.iter().map(|byte| byte.count_ones()).sum();
     in_words + u64::from(in_rest + count_partial(head) + count_partial(tail))
@@ -135,5 +137,6 @@ pub fn find_first_bit(bytes: &[u8], range: BitRange, wanted: bool) -> Option<u64
 fn position_unequal(bytes: &[u8], filler: u8) -> Option<usize> {
     let (words, _) = bytes.as_chunks::<8>();
     let skipped = words.iter().take_while(|word| **word == [filler; 8]).count() * 8;
+    work::count(Work::ScannedByte, skipped);
     Some(skipped + bytes[skipped..].iter().position(|byte| *byte != filler)?)
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use squall_dataset::arguments::counts::integer;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
+use squall_store::work::{self, Work};
 
 use super::common_subsequence::CommonSubsequence;
 
@@ -31,6 +32,7 @@ pub(super) fn lcs(context: &mut DataContext<'_>) -> CommandResult {
         ));
     }
     let common = CommonSubsequence::of(&one, &other);
+    work::count(Work::TableCell, one.len().saturating_mul(other.len()));
     if options.positions {
         reply_positions(context, &common, options);
     } else if options.length {

@@ -5,6 +5,7 @@
 //! ```
 
 use super::{HEADER_BYTES, REGISTERS, Registers};
+use squall_store::work::{self, Work};
 
 const BITS: usize = 6;
 pub(super) const BYTES: usize = REGISTERS * BITS / 8;
@@ -25,6 +26,7 @@ pub fn update_register(bytes: &mut [u8], index: usize, count: u8) -> bool {
 
 /// Raises `registers` to the values in `bytes`.
 pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) {
+    work::count(Work::TableCell, registers.len());
     const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
     let (groups, _) = bytes[HEADER_BYTES..].as_chunks::<6>();
     let (targets, _) = registers.as_chunks_mut::<8>();

@@ -3,6 +3,7 @@
 //! sketches", 2017. The hash is Austin Appleby's MurmurHash64A.
 
 use super::{INDEX_BITS, REGISTERS, Registers};
+use squall_store::work::{self, Work};
 
 /// The bits of the hash that do not select the register.
 const COUNTED_BITS: u32 = 64 - INDEX_BITS;
@@ -20,6 +21,7 @@ pub fn hash_element(element: &[u8]) -> (usize, u8) {
 
 /// The estimated number of distinct elements.
 pub fn cardinality(registers: &Registers) -> u64 {
+    work::count(Work::TableCell, registers.len());
     // How many registers have each value. A register has six bits, so its value may exceed the maximum of
     // real elements.
     let mut held = [0u32; 64];

@@ -8,6 +8,7 @@ use squall_clock::UnixMs;
 use super::Db;
 use crate::dict::{NEVER, Segment};
 use crate::entry::Entry;
+use crate::work::{self, Work};
 
 /// The result of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,6 +69,7 @@ impl Db {
                     self.stats.expiry_sweep.segment += 1;
                     budget -= 1;
                     if segment.earliest_expiry() <= now {
+                        work::count(Work::KeyVisited, segment.len());
                         budget = budget.saturating_sub(segment.len());
                         segment.entries().iter().filter(|entry| entry.is_expired(now)).for_each(&mut expired);
                         segment.refresh_earliest_expiry();

@@ -11,6 +11,7 @@ use crate::Slot;
 use crate::dict::{Dict, NEVER, Segment};
 use crate::entry::Entry;
 use crate::hash_position::{POSITION_END, Partitioning, position_of_cursor};
+use crate::work::{self, Work};
 
 /// Where a scan continues. Zero starts a scan, and is returned when it is complete. Always below 2^46.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -86,7 +87,7 @@ impl Db {
 
     /// All entries in an arbitrary order.
     pub fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.partitions.iter().flat_map(Dict::segments).flat_map(Segment::entries)
+        self.partitions.iter().flat_map(Dict::segments).flat_map(visit_entries)
     }
 
     /// The slot of all keys, if they are kept in one.
@@ -106,7 +107,7 @@ impl Db {
     /// The entries of a slot in an arbitrary order. Only in a cluster.
     pub fn slot_iter(&self, slot: Slot) -> impl Iterator<Item = &Entry> {
         let partitions = self.partitions_of(slot).filter_map(|partition| self.partitions.get(partition));
-        partitions.flat_map(Dict::segments).flat_map(Segment::entries)
+        partitions.flat_map(Dict::segments).flat_map(visit_entries)
     }
 
     fn partitions_of(&self, slot: Slot) -> Range<usize> {
@@ -152,6 +153,7 @@ impl Db {
 
     /// The segment's entries from the hash `from` on, in the order of hashes.
     fn in_order<'a>(&self, segment: &'a Segment, from: u64) -> impl Iterator<Item = (u64, &'a Entry)> {
+        work::count(Work::KeyVisited, segment.len());
         let mut entries: Vec<(u64, &Entry)> = segment
             .entries()
             .iter()
@@ -161,4 +163,10 @@ impl Db {
         entries.sort_unstable_by(|(a, x), (b, y)| (a, x.key()).cmp(&(b, y.key())));
         entries.into_iter()
     }
+}
+
+/// The entries of a segment, for a walk that counts as work.
+fn visit_entries(segment: &Segment) -> &[Entry] {
+    work::count(Work::KeyVisited, segment.len());
+    segment.entries()
 }

@@ -18,6 +18,7 @@ use crate::cpu_cache::{CACHE_LINE_BYTES, prefetch};
 use crate::defrag::Defrag;
 use crate::entry::Entry;
 use crate::short_bytes::bytes_equal;
+use crate::work::{self, Work};
 
 /// A segment with this many entries is split before the next one is added.
 pub const SEGMENT_ENTRIES_MAX: usize = 80;
@@ -119,6 +120,7 @@ impl Segment {
     pub fn capture_rest(&mut self, epoch: u32) -> impl Iterator<Item = &Entry> {
         let before = self.captured;
         if !before.is_whole(epoch) {
+            work::count(Work::KeyVisited, self.len());
             self.prefetch_entries();
             self.captured.set_whole(epoch);
         }
@@ -143,6 +145,7 @@ impl Segment {
     /// The index of the entry with this key.
     #[inline]
     pub fn find(&self, tag: u16, key: &[u8]) -> Option<usize> {
+        work::count(Work::KeyLookup, 1);
         let count = self.entries.len();
         for (lanes, base) in self.tags.as_chunks::<LANES>().0.iter().zip((0..count).step_by(LANES)) {
             // Nearly all tags differ. Written without an early exit, so that it compiles to vector instructions.

@@ -32,6 +32,7 @@ use super::shape::{BLOCK_ALIGN, EXPIRY_BYTES, HEADER_BYTES, LONG_KEY, Shape, Val
 use super::{DataType, Value};
 use crate::defrag::Defrag;
 use crate::listpack::ListpackBytes;
+use crate::work::{self, Work};
 
 /// Longest string in the entry's own block. Longer ones have their own allocation, which replies can share
 /// without a copy.
@@ -488,7 +489,12 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        drop(self.take_object());
+        work::count(Work::KeyFreed, 1);
+        if let Some(value) = self.take_object()
+            && work::is_counting()
+        {
+            work::count(Work::FreedByte, value.heap_bytes());
+        }
         // SAFETY: invariant 1; the entry is not used afterwards.
         unsafe { alloc::dealloc(self.start.as_ptr(), self.shape().layout()) };
     }
@@ -526,6 +532,7 @@ fn bits_of(item: Option<ItemMetadata>) -> u8 {
 /// `layout` comes from a [`Shape`].
 #[inline]
 fn allocate(layout: Layout) -> NonNull<u8> {
+    work::count(Work::KeyCreated, 1);
     // SAFETY: the layout of a shape is never empty.
     NonNull::new(unsafe { alloc::alloc(layout) }).unwrap_or_else(|| alloc::handle_alloc_error(layout))
 }

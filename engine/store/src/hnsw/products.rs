@@ -7,6 +7,8 @@
 //! processor.
 #![allow(unsafe_code)]
 
+use crate::work::{self, Work};
+
 /// How many floating-point sums are added up side by side.
 const LANES: usize = 16;
 /// The products of this many pairs of bytes have a sum of at most 32 bits.
@@ -21,6 +23,7 @@ macro_rules! for_each_processor {
         $(#[$doc])*
         #[inline]
         pub fn $name(one: &[u8], other: &[u8]) -> $result {
+            work::count(Work::ScannedByte, one.len());
             #[cfg(target_arch = "x86_64")]
             {
                 #[target_feature(enable = "avx2,popcnt")]

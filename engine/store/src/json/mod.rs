@@ -3,6 +3,7 @@
 
 mod strings;
 
+use crate::work::{self, Work};
 pub use strings::{EscapeError, Quoted, code_unit, is_first_of_pair, is_plain, joined, plain_len, unescaped};
 use strings::{Marks, string_len};
 
@@ -79,6 +80,7 @@ impl<'a> JsonReader<'a> {
     /// Takes the next token.
     #[inline]
     pub fn token(&mut self) -> Token {
+        work::count(Work::JsonToken, 1);
         while let Some(b' ' | b'\n' | b'\r' | b'\t') = self.text.get(self.at) {
             self.at += 1;
         }

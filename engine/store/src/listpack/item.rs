@@ -12,6 +12,7 @@
 
 use crate::number::parse_i64;
 use crate::short_bytes::bytes_equal;
+use crate::work::{self, Work};
 
 /// An element as it is stored: as a number if its text is the canonical form of one, otherwise as bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -143,6 +144,7 @@ impl<'a> Encoded<'a> {
     /// Writes the element into `place`, which has its length.
     #[inline]
     pub fn write(&self, place: &mut [u8]) {
+        work::count(Work::PackedElement, 1);
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
         head.copy_from_slice(&self.head[..self.head_len]);
@@ -245,6 +247,7 @@ pub(super) fn head_and_text_len(bytes: &[u8]) -> Option<(usize, usize)> {
 /// The element at the beginning of `bytes`, which has to be complete.
 #[inline]
 pub(super) fn decode(bytes: &[u8]) -> Item<'_> {
+    work::count(Work::PackedElement, 1);
     let (head, text) = head_and_text_len(bytes).expect("an element starts here");
     match bytes[0] {
         byte @ 0..0x80 => Item::Int(i64::from(byte)),

@@ -5,6 +5,7 @@ use super::{
     COMPARED_ITEMS_MAX, ELEMENT_OVERHEAD_BYTES, END, HEADER_BYTES, Item, LISTPACK_BYTES_MAX,
     LISTPACK_ELEMENTS_MAX, Position,
 };
+use crate::work::{self, Work};
 
 /// The valid, canonical bytes of a listpack. A [`Listpack`](super::Listpack) owns them, as a `String` owns a `str`.
 #[derive(PartialEq, Eq)]
@@ -107,6 +108,7 @@ impl ListpackBytes {
     /// The element after this one.
     #[inline]
     pub fn next(&self, at: Position) -> Option<Position> {
+        work::count(Work::SkippedElement, 1);
         self.element_at(at.0 + self.element_len(at.0))
     }
 
@@ -160,6 +162,10 @@ impl ListpackBytes {
     #[inline]
     pub fn find(&self, from: Option<Position>, wanted: Item<'_>, stride: usize) -> Option<Position> {
         let wanted = Encoded::of(wanted);
+        if work::is_counting() {
+            // A search passes half of the elements on average. An exact count would slow this loop down.
+            work::count(Work::SkippedElement, self.len() / 2);
+        }
         let (mut at, mut skip) = (from?.0, 0);
         while self.0[at] != END {
             if skip == 0 {

@@ -1,6 +1,8 @@
 //! CRC-64 with the polynomial of RDB files and DUMP payloads: the Jones polynomial, reflected, with initial
 //! value zero and no final inversion. Eight tables process eight bytes at a time.
 
+use crate::work::{self, Work};
+
 /// The polynomial 0xad93d23594c935a9 with its bits reversed.
 const POLYNOMIAL: u64 = 0x95ac_9329_ac4b_c9b5;
 
@@ -8,6 +10,7 @@ const TABLES: [[u64; 256]; 8] = tables();
 
 /// Continues the checksum `crc` with `bytes`. A new checksum starts from zero.
 pub fn crc64(mut crc: u64, bytes: &[u8]) -> u64 {
+    work::count(Work::HashedByte, bytes.len());
     let (words, rest) = bytes.as_chunks::<8>();
     for word in words {
         let mixed = (crc ^ u64::from_le_bytes(*word)).to_le_bytes();

@@ -6,6 +6,7 @@
 //! 111OOOOO LLLLLLLL OOOOOOOO             copy L + 9 bytes from O + 1 bytes back
 //! ```
 
+use crate::work::{self, Work};
 use bytes::{BufMut, BytesMut};
 
 const LITERALS_MAX: usize = 32;
@@ -48,6 +49,7 @@ pub(super) fn compress_part(input: &[u8], out: &mut BytesMut) {
 
 /// Stops and returns false if `out` gets longer than `len_max`. `SLOTS` is a power of two.
 fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut BytesMut) -> bool {
+    work::count(Work::CompressedByte, input.len());
     // Maps three bytes to the position where they last occurred, plus one; zero marks a free slot.
     let mut seen = [0_u32; SLOTS];
     let slot_of = |bytes: &[u8]| hash(bytes) >> (32 - SLOTS.ilog2());
@@ -95,6 +97,7 @@ pub fn decompress(input: &[u8], len: usize) -> Option<Vec<u8>> {
 /// was expanded before. `None` if the input is invalid, or `out` would get longer than `len_max`.
 #[inline]
 pub(super) fn decompress_part(input: &[u8], out: &mut Vec<u8>, len_max: usize) -> Option<usize> {
+    work::count(Work::DecompressedByte, input.len());
     let mut rest = input;
     loop {
         let (control, more, low, tail) = match *rest {

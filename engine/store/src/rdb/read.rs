@@ -18,6 +18,7 @@ use crate::listpack::Listpack;
 use crate::set;
 use crate::stream;
 use crate::types;
+use crate::work::{self, Work};
 use crate::zset;
 
 /// Why an item could not be read.
@@ -158,6 +159,7 @@ impl<'a> Reader<'a> {
     }
 
     pub fn string(&mut self) -> Result<RdbString<'a>, ReadError> {
+        work::count(Work::SnapshotString, 1);
         Ok(match self.length_or_encoding()? {
             Length::Plain(length) => RdbString::Plain(self.take(string_len(length)?)?),
             Length::Encoded(0) => RdbString::Int(i8::from_le_bytes(self.array()?).into()),

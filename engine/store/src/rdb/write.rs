@@ -16,6 +16,7 @@ use crate::number::parse_i64;
 use crate::set;
 use crate::stream;
 use crate::types;
+use crate::work::{self, Work};
 use crate::zset;
 
 /// Shorter strings are not worth compressing.
@@ -210,6 +211,7 @@ fn put_string_value(out: &mut BytesMut, string: StringRef<'_>, compress_strings:
 }
 
 pub fn put_string(out: &mut BytesMut, bytes: &[u8], compress_strings: bool) {
+    work::count(Work::SnapshotString, 1);
     if bytes.len() <= I32_TEXT_BYTES_MAX
         && let Some(n) = parse_i64(bytes)
         && put_integer(out, n)

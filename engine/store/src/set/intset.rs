@@ -6,6 +6,7 @@
 
 use crate::allocation::{Buffer, allocation_bytes};
 use crate::defrag::Defrag;
+use crate::work::{self, Work};
 
 const HEADER_BYTES: usize = 8;
 
@@ -70,6 +71,7 @@ impl IntSet {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = i64> {
+        work::count(Work::PackedElement, self.len());
         (0..self.len()).map(|index| self.get(index))
     }
 
@@ -111,6 +113,7 @@ impl IntSet {
 
     /// The index of a number, or the index at which it would be inserted.
     fn search(&self, number: i64) -> Result<usize, usize> {
+        work::count(Work::PackedElement, 1);
         let (mut low, mut high) = (0, self.len());
         // Numbers are often added in ascending order.
         if high > 0 && self.get(high - 1) < number {

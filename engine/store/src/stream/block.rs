@@ -14,6 +14,7 @@ use crate::allocation::{Buffer, arc_bytes, reserve_to_class};
 use crate::defrag::Defrag;
 use crate::listpack::item::{encoded_len, split_item, write_unframed};
 use crate::listpack::{self, Item};
+use crate::work::{self, Work};
 
 pub(super) const DELETED: u8 = 1;
 pub(super) const SAME_FIELDS: u8 = 2;
@@ -187,6 +188,7 @@ impl Block {
 
     #[inline]
     fn slot(&self, at: usize) -> StreamEntry<'_> {
+        work::count(Work::PackedElement, 1);
         let flags = self.bytes[at] & (DELETED | SAME_FIELDS);
         let (_, rest) = split_varint(&self.bytes[at..]);
         let (ms, rest) = split_varint(rest);

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
 use crate::cpu_cache::CACHE_LINE_BYTES;
 use crate::defrag::Defrag;
+use crate::work::{self, Work};
 
 /// Longer records have their own allocation, so that a chunk stays small and cheap to copy.
 const INLINE_BYTES_MAX: usize = 512;
@@ -75,6 +76,7 @@ impl Chunk {
     /// The index of the record with this key.
     #[inline]
     pub fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
+        work::count(Work::MemberLookup, 1);
         let tag = tag(hash);
         let mut from = 0;
         while let Some(found) = self.heads[from..].iter().position(|head| head >> OFFSET_BITS == tag) {
@@ -106,11 +108,13 @@ impl Chunk {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Record<'_>> {
+        work::count(Work::MemberVisited, self.heads.len());
         (0..self.heads.len()).map(|index| self.record(index))
     }
 
     /// Adds a record for a key that does not exist.
     pub fn push(&mut self, hash: u64, key: &[u8], value: &[u8]) {
+        work::count(Work::MemberAdded, 1);
         let start = self.records.len();
         assert!(start <= OFFSET_MAX, "a chunk is split long before this");
         reserve_to_class(&mut self.heads, 1);

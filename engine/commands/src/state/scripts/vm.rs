@@ -13,6 +13,7 @@ use mlua::chunk::ChunkMode;
 use mlua::state::{GcIncParams, GcMode};
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 use squall_base::budget::Budget;
+use squall_base::work::{self, Work};
 use squall_lua::errors::{self, Failure, LuaError};
 use squall_lua::{Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, patterns, table_order};
 use squall_resp::Protocol;
@@ -104,6 +105,7 @@ impl Vm {
             let is_confined = shared.is_confined.get();
             let period = if is_confined { CONFINED_INSTRUCTIONS_PER_HOOK } else { INSTRUCTIONS_PER_SLICE };
             shared.instructions.update(|count| count.saturating_add(period));
+            work::count(Work::LuaInstruction, period as usize);
             if is_confined && shared.instructions.get() < CONFINED_INSTRUCTIONS_MAX {
                 return shared.check_alive();
             }

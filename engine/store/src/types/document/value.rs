@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::branch::{Branch, Node, Part, key_hash};
 use super::packed::{self, Unpacked};
+use crate::work::{self, Work};
 
 /// A number as it was written: with a fraction or an exponent it is a float.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -214,6 +215,7 @@ impl<'a> Iterator for Children<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<(&'a [u8], JsonValue<'a>)> {
+        work::count(Work::JsonValue, 1);
         while self.run.is_empty() {
             let (part, rest) = self.parts.split_first()?;
             self.parts = rest;

@@ -1,7 +1,10 @@
 //! MurmurHash in the two forms that RedisBloom uses.
 
+use crate::work::{self, Work};
+
 /// `MurmurHash64A`.
 pub fn murmur64(bytes: &[u8], seed: u64) -> u64 {
+    work::count(Work::HashedByte, bytes.len());
     const FACTOR: u64 = 0xc6a4_a793_5bd1_e995;
     const SHIFT: u32 = 47;
     let mut hash = seed ^ (bytes.len() as u64).wrapping_mul(FACTOR);
@@ -19,6 +22,7 @@ pub fn murmur64(bytes: &[u8], seed: u64) -> u64 {
 
 /// `MurmurHash2`.
 pub fn murmur32(bytes: &[u8], seed: u32) -> u32 {
+    work::count(Work::HashedByte, bytes.len());
     const FACTOR: u32 = 0x5bd1_e995;
     let mut hash = seed ^ bytes.len() as u32;
     let (words, tail) = bytes.as_chunks::<4>();

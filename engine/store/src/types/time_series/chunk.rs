@@ -12,6 +12,7 @@
 
 use super::bits::{BitReader, Bits};
 use crate::allocation::arc_bytes;
+use crate::work::{self, Work};
 
 /// A value at a time in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -198,6 +199,7 @@ impl Iterator for Samples<'_> {
 
     #[inline]
     fn next(&mut self) -> Option<Sample> {
+        work::count(Work::Sample, 1);
         if self.read == self.chunk.len {
             return None;
         }

@@ -14,6 +14,7 @@ mod range_iter;
 
 use super::leaf::Leaf;
 use crate::defrag::Defrag;
+use crate::work::{self, Work};
 use node::{Branch, Child, LEAF_OVERHEAD_BYTES, Node, Separator};
 pub use range_iter::RangeIter;
 use std::ops::Range;
@@ -47,6 +48,7 @@ impl Tree {
 
     /// Adds a member that does not exist.
     pub fn insert(&mut self, score: f64, text: &[u8]) {
+        work::count(Work::TreeSearch, 1);
         self.len += 1;
         if let Some(split) = self.root.insert(score, text, true, &mut self.heap_bytes) {
             let first = Separator { score: f64::NEG_INFINITY, text: Box::default() };
@@ -58,6 +60,7 @@ impl Tree {
 
     /// Removes a member; returns false if it does not exist.
     pub fn remove(&mut self, score: f64, text: &[u8]) -> bool {
+        work::count(Work::TreeSearch, 1);
         if !self.root.remove(score, text, &mut self.heap_bytes) {
             return false;
         }
@@ -80,6 +83,7 @@ impl Tree {
     /// How many members `is_before` is true for. It must be true for all members up to some rank, and false
     /// for the rest.
     pub fn partition_point(&self, is_before: impl Fn(f64, &[u8]) -> bool) -> usize {
+        work::count(Work::TreeSearch, 1);
         let (mut node, mut rank) = (&self.root, 0);
         loop {
             match node {
@@ -96,6 +100,7 @@ impl Tree {
 
     /// The rank of a member, if it exists.
     pub fn rank(&self, score: f64, text: &[u8]) -> Option<usize> {
+        work::count(Work::TreeSearch, 1);
         let (mut node, mut rank) = (&self.root, 0);
         loop {
             match node {

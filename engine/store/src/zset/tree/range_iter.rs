@@ -1,6 +1,7 @@
 //! Iterating over a range of ranks: one search from the root per leaf.
 
 use super::Tree;
+use crate::work::{self, Work};
 use crate::zset::leaf::Leaf;
 
 /// Members of a range of ranks.
@@ -27,6 +28,7 @@ impl<'a> Iterator for RangeIter<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<(f64, &'a [u8])> {
+        work::count(Work::TreeElement, 1);
         self.left = self.left.checked_sub(1)?;
         let leaf = match self.leaf {
             Some(leaf) => leaf,
