@@ -91,8 +91,8 @@ pub trait Host: Clone + 'static {
     }
 
     /// Calls `look` from another thread, also while a task keeps the main thread busy. `look` returns the time until
-    /// its next call, or `None` to end the calls. Returns false if the host does not support this: the thread of a
-    /// simulated machine is never busy.
+    /// its next call, or `None` to end the calls. Returns false if the host does not support this, as in a
+    /// simulated world in which work takes no time.
     fn spawn_watchdog(&self, _look: impl FnMut() -> Option<Nanos> + Send + 'static) -> bool {
         false
     }
@@ -120,6 +120,13 @@ pub trait Host: Clone + 'static {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + 'static {
         async move { Ok(work()) }
+    }
+
+    /// Completes when the work of the calling task has taken its time. No other task of this thread runs meanwhile.
+    /// On a real machine that time has passed already. A simulated thread waits here before it hands results to
+    /// another thread.
+    fn finish_computing(&self) -> impl Future<Output = ()> + 'static {
+        std::future::ready(())
     }
 
     /// Lets another thread have the core, if one is waiting for it. In a simulated world nothing happens.
@@ -182,7 +189,7 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin + 'static {
     fn local(&self) -> String;
 
     /// A writer for this connection that works from any thread. `None` if only the connection's own task can write,
-    /// as with TLS.
+    /// as before the end of a TLS handshake.
     fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
         None
     }

@@ -290,10 +290,16 @@ fn tls_streams_work_in_both_directions() {
             accepted.flush().await.expect("agreed");
             accepted
         };
-        let (dialled, accepted) = tokio::join!(host.connect_tls(&address, None), serving);
+        let (dialled, mut accepted) = tokio::join!(host.connect_tls(&address, None), serving);
         let dialled = dialled.expect("connects");
         assert_eq!(accepted.peer(), dialled.local());
         accepted.set_keepalive(Some(Nanos::from_secs(300))).expect("keepalive on");
+        // A watchdog writes from another thread, and the session must stay usable afterwards.
+        let writer = dialled.raw_writer().expect("the handshake is over");
+        host.offload(move || writer.try_write(b"alive")).await.expect("the thread has run");
+        let mut message = [0; 5];
+        accepted.read_exact(&mut message).await.expect("reads");
+        assert_eq!(&message, b"alive");
         converse(dialled, accepted).await;
     });
 }

@@ -62,11 +62,18 @@ pub struct Sleep {
     world: World,
     deadline: Mono,
     event: Option<EventId>,
+    /// Whether this counts towards the limit that detects spinning timers.
+    is_counted: bool,
 }
 
 impl Sleep {
     pub(crate) fn new(world: World, deadline: Mono) -> Sleep {
-        Sleep { world, deadline, event: None }
+        Sleep { world, deadline, event: None, is_counted: true }
+    }
+
+    pub(crate) fn uncounted(mut self) -> Sleep {
+        self.is_counted = false;
+        self
     }
 }
 
@@ -77,7 +84,9 @@ impl Future for Sleep {
         let this = &mut *self;
         let mut state = this.world.state();
         if state.now >= this.deadline {
-            state.count_due_timer();
+            if this.is_counted {
+                state.count_due_timer();
+            }
             return Poll::Ready(());
         }
         match this.event {

@@ -124,6 +124,8 @@ pub(crate) struct Pipe {
     pub(crate) fin_sent: bool,
     /// Bytes that occupy the send window.
     pub(crate) outstanding: usize,
+    /// Those of them that wait for the end of the work that wrote them.
+    pub(crate) held_bytes: usize,
     /// Acknowledgements in flight: their arrival times, and the bytes that they free.
     pub(crate) acks: VecDeque<(Mono, usize)>,
     /// Bytes that were read, but whose acknowledgement was lost.

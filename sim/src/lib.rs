@@ -67,6 +67,7 @@ mod event_queue;
 pub mod experiment;
 mod fault;
 mod handshake;
+mod held_output;
 mod history;
 mod host;
 pub mod junit;
@@ -103,6 +104,8 @@ pub use fault::{
     Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,
     is_role,
 };
+#[doc(hidden)]
+pub use held_output::HeldOutput;
 pub use history::{Action, Answer, FinalData, History, ListAccess, OpId, Operation, Outcome};
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};

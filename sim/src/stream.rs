@@ -8,10 +8,11 @@ use std::task::{Context, Poll};
 
 use send_wrapper::SendWrapper;
 use squall_clock::{Mono, Nanos};
-use squall_net::{DetachedStream, Endpoint, Listener, Stream};
+use squall_net::{DetachedStream, Endpoint, Listener, RawWriter, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::connection::{ConnectionId, Side, TcpKeepalive};
+use crate::held_output::SocketOutput;
 use crate::machine::MachineId;
 use crate::world::World;
 
@@ -110,6 +111,11 @@ impl Stream for SimStream {
         self.local.clone()
     }
 
+    fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
+        let world = SendWrapper::new(self.world.clone());
+        Some(Box::new(SimWriter { world, id: self.id, side: self.side }))
+    }
+
     fn detach(self) -> io::Result<DetachedStream> {
         Ok(DetachedStream::new(SendWrapper::new(self)))
     }
@@ -119,6 +125,19 @@ impl Stream for SimStream {
         let settings = idle.map(|idle| TcpKeepalive { idle, interval: Nanos(idle.0 / 3), probes: 3 });
         self.world.state().set_keepalive(self.id, self.side, settings);
         Ok(())
+    }
+}
+
+/// Writes to a connection from another simulated thread.
+struct SimWriter {
+    world: SendWrapper<World>,
+    id: ConnectionId,
+    side: Side,
+}
+
+impl RawWriter for SimWriter {
+    fn try_write(&self, message: &[u8]) {
+        self.world.state().write_whole(self.id, self.side, message);
     }
 }
 
@@ -175,7 +194,7 @@ impl AsyncWrite for SimStream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.world.state().send_fin(self.id, self.side);
+        self.world.state().put_out(self.id, self.side, SocketOutput::Shutdown);
         Poll::Ready(Ok(()))
     }
 }
@@ -187,7 +206,7 @@ impl Drop for SimStream {
         if self.side == Side::Acceptor {
             state.taps.remove(&self.id.0);
         }
-        state.close(self.id, self.side);
+        state.put_out(self.id, self.side, SocketOutput::Close);
     }
 }
 

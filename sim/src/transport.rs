@@ -16,6 +16,7 @@ use crate::connection::{
     Connection, ConnectionId, EndState, Keepalive, Retry, Segment, SegmentFlag, Side, TcpKeepalive,
 };
 use crate::event_queue::Event;
+use crate::held_output::SocketOutput;
 use crate::machine::MachineId;
 use crate::timeline::Message;
 use crate::trace::Digest;
@@ -60,14 +61,39 @@ impl WorldState {
         }
         let accepted = paths.transfer_len(from, to, data.len().min(room));
         pipe.outstanding += accepted;
-        if connection.end(Side::Acceptor).address.port() == BUS_PORT {
-            self.send_frames(id, side, &data[..accepted]);
-            return Poll::Ready(Ok(accepted));
-        }
-        for bytes in data[..accepted].chunks(SEGMENT_BYTES_MAX) {
-            self.send(id, side, bytes.into(), SegmentFlag::None);
+        if self.held_output.is_some() {
+            pipe.held_bytes += accepted;
+            self.put_out(id, side, SocketOutput::Data(data[..accepted].to_vec()));
+        } else {
+            self.transmit(id, side, &data[..accepted]);
         }
         Poll::Ready(Ok(accepted))
+    }
+
+    /// Writes all of `data` or nothing, for a thread that does not own the connection.
+    pub(crate) fn write_whole(&mut self, id: ConnectionId, side: Side, data: &[u8]) {
+        let Some(connection) = self.connections.get_mut(id) else { return };
+        let (from, to) = ends(connection, side);
+        let window = self.paths.settings(from, to).window.0 as usize;
+        let is_open = connection.end(side).state == EndState::Open;
+        let pipe = connection.pipe(side);
+        let has_room = pipe.available_window(self.now, window) >= data.len();
+        // Held bytes may be the rest of a message, which `data` would split.
+        if is_open && !pipe.fin_sent && has_room && pipe.held_bytes == 0 {
+            pipe.outstanding += data.len();
+            self.transmit(id, side, data);
+        }
+    }
+
+    /// Sends bytes that have their place in the send window.
+    pub(crate) fn transmit(&mut self, id: ConnectionId, side: Side, data: &[u8]) {
+        let connection = self.connections.get(id).expect("the caller has looked it up");
+        if connection.end(Side::Acceptor).address.port() == BUS_PORT {
+            return self.send_frames(id, side, data);
+        }
+        for bytes in data.chunks(SEGMENT_BYTES_MAX) {
+            self.send(id, side, bytes.into(), SegmentFlag::None);
+        }
     }
 
     pub(crate) fn read(

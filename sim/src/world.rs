@@ -23,6 +23,7 @@ use crate::clock::{Sleep, round_up};
 use crate::cluster_bus::BusState;
 use crate::connection::{ConnectionId, Connections};
 use crate::event_queue::{Event, EventQueue};
+use crate::held_output::HeldOutput;
 use crate::link::LinkSettings;
 use crate::machine::{Machine, MachineId};
 use crate::network_paths::NetworkPaths;
@@ -79,6 +80,8 @@ pub(crate) struct WorldState {
     pub(crate) paths: NetworkPaths,
     pub(crate) machines: Vec<Machine>,
     pub(crate) connections: Connections,
+    /// Set while a task runs whose work takes time.
+    pub(crate) held_output: Option<HeldOutput>,
     /// By the number of the connection.
     pub(crate) taps: BTreeMap<u64, Rc<dyn crate::stream::AcceptorTap>>,
     pub(crate) listener_serial: u64,
@@ -186,6 +189,7 @@ impl World {
             paths: NetworkPaths::new(seed, options.links),
             machines: Vec::new(),
             connections: Connections::default(),
+            held_output: None,
             taps: BTreeMap::new(),
             listener_serial: 0,
             link_changes: 0,

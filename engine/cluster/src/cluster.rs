@@ -2,6 +2,7 @@
 //! concern; this file calls them in order.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
@@ -76,6 +77,8 @@ pub struct Cluster {
     pub(crate) messages_received: BTreeMap<MessageKind, u64>,
     pub(crate) next_tick: Mono,
     pub(crate) ticks: u64,
+    /// The latest time in which messages may have waited unread, because this node was busy.
+    pub(crate) unread_period: Range<Mono>,
     /// Whether the shorter timeouts apply: all voters are Squall nodes, and `quick_failover` is set.
     pub(crate) is_quick_failover: bool,
     pub(crate) sparse_gossip: SparseGossip,
@@ -183,6 +186,7 @@ impl Cluster {
             messages_sent: BTreeMap::new(),
             messages_received: BTreeMap::new(),
             next_tick: now.mono,
+            unread_period: Range::default(),
             ticks: 0,
             is_quick_failover: options.quick_failover,
             sparse_gossip: SparseGossip::default(),
@@ -238,6 +242,13 @@ impl Cluster {
         self.poll_exports();
         self.poll_imports();
         self.save_if_due(is_tick);
+    }
+
+    /// Reports that a long command has kept this node from reading its links during `period`. It gets one more tick to
+    /// read them.
+    #[doc(hidden)]
+    pub fn was_busy(&mut self, period: Range<Mono>) {
+        self.unread_period = period.start..period.end + TICK;
     }
 
     /// Reports that this generation of nodes.conf is on disk, and does what waited for it.

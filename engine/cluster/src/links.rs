@@ -444,7 +444,11 @@ impl Cluster {
             .pong_received
             .filter(|_| awaits_timeout)
             .map_or(Mono(0), |pong| pong + Nanos(self.options.node_timeout.0 / 2));
-        self.now.mono.since(pinged.max(heard).max(ping_due))
+        // After a long command the answer may be waiting in the socket. If that time counted, this node would suspect
+        // all peers that it had pinged, take itself for a minority, and refuse its clients.
+        let has_unread = self.unread_period.contains(&self.now.mono);
+        let listened_until = if has_unread { self.unread_period.start } else { self.now.mono };
+        listened_until.since(pinged.max(heard).max(ping_due))
     }
 
     /// Sends a message of `management` to a node.

@@ -43,6 +43,8 @@ later_parameters! {
     heavy_request_us_min: u32 = 10, "heavy-request-min-us", COUNT;
     /// Percent of a core that one worker thread may use before clients are spread over more workers; 0 always spreads them over all. Squall only.
     worker_busy_percent: u32 = 30, "worker-busy-percent", Integer::within(0, 100);
+    /// Milliseconds for which a member of a group counts as alive while one command keeps it busy; 0 lets `group-timeout` alone decide. Squall only.
+    group_busy_timeout_ms: u64 = 10_000, "group-busy-timeout", Integer::within(0, 3_600_000), Immutable;
     /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
     remember_role: bool = true, "remember-role", YesNo, Immutable;
 }

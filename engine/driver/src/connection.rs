@@ -18,10 +18,10 @@ use squall_clock::Now;
 use squall_net::{Host, Stream};
 use squall_node::{ClientId, Lingering, LinkId, Node, long_input};
 
-use crate::bus_watchdog::SharedWriter;
 use crate::driver::Driver;
 use crate::notify::Notify;
 use crate::socket::{self, BUFFERED_INPUT_BYTES_MAX, Sent, Unsent};
+use crate::watchdog::SharedWriter;
 
 /// The most that one read takes. A connection with more input waits until the others have had their turn.
 const READ_BYTES_MAX: usize = 32 * 1024;
@@ -50,7 +50,7 @@ pub(crate) struct Connection<H: Host, S: Stream> {
     has_output: bool,
     /// Whether the node knows the names in the peer's certificate, or there is none.
     is_certificate_known: bool,
-    /// Set if the bus watchdog may write to this connection as well.
+    /// Set if a watchdog may write to this connection as well.
     shared_writer: Option<Arc<SharedWriter>>,
 }
 
@@ -90,6 +90,10 @@ impl<H: Host, S: Stream> Connection<H, S> {
         notify: Rc<Notify>,
         stream: S,
     ) -> Connection<H, S> {
+        let shared_writer = match kind {
+            ConnectionKind::Link(id) => driver.watchdogs.share_writer(id, &stream),
+            ConnectionKind::Client(_) => None,
+        };
         Connection {
             driver,
             kind,
@@ -99,13 +103,8 @@ impl<H: Host, S: Stream> Connection<H, S> {
             accepts_input: true,
             has_output: true,
             is_certificate_known: false,
-            shared_writer: None,
+            shared_writer,
         }
-    }
-
-    /// The same, with a writing side that the bus watchdog shares.
-    pub fn with_shared_writer(self, shared_writer: Option<Arc<SharedWriter>>) -> Connection<H, S> {
-        Connection { shared_writer, ..self }
     }
 
     /// The same, for a client that another thread has served until now.
@@ -271,7 +270,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         has_output
     }
 
-    /// Sends output while the bus watchdog does not write.
+    /// Sends output while no watchdog writes.
     fn send_exclusively(
         &mut self,
         cx: &mut Context<'_>,

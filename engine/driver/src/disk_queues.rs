@@ -121,7 +121,9 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
                     abandoned_logs = closing_logs;
                 }
             }
+            let owner = done.ticket.owner;
             node.disk_done(done, now);
+            driver.watchdogs.disk_done(owner, node);
         };
         driver.turn_after_pause(report).await;
         // If operations finish at once, this task must not run without a break.

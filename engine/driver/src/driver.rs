@@ -5,15 +5,14 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
 use squall_net::{Address, Host, Stream};
-use squall_node::{ClientId, Effect, LinkId, Node};
+use squall_node::work::{self, Work};
+use squall_node::{ClientId, DiskOp, Effect, LinkId, Node};
 
 use crate::LogLine;
-use crate::bus_watchdog::{BusWatchdog, SharedWriter};
 use crate::connection::{Connection, ConnectionKind};
 use crate::disk_queues::DiskQueues;
 use crate::listeners::{Held, Listeners};
@@ -22,6 +21,7 @@ use crate::shards::late_merge::LateMerge;
 use crate::shards::mailbox::{self, Mailboxes};
 use crate::timer::Timer;
 use crate::tls::{self, FailedHandshakes};
+use crate::watchdog::Watchdogs;
 use crate::workers::{self, Lender, Workers};
 
 pub(crate) struct Driver<H: Host> {
@@ -43,7 +43,7 @@ pub(crate) struct Driver<H: Host> {
     pub late_merge: LateMerge,
     pub disk_queues: DiskQueues<H>,
     pub timer: Timer,
-    pub bus_watchdog: BusWatchdog,
+    pub watchdogs: Watchdogs,
     pub failed_handshakes: FailedHandshakes,
     pause: Pause,
     exit: Exit,
@@ -90,7 +90,7 @@ impl<H: Host> Driver<H> {
             late_merge: LateMerge::default(),
             disk_queues: DiskQueues::new(folder),
             timer: Timer::default(),
-            bus_watchdog: BusWatchdog::default(),
+            watchdogs: Watchdogs::default(),
             failed_handshakes: FailedHandshakes::default(),
             pause: Pause::default(),
             exit: Exit::default(),
@@ -105,7 +105,7 @@ impl<H: Host> Driver<H> {
         self.host.spawn(crate::listeners::run(self.clone()));
         self.host.spawn(crate::timer::run(self.clone()));
         self.turn(|_, _| ());
-        crate::bus_watchdog::start(self);
+        crate::watchdog::start(self);
     }
 
     /// Calls the node, then performs its effects.
@@ -133,9 +133,18 @@ impl<H: Host> Driver<H> {
 
     /// Begins a turn of several calls. `end_turn` ends it.
     pub fn begin_turn(&self) -> (std::cell::RefMut<'_, Node>, Now) {
+        if self.watchdogs.take_has_spoken() {
+            self.report_busy_period();
+        }
         self.turn_began.set(self.host.now());
         self.timer.invalidate();
         self.continue_turn()
+    }
+
+    /// Tells the node that it has been too busy to listen, before a timer makes it blame its peers for the silence.
+    #[cold]
+    fn report_busy_period(&self) {
+        self.node.borrow_mut().was_busy(self.turn_began.get().mono..self.host.now().mono);
     }
 
     /// Continues the last turn, without reading the clock again. A call that may move a deadline has to invalidate the timer.
@@ -256,31 +265,22 @@ impl<H: Host> Driver<H> {
     /// A connection from another node of the cluster.
     pub fn open_bus_link(self: &Rc<Self>, stream: H::Stream) {
         let (peer, local) = (stream.peer(), stream.local());
-        let shared_writer = stream.raw_writer().map(|writer| self.bus_watchdog.share_writer(writer));
-        self.open_link(stream, shared_writer, |node, now| node.link_accepted(&peer, &local, now));
+        self.open_link(stream, |node, now| node.link_accepted(&peer, &local, now));
     }
 
     /// A connection to `metrics-port`.
     pub fn open_metrics_link(self: &Rc<Self>, stream: H::Stream) {
-        self.open_link(stream, None, |node, now| node.metrics_accepted(now));
+        self.open_link(stream, |node, now| node.metrics_accepted(now));
     }
 
-    fn open_link(
-        self: &Rc<Self>,
-        stream: H::Stream,
-        shared_writer: Option<Arc<SharedWriter>>,
-        accept: impl FnOnce(&mut Node, Now) -> LinkId,
-    ) {
+    fn open_link(self: &Rc<Self>, stream: H::Stream, accept: impl FnOnce(&mut Node, Now) -> LinkId) {
         let notify = Rc::new(Notify::default());
         let id = self.turn(|node, now| {
             let id = accept(node, now);
             self.links.borrow_mut().insert(id, notify.clone());
             id
         });
-        self.host.spawn(
-            Connection::new(self.clone(), ConnectionKind::Link(id), notify, stream)
-                .with_shared_writer(shared_writer),
-        );
+        self.host.spawn(Connection::new(self.clone(), ConnectionKind::Link(id), notify, stream));
     }
 
     /// The connection has ended. The node is told, unless it closed the link itself.
@@ -343,7 +343,10 @@ impl<H: Host> Driver<H> {
                     notify.close();
                 }
             }
-            Effect::Disk(request) => self.disk_queues.request(request),
+            Effect::Disk(request) => {
+                count_disk_work(&request.op);
+                self.disk_queues.request(request);
+            }
             Effect::Log { level, role, message } => {
                 (self.log)(LogLine { at: now, role, level, message: &message });
             }
@@ -374,6 +377,14 @@ impl<H: Host> Driver<H> {
                 driver.pause.waiting.take().iter().for_each(|notify| notify.notify_again());
             }
         });
+    }
+}
+
+/// Counts what an operation costs the node's thread. Reads are copied by another thread.
+fn count_disk_work(operation: &DiskOp) {
+    work::count(Work::DiskOperation, 1);
+    if let DiskOp::Append { data, .. } = operation {
+        work::count(Work::TransferredByte, data.len());
     }
 }
 

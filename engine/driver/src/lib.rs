@@ -6,11 +6,10 @@
 //! and this thread executes their requests. Each other connection is a task that reads, calls the node and writes
 //! ([`connection`]). Other tasks accept connections ([`listeners`]), run disk operations ([`disk_queues`]) and call the
 //! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
-//! translates the configuration for the host. [`bus_watchdog`] answers for a busy node from a thread of its own.
+//! translates the configuration for the host. [`watchdog`] answers for a busy node from a thread of its own.
 //! [`sentinel`] drives a Sentinel instead of a node, and [`shards`] starts several nodes as one server.
 #![forbid(unsafe_code)]
 
-mod bus_watchdog;
 mod connection;
 mod disk_queues;
 mod driver;
@@ -21,12 +20,15 @@ mod shards;
 mod socket;
 mod timer;
 mod tls;
+mod watchdog;
 mod workers;
 
 use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
 use squall_net::Host;
+#[doc(hidden)]
+pub use squall_node::work;
 pub use squall_node::{
     CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
     Probe, Probes, ProcessInfo, ReplicationStatus,

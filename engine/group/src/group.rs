@@ -28,6 +28,8 @@ pub struct GroupOptions {
     pub configured: Vec<Address>,
     /// `group-timeout`: how long a member waits for its primary before it stands for election.
     pub timeout: Nanos,
+    /// `group-busy-timeout`: for how long a member counts as alive while one command keeps it busy.
+    pub busy_timeout: Nanos,
 }
 
 /// What the server has to do, in order.
@@ -299,6 +301,7 @@ impl Group {
                 self.handle_heartbeat_reply(from, is_short, term, round)
             }
             Message::Holds { term, offset } => self.handle_ack(from, is_short, term, offset),
+            Message::Busy { term, leads } => self.handle_busy(from, term, leads),
             Message::RequestPlace { term } => self.handle_failover_request(from, term),
             Message::TakeOver(released) => self.handle_take_over(from, released),
         }

@@ -38,7 +38,8 @@
 //!
 //! Raft assumes that storage is never lost. A group does not: `readmission` brings a short member back, and
 //! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
-//! `storage` keep `group.conf`, the file with a member's term and vote.
+//! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
+//! causing elections.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -49,6 +50,7 @@
 //! be lost, doubled or late. `docs/groups-reference.md` states the guarantees.
 #![forbid(unsafe_code)]
 
+mod busy;
 mod election;
 mod founding;
 mod group;

@@ -76,6 +76,9 @@ pub enum Message {
     RequestPlace { term: Term },
     /// The primary wants the receiver to stand at once (Raft's TimeoutNow).
     TakeOver(Released),
+    /// The sender is alive, but busy with a long command. `leads` says whether it is the primary. Releases up to 0.3
+    /// answer with an error, and do not wait for the sender.
+    Busy { term: Term, leads: bool },
 }
 
 /// What the primary knows of a member that answers it.
@@ -174,6 +177,7 @@ impl Message {
             | Message::Heartbeat { term, .. }
             | Message::HeartbeatReply { term, .. }
             | Message::Holds { term, .. }
+            | Message::Busy { term, .. }
             | Message::RequestPlace { term }
             | Message::TakeOver(Released { term, .. }) => *term,
         }
@@ -220,6 +224,7 @@ impl Message {
             }
             Message::HeartbeatReply { term, round } => words("HEARD", &[&term.0, round]),
             Message::Holds { term, offset } => words("HOLDS", &[&term.0, offset]),
+            Message::Busy { term, leads } => words("BUSY", &[&term.0, &u8::from(*leads)]),
             Message::RequestPlace { term } => words("REQUESTPLACE", &[&term.0]),
             Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.round]),
         }
@@ -282,6 +287,7 @@ impl Message {
             },
             "HEARD" => Message::HeartbeatReply { term: words.term()?, round: words.value()? },
             "HOLDS" => Message::Holds { term: words.term()?, offset: words.value()? },
+            "BUSY" => Message::Busy { term: words.term()?, leads: words.flag()? },
             "REQUESTPLACE" => Message::RequestPlace { term: words.term()? },
             "TAKEOVER" => Message::TakeOver(words.released()?),
             _ => return None,

@@ -41,6 +41,8 @@ pub(crate) struct PrimaryState {
     /// The latest round that each whole member has answered.
     pub(crate) acked_rounds: BTreeMap<MemberId, u64>,
     pub(crate) lease_until: Mono,
+    /// Until this time a long command explains a missing lease, so the primary does not step down.
+    pub(crate) excused_until: Mono,
     /// The member that is to take over, during a handover.
     pub(crate) successor: Option<Successor>,
     /// When this member was elected.
@@ -133,7 +135,8 @@ impl Group {
         // A primary that has had no lease for a whole `group-timeout` steps down. Otherwise:
         // 1. A's messages still reach B and C, but theirs do not reach A. So A can serve nothing.
         // 2. B and C renew their promises with each heartbeat, and never elect another primary.
-        if now >= primary.lease_until + timeout && primary.successor.is_none() {
+        if now >= primary.lease_until + timeout && now >= primary.excused_until && primary.successor.is_none()
+        {
             self.warning("This member has lost the majority of its group");
             self.step_down();
             self.promise.election_deadline = now + self.jitter();

@@ -132,7 +132,11 @@ impl Group {
         let own = self.own_address().cloned();
         let Some(list) = self.list().cloned() else { return Vec::new() };
         let others = list.members.iter().map(|member| &member.address).filter(|it| Some(*it) != own.as_ref());
-        for address in others.filter(|address| self.is_silent(address)).cloned().collect::<Vec<_>>() {
+        // After a long command, it is the primary that has not asked.
+        let is_excused = matches!(&self.role, Role::Primary(primary) if self.now < primary.excused_until);
+        for address in
+            others.filter(|address| !is_excused && self.is_silent(address)).cloned().collect::<Vec<_>>()
+        {
             let never = Contact { at: Mono(0), is_short: true, offset: 0, is_missed: false };
             let contact = self.contacts.entry(address.clone()).or_insert(never);
             if !std::mem::replace(&mut contact.is_missed, true) {

@@ -87,6 +87,8 @@ mod snapshot;
 mod state_file;
 mod tls;
 
+#[doc(hidden)]
+pub use squall_base::work;
 pub use squall_commands::config::{self, Config};
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
 pub use squall_commands::slow_reads::{FinishedRead, SlowRead};
@@ -102,6 +104,8 @@ pub use effect::{
 };
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
+#[doc(hidden)]
+pub use node::busy::{Audience, SignOfLife};
 pub use node::invariants::Observed;
 pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};

@@ -64,11 +64,12 @@ impl RealStream {
 }
 
 impl Socket {
-    /// The TCP connection (plain or TLS; `None` after a failed handshake), or the Unix one.
-    fn tcp(&self) -> Result<Option<&TcpStream>, &UnixStream> {
+    /// Calls `look` with the TCP connection, plain or under TLS. Returns `None` after a failed handshake, and a Unix
+    /// connection as the error.
+    fn with_tcp<R>(&self, look: impl FnOnce(&TcpStream) -> R) -> Result<Option<R>, &UnixStream> {
         match self {
-            Socket::Tcp(stream) => Ok(Some(stream)),
-            Socket::Tls(stream) => Ok(stream.tcp()),
+            Socket::Tcp(stream) => Ok(Some(look(stream))),
+            Socket::Tls(stream) => Ok(stream.with_tcp(look)),
             Socket::Unix(stream) => Err(stream),
         }
     }
@@ -81,25 +82,25 @@ impl Stream for RealStream {
         {
             return tcp_name(Some(Ok(peer)));
         }
-        match self.socket.tcp() {
-            Ok(stream) => tcp_name(stream.map(TcpStream::peer_addr)),
+        match self.socket.with_tcp(TcpStream::peer_addr) {
+            Ok(address) => tcp_name(address),
             Err(stream) => unix_name(stream),
         }
     }
 
     fn local(&self) -> String {
-        match self.socket.tcp() {
-            Ok(stream) => tcp_name(stream.map(TcpStream::local_addr)),
+        match self.socket.with_tcp(TcpStream::local_addr) {
+            Ok(address) => tcp_name(address),
             Err(stream) => unix_name(stream),
         }
     }
 
     fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
-        let Socket::Tcp(stream) = &self.socket else { return None };
-        SockRef::from(stream)
-            .try_clone()
-            .ok()
-            .map(|socket| Box::new(SocketWriter(socket)) as Box<dyn RawWriter>)
+        match &self.socket {
+            Socket::Tcp(stream) => Some(Box::new(SocketWriter(SockRef::from(stream).try_clone().ok()?))),
+            Socket::Tls(stream) => stream.raw_writer(),
+            Socket::Unix(_) => None,
+        }
     }
 
     fn detach(self) -> io::Result<DetachedStream> {
@@ -114,16 +115,22 @@ impl Stream for RealStream {
     }
 
     fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
-        let Ok(Some(stream)) = self.socket.tcp() else { return Ok(()) };
-        let socket = SockRef::from(stream);
-        let Some(idle) = idle else { return socket.set_keepalive(false) };
-        let seconds = idle.as_secs().max(1);
-        let keepalive = TcpKeepalive::new()
-            .with_time(Duration::from_secs(seconds))
-            .with_interval(Duration::from_secs((seconds / 3).max(1)))
-            .with_retries(KEEPALIVE_PROBES);
-        socket.set_tcp_keepalive(&keepalive)
+        match self.socket.with_tcp(|stream| set_tcp_keepalive(stream, idle)) {
+            Ok(Some(outcome)) => outcome,
+            Ok(None) | Err(_) => Ok(()),
+        }
     }
+}
+
+fn set_tcp_keepalive(stream: &TcpStream, idle: Option<Nanos>) -> io::Result<()> {
+    let socket = SockRef::from(stream);
+    let Some(idle) = idle else { return socket.set_keepalive(false) };
+    let seconds = idle.as_secs().max(1);
+    let keepalive = TcpKeepalive::new()
+        .with_time(Duration::from_secs(seconds))
+        .with_interval(Duration::from_secs((seconds / 3).max(1)))
+        .with_retries(KEEPALIVE_PROBES);
+    socket.set_tcp_keepalive(&keepalive)
 }
 
 /// A second handle to the socket; it does not block either.

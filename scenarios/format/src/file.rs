@@ -84,7 +84,7 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_speed: Option<f64>,
     /// The time that a simulated node takes for each key or element that it writes, merges or expires, such as `"100us"`.
-    /// A node that falls behind is paused until it has caught up. Default: none.
+    /// It is added to the time from `cpu_speed`, and does not depend on it. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_cost: Option<Span>,
     /// The link settings between all machines.

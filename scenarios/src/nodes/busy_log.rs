@@ -1,12 +1,12 @@
-//! Records when the command thread of each simulated node was computing.
+//! Records when each simulated node was computing.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use squall_clock::{Mono, Nanos};
 
-/// The busy periods of all nodes. A node without `cpu_speed` has none. A server with `shards` counts as busy while
-/// any of its shards is.
+/// The busy periods of all nodes. A node whose work takes no time has none. A server with several threads counts
+/// as busy while any of them is.
 #[derive(Clone, Debug, Default)]
 pub struct BusyLog {
     periods: BTreeMap<String, Vec<Range<Mono>>>,

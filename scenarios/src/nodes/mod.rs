@@ -2,9 +2,9 @@
 
 pub mod binary;
 pub mod busy_log;
-pub(crate) mod change_cost;
 pub(crate) mod contents;
 pub mod convergence;
+pub(crate) mod cpu;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod exits;

@@ -30,7 +30,11 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     }));
     let mut programs = scenario.programs.iter().map(toml::Spanned::get_ref);
     let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
+    // A speed near 1.0 describes this machine, for a comparison. A much slower core stands for a larger load.
+    let mut speeds = scenario.nodes.iter().filter_map(|node| scenario.cpu_speed_of(node.get_ref()));
+    let has_slow_core = speeds.any(|speed| speed < 0.2);
     let simulated = [
+        (has_slow_core, "cpu_speed below 0.2", "real processes run at the speed of this machine"),
         (
             scenario.has_procedures(),
             "config_file and the steps of procedures",

@@ -217,9 +217,23 @@ pub(super) fn has_false_start(scenario: &Scenario, record: &RunRecord) -> bool {
     })
 }
 
+/// Names the real servers and programs of a scenario with `cpu_speed`, since their work is not counted.
+fn untimed_machines(scenario: &Scenario) -> Option<String> {
+    let mut nodes = scenario.nodes.iter().map(|node| node.get_ref());
+    let has_speed = scenario.cpu_speed.is_some() || nodes.any(|node| node.cpu_speed.is_some());
+    let servers = scenario.real_servers().into_iter().map(|(name, _)| name);
+    let names: Vec<String> = servers.chain(scenario.program_machines().map(|(name, _)| name)).collect();
+    (has_speed && !names.is_empty()).then(|| {
+        format!(
+            "the computing time of {}: cpu_speed does not apply to real servers and programs",
+            names.join(", ")
+        )
+    })
+}
+
 /// The parts of the set-up about which the run says nothing, each in a sentence.
 pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
-    let mut parts = Vec::new();
+    let mut parts = Vec::from_iter(untimed_machines(scenario));
     if record.programs.is_empty() {
         if scenario.clients.is_empty() && scenario.backups.is_empty() {
             parts.push("traffic: the scenario has no clients and no programs".to_owned());

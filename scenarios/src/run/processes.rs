@@ -10,19 +10,21 @@ use std::task::Poll;
 use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
 use squall_driver::{
-    Config, Launcher, LogLevel, LogLine, Probes, ProcessInfo, RunningServer, ServerOptions, start_shards,
+    Config, Launcher, LogLevel, LogLine, Node, Probes, ProcessInfo, RunningServer, ServerOptions,
+    start_shards, work,
 };
 use squall_net::Host;
 use squall_scenario_format::file::{ConfigFile, NodeSpec, Scenario, Setting};
 use squall_sim::{History, MachineId, MachineStatus, Process, Program, SimHost, Testbed, WorkloadClient};
 
 use crate::nodes::binary::InstalledServers;
+use crate::nodes::cpu::{Core, CpuSettings};
 use crate::nodes::dataset_log::DatasetObserver;
 use crate::nodes::direct_inspector::DirectInspector;
 use crate::nodes::exits::LastLines;
+use crate::nodes::invariants;
 use crate::nodes::roles::Registration;
 use crate::nodes::sampler::{Samples, sample_periodically};
-use crate::nodes::{change_cost, invariants};
 use crate::run::config_file::{CONFIG_PATH, ConfigOnDisk};
 use crate::tls::{ServerHost, TlsPorts};
 
@@ -52,7 +54,6 @@ struct ServerProcess {
     probes: ReachedProbes,
     has_cluster_sites: bool,
     has_programs: bool,
-    change_cost: Option<Nanos>,
     nodes: RefCell<Vec<Rc<ObservedNode>>>,
     last_warnings: Rc<LastLines>,
 }
@@ -200,6 +201,7 @@ pub(crate) fn server_program(
         (samples.clone(), reached.clone(), scenario.has_cluster_sites());
     let (has_programs, has_shards) = (!scenario.programs.is_empty(), scenario.has_shards());
     let change_cost = scenario.change_cost.map(|cost| cost.0);
+    let cpu = CpuSettings { speed: scenario.cpu_speed_of(spec), change_cost };
     Rc::new(move |host: SimHost| {
         let config = on_disk.as_ref().map_or_else(|| Ok(config.clone()), |file| file.read(&host));
         let with_tls = ServerHost::new(&host, &tls).with_read_only_file(read_only_file);
@@ -212,7 +214,6 @@ pub(crate) fn server_program(
             probes: reached.clone(),
             has_cluster_sites,
             has_programs,
-            change_cost,
             nodes: RefCell::default(),
             last_warnings: Rc::default(),
         });
@@ -227,6 +228,8 @@ pub(crate) fn server_program(
                 // As in `squall-server`, a failure does not prevent the start.
                 let _ = squall_backup::note_whether_log_is_used(host.disk(), &config).await;
             }
+            let core = cpu.takes_time().then(|| Core::start(&host, cpu, &process.samples.busy));
+            let with_tls = with_tls.with_core(core.clone());
             let running = if has_shards {
                 let shared = SendWrapper::new(process.clone());
                 let launch = move |host, config, launcher| shared.start_node(host, config, launcher);
@@ -238,6 +241,10 @@ pub(crate) fn server_program(
                 Ok(running) => running.exited().await,
                 Err(complaint) => return process.refuse_start(&complaint.to_string()),
             };
+            if let Some(core) = core {
+                // The turn that has decided on the exit takes its time too, and its output still leaves.
+                core.run(async {}).await;
+            }
             process.exit(status);
         }) as Process
     })
@@ -281,18 +288,23 @@ impl ServerProcess {
         };
         let boot_id = host.world().boot_id(host.machine());
         let environment = ProcessInfo { process_id: 1, boot_id, ..ProcessInfo::default() };
+        let core = with_tls.core();
+        let charge = core.clone().and_then(Core::change_observer);
         let running = launcher.start(with_tls, ServerOptions { config, environment, log: Box::new(log) });
         running.simulate_rounds();
         // These follow one replication stream for each machine.
-        let offsets = samples.offsets.as_ref().filter(|_| !is_shard).map(|offsets| offsets.observer(host));
+        let mut offsets =
+            samples.offsets.as_ref().filter(|_| !is_shard).map(|offsets| offsets.observer(host));
         let parts = (!is_shard).then(|| samples.shards.observer(host.name()));
         let dataset = (self.has_programs && !is_shard).then(|| samples.datasets.observer(host));
         let (observer, world) =
             (dataset.as_ref().map(Rc::downgrade).unwrap_or_default(), host.world().clone());
         let check = invariants::observer(&samples.invariants, host);
-        let charge = self.change_cost.map(|cost| change_cost::observer(cost, host));
         let held_states = samples.held_states.as_ref().map(|history| RefCell::new(history.observer(host)));
-        running.observe(move |server, now| {
+        // If work takes time, an offset is reached only at the end of its turn. Otherwise the lag of a replica
+        // would leave out the time that it needs to apply a write.
+        let offsets_at_turn_end = offsets.take_if(|_| core.is_some());
+        let observe = move |server: &Node, now| {
             check(server);
             if let Some(charge) = &charge {
                 charge(server);
@@ -303,7 +315,8 @@ impl ServerProcess {
             offsets.iter().for_each(|observe| observe(server, now));
             parts.iter().for_each(|observe| observe(server, now));
             held_states.iter().for_each(|observer| observer.borrow_mut().observe(server, now));
-        });
+        };
+        running.observe(move |server, now| work::uncounted(|| observe(server, now)));
         let inspector =
             DirectInspector::new(running.clone(), samples.roles.is_clustered() || self.has_cluster_sites);
         let watched = inspector.clone();
@@ -316,6 +329,15 @@ impl ServerProcess {
             _dataset: dataset,
         });
         let alive = Rc::downgrade(&node);
+        if let Some((core, observe)) = core.zip(offsets_at_turn_end) {
+            let alive = alive.clone();
+            let host = host.clone();
+            core.observe_turn_ends(move || {
+                if let Some(node) = alive.upgrade() {
+                    node.running.inspect(|server| observe(server, host.now()));
+                }
+            });
+        }
         self.nodes.borrow_mut().push(node);
         let mut sampling = Box::pin(sample_periodically(host.clone(), inspector, samples.clone()));
         host.spawn(poll_fn(move |cx| {

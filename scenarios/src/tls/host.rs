@@ -1,4 +1,4 @@
-//! The host of a simulated server: that of its machine, with TLS.
+//! The host of a simulated server: that of its machine, with TLS and with threads whose work may take time.
 
 use std::cell::RefCell;
 use std::io;
@@ -10,12 +10,13 @@ use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
 use rustls::{ServerConfig, ServerConnection};
 use send_wrapper::SendWrapper;
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
 use squall_sim::{SimHost, SimListener};
 
 use super::stream::ServerStream;
 use super::{TlsPorts, server_config};
+use crate::nodes::cpu::Core;
 use crate::nodes::server_disk::ServerDisk;
 
 #[derive(Clone)]
@@ -24,6 +25,8 @@ pub(crate) struct ServerHost {
     disk: ServerDisk,
     ports: TlsPorts,
     config: Rc<RefCell<Option<ServerConfig>>>,
+    /// The core of this host's thread, if work takes time.
+    core: Option<Rc<Core>>,
 }
 
 pub(crate) struct ServerListener {
@@ -44,7 +47,16 @@ impl TimeProvider for HandshakeTime {
 impl ServerHost {
     pub(crate) fn new(host: &SimHost, ports: &TlsPorts) -> ServerHost {
         let disk = ServerDisk { disk: host.disk().clone(), read_only_file: None };
-        ServerHost { host: host.clone(), disk, ports: ports.clone(), config: Rc::default() }
+        ServerHost { host: host.clone(), disk, ports: ports.clone(), config: Rc::default(), core: None }
+    }
+
+    /// Makes the tasks of this host run on `core`.
+    pub(crate) fn with_core(self, core: Option<Rc<Core>>) -> ServerHost {
+        ServerHost { core, ..self }
+    }
+
+    pub(crate) fn core(&self) -> Option<Rc<Core>> {
+        self.core.clone()
     }
 
     /// Keeps the server from changing the file at `path`, if there is one.
@@ -119,8 +131,45 @@ impl Host for ServerHost {
         _name: &str,
         body: impl FnOnce(ServerHost) -> F + Send + 'static,
     ) -> io::Result<()> {
-        self.spawn(body(self.clone()));
+        let worker = self.clone().with_core(self.core.as_deref().map(Core::start_another));
+        worker.spawn(body(worker.clone()));
         Ok(())
+    }
+
+    fn spawn_watchdog(&self, mut look: impl FnMut() -> Option<Nanos> + Send + 'static) -> bool {
+        // A thread whose work takes no time is never busy.
+        if self.core.is_none() {
+            return false;
+        }
+        let world = self.host.world().clone();
+        self.host.spawn(async move {
+            while let Some(pause) = look() {
+                world.sleep(pause).await;
+            }
+        });
+        true
+    }
+
+    fn offload<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = io::Result<T>> + 'static {
+        let core = self.core();
+        async move {
+            match core {
+                Some(core) => Ok(core.offload(work).await),
+                None => Ok(work()),
+            }
+        }
+    }
+
+    fn finish_computing(&self) -> impl Future<Output = ()> + 'static {
+        let core = self.core();
+        async move {
+            if let Some(core) = core {
+                core.finish_computing().await;
+            }
+        }
     }
 
     fn adopt(&self, stream: DetachedStream) -> io::Result<ServerStream> {
@@ -140,7 +189,10 @@ impl Host for ServerHost {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        self.host.spawn(task);
+        match self.core() {
+            Some(core) => self.host.spawn(core.run(task)),
+            None => self.host.spawn(task),
+        }
     }
 
     fn entropy(&self, buffer: &mut [u8]) {

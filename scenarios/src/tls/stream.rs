@@ -7,8 +7,9 @@ use std::task::{Context, Poll, Waker, ready};
 use rustls::ServerConnection;
 use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
+use squall_driver::work::{self, Work};
 use squall_net::real::certified_names;
-use squall_net::{CertifiedNames, DetachedStream, Stream};
+use squall_net::{CertifiedNames, DetachedStream, RawWriter, Stream};
 use squall_sim::SimStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -70,6 +71,18 @@ impl Encryption {
     }
 }
 
+/// Counts the work of a system call that has moved `bytes`.
+fn count_transfer(call: Work, bytes: usize) {
+    work::count(call, 1);
+    work::count(Work::TransferredByte, bytes);
+}
+
+/// Counts a write, and passes its length on.
+fn count_write(bytes: usize) -> usize {
+    count_transfer(Work::SocketWrite, bytes);
+    bytes
+}
+
 impl AsyncRead for ServerStream {
     fn poll_read(
         self: Pin<&mut Self>,
@@ -77,9 +90,15 @@ impl AsyncRead for ServerStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let ServerStream { socket, tls } = self.get_mut();
-        let Some(tls) = tls else { return Pin::new(socket).poll_read(context, buffer) };
+        let Some(tls) = tls else {
+            let before = buffer.filled().len();
+            ready!(Pin::new(socket).poll_read(context, buffer))?;
+            count_transfer(Work::SocketRead, buffer.filled().len() - before);
+            return Poll::Ready(Ok(()));
+        };
         ready!(tls.fill(socket, context))?;
         let len = tls.input.len().min(buffer.remaining());
+        count_transfer(Work::SocketRead, len);
         socket.tell_tap(|tap, now| tap.read(now, &tls.input[..len]));
         buffer.put_slice(tls.input.drain(..len).as_slice());
         Poll::Ready(Ok(()))
@@ -89,7 +108,7 @@ impl AsyncRead for ServerStream {
 impl AsyncWrite for ServerStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let ServerStream { socket, tls } = self.get_mut();
-        let Some(tls) = tls else { return Pin::new(socket).poll_write(context, data) };
+        let Some(tls) = tls else { return Pin::new(socket).poll_write(context, data).map_ok(count_write) };
         // A server may speak first, to turn a client away.
         if tls.session.is_handshaking()
             && tls.fill(socket, context)?.is_pending()
@@ -102,7 +121,7 @@ impl AsyncWrite for ServerStream {
         socket.tell_tap(|tap, now| tap.wrote(now, &data[..len]));
         let _ = tls.flush(socket, context)?;
         tls.replies.borrow_mut().extend((len > 0).then(|| (tls.encrypted, data[..len].to_vec())));
-        Poll::Ready(Ok(len))
+        Poll::Ready(Ok(count_write(len)))
     }
 
     fn poll_write_vectored(
@@ -112,7 +131,7 @@ impl AsyncWrite for ServerStream {
     ) -> Poll<io::Result<usize>> {
         match slices.iter().find(|slice| self.tls.is_some() && !slice.is_empty()) {
             Some(first) => self.poll_write(context, first),
-            None => Pin::new(&mut self.socket).poll_write_vectored(context, slices),
+            None => Pin::new(&mut self.socket).poll_write_vectored(context, slices).map_ok(count_write),
         }
     }
 
@@ -139,6 +158,11 @@ impl Stream for ServerStream {
 
     fn local(&self) -> String {
         self.socket.local()
+    }
+
+    /// Only the connections of guests are really encrypted, so the links between simulated servers all have a writer.
+    fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
+        self.socket.raw_writer().filter(|_| self.tls.is_none())
     }
 
     fn detach(self) -> io::Result<DetachedStream> {

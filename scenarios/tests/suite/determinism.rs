@@ -36,6 +36,13 @@ fn traces(runs: &[(&Path, &str, &str)]) -> Vec<Vec<u8>> {
 }
 
 #[test]
+fn a_seed_gives_one_trace_when_work_takes_time() {
+    let run = (Path::new(env!("CARGO_BIN_EXE_squall")), "group-busy-primary", "7");
+    let traces = traces(&[run, run]);
+    assert!(traces[0] == traces[1], "two runs of one seed differ");
+}
+
+#[test]
 fn a_seed_gives_one_trace_in_any_process() {
     let squall = Path::new(env!("CARGO_BIN_EXE_squall"));
     for scenario in ["primary-partition", "crash-during-full-sync"] {

@@ -23,6 +23,7 @@ const OWN: [(&str, &str); 50] = [
     ("cluster-whole-databases", ""),
     ("shared-settings-file", "shared-settings.dat"),
     ("slow-read-min-elements", "5000"),
+    ("group-busy-timeout", "10000"),
     ("remember-role", "yes"),
     ("repl-rewind", "yes"),
     ("memcached-port", "0"),

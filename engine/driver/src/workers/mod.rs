@@ -207,6 +207,7 @@ async fn serve_batch<H: Host>(
     if batch.awaiting_round() > 0 {
         return Some((worker, batch));
     }
+    driver.host.finish_computing().await;
     driver.workers.balance(worker, &batch);
     driver.workers.send(worker, ToWorker::Replies(batch));
     None

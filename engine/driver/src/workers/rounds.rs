@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, mpsc};
 
 use squall_net::Host;
-use squall_node::{Borrower, Loan, Repayment};
+use squall_node::{Borrower, Loan, Repayment, work};
 
 use super::Workers;
 use super::batch::ToWorker;
@@ -52,7 +52,8 @@ impl Lender {
         let mut borrowers = self.borrowers.borrow_mut();
         borrowers.resize_with(workers.count() + 1, Borrower::default);
         if self.is_simulated.get() {
-            return run_as_drawn(host, &mut borrowers, loans);
+            let threads = borrowers.len().min(loans.len());
+            return work::shared_among(threads, || run_as_drawn(host, &mut borrowers, loans));
         }
         let count = loans.len();
         let total_us: u64 = loans.iter().map(Loan::expected_us).sum();

@@ -185,7 +185,8 @@ fn a_promise_that_was_released_makes_no_lease() {
 fn a_member_whose_log_does_not_say_where_it_ends_has_no_vote() {
     let world = begun(3, Persistence::Always);
     let server = &world.servers[1];
-    let options = GroupOptions { configured: Vec::new(), timeout: Nanos::from_millis(400) };
+    let options =
+        GroupOptions { configured: Vec::new(), timeout: Nanos::from_millis(400), busy_timeout: Nanos::ZERO };
     let start = |end| {
         let now = server.clock(world.time);
         Group::new(options.clone(), server.saved(), end, true, Kept::Everything, [1; 32], now)

@@ -196,7 +196,7 @@ impl World {
         let server = &mut self.servers[index];
         assert!(server.group.is_none(), "it does not run");
         server.process += 1;
-        let options = GroupOptions { configured, timeout: TIMEOUT };
+        let options = GroupOptions { configured, timeout: TIMEOUT, busy_timeout: Nanos::from_secs(10) };
         let (saved, end, now) = (server.saved(), server.end(), server.clock(self.time));
         server.group = Some(Group::new(options, saved, end, !server.log.is_empty(), kept, seed, now));
         self.settle(index);

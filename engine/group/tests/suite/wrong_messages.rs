@@ -75,7 +75,7 @@ impl Draw {
 
     fn message(&mut self) -> Message {
         let (term, end, round) = (self.term(), self.end(), self.number(20));
-        match self.below(15) {
+        match self.below(16) {
             0 => Message::Hello(Hello {
                 process: self.rng.next_u64(),
                 to: self.address(),
@@ -109,6 +109,7 @@ impl Draw {
             11 => Message::HeartbeatReply { term, round },
             12 => Message::Holds { term, offset: self.offset() },
             13 => Message::RequestPlace { term },
+            14 => Message::Busy { term, leads: self.below(2) == 0 },
             _ => Message::TakeOver(self.released()),
         }
     }
@@ -201,7 +202,11 @@ fn a_member_survives_every_message_and_talks_to_members_alone() {
         }
         let Some(text) = text else { continue };
         let stored: Stored = text.parse().unwrap_or_else(|reason| panic!("seed {seed}: {reason}\n{text}"));
-        let options = GroupOptions { configured: Vec::new(), timeout: Nanos::from_millis(400) };
+        let options = GroupOptions {
+            configured: Vec::new(),
+            timeout: Nanos::from_millis(400),
+            busy_timeout: Nanos::ZERO,
+        };
         let end = LogEnd { term: Term(u64::MAX), offset: u64::MAX };
         let mut again = Group::new(options, Some(stored), end, true, Kept::Everything, [7; 32], now);
         for _ in 0..10 {

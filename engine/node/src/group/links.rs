@@ -1,16 +1,17 @@
 //! Connections to the other members of the group, for the messages of its protocol. Every message is answered
 //! with `+OK` and the newest list of members that the other one knows. A connection that is silent for
 //! `group-timeout` is opened again: after a partition the kernel would wait for seconds before it sends
-//! anything on the old one.
+//! anything on the old one. A connection stays open while either end is busy with a long command, because the
+//! watchdog can send only on connections that exist.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 use squall_group::{Address, Envelope, Membership};
-use squall_resp::Value;
+use squall_resp::{Value, encode_command};
 
 use crate::effect::{Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose};
@@ -28,6 +29,8 @@ struct MemberLink {
     peer: Option<PeerLink>,
     waiting: VecDeque<Envelope>,
     last_logged_error: String,
+    /// A missing reply does not close the connection before this time, because one of its ends was busy.
+    excused_until: Mono,
 }
 
 impl MemberLinks {
@@ -44,10 +47,23 @@ impl MemberLinks {
 
     /// Closes the connections that have not opened or answered in time. The next message opens a new one.
     pub fn close_overdue(&mut self, engine: &Engine, effects: &mut Effects) {
-        let is_overdue =
-            |peer: &mut PeerLink| deadline(engine, peer).is_some_and(|at| at <= engine.data.now.mono);
-        for peer in self.links.values_mut().filter_map(|member| member.peer.take_if(is_overdue)) {
-            effects.close_link(peer.id);
+        for member in self.links.values_mut() {
+            let is_overdue = member.deadline(engine).is_some_and(|at| at <= engine.data.now.mono);
+            if is_overdue && let Some(peer) = member.peer.take() {
+                effects.close_link(peer.id);
+            }
+        }
+    }
+
+    /// Gives all members more time for their replies, which this one has been too busy to read.
+    pub fn excuse_all(&mut self, engine: &Engine, now: Mono) {
+        self.links.values_mut().for_each(|member| member.excuse(engine, now));
+    }
+
+    /// Gives a member that is busy more time for its replies.
+    pub fn excuse(&mut self, engine: &Engine, address: &Address) {
+        if let Some(member) = self.links.get_mut(address) {
+            member.excuse(engine, engine.data.now.mono);
         }
     }
 
@@ -58,7 +74,7 @@ impl MemberLinks {
     }
 
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
-        self.links.values().filter_map(|member| deadline(engine, member.peer.as_ref()?)).min()
+        self.links.values().filter_map(|member| member.deadline(engine)).min()
     }
 
     pub fn opened(&mut self, effects: &mut Effects, id: LinkId, now: Mono) {
@@ -116,12 +132,24 @@ impl MemberLinks {
 }
 
 impl MemberLink {
+    fn deadline(&self, engine: &Engine) -> Option<Mono> {
+        let usual = self.peer.as_ref()?.deadline(Nanos::from_millis(engine.config.group_timeout_ms))?;
+        Some(usual.max(self.excused_until))
+    }
+
+    fn excuse(&mut self, engine: &Engine, now: Mono) {
+        let timeout = Nanos::from_millis(engine.config.group_timeout_ms);
+        // Without a limit, a member that is busy again and again would never replace a dead connection.
+        let wait_max = timeout + Nanos::from_millis(engine.config.group_busy_timeout_ms());
+        if let Some(limit) = self.peer.as_ref().and_then(|peer| peer.deadline(wait_max)) {
+            self.excused_until = limit.min(now + timeout);
+        }
+    }
+
     fn send_waiting(&mut self, effects: &mut Effects, now: Mono) {
         let Some(peer) = self.peer.as_mut().filter(|peer| peer.is_open()) else { return };
         for envelope in self.waiting.drain(..) {
-            let mut args = envelope.to_words();
-            args.splice(0..0, ["REPLCONF".to_owned(), "GROUP".to_owned()]);
-            peer.command(effects, args.iter().map(String::as_bytes));
+            peer.command(effects, request_words(&envelope).iter().map(String::as_bytes));
             peer.expect_replies(1, now);
         }
     }
@@ -137,6 +165,16 @@ impl MemberLink {
     }
 }
 
-fn deadline(engine: &Engine, peer: &PeerLink) -> Option<Mono> {
-    peer.deadline(Nanos::from_millis(engine.config.group_timeout_ms))
+/// Encodes a message for the watchdog. The link does not expect the reply, and takes it for that of a later message.
+/// That does no harm, because all replies say the same.
+pub(crate) fn encode_message(envelope: &Envelope) -> Bytes {
+    let mut request = BytesMut::new();
+    encode_command(&mut request, request_words(envelope).iter().map(String::as_bytes));
+    request.freeze()
+}
+
+fn request_words(envelope: &Envelope) -> Vec<String> {
+    let mut words = envelope.to_words();
+    words.splice(0..0, ["REPLCONF".to_owned(), "GROUP".to_owned()]);
+    words
 }

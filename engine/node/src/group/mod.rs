@@ -32,7 +32,7 @@ use squall_commands::node_control::ProcessInfo;
 use squall_group::{Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogEnd, Stored, Term};
 use squall_replication::{Position, ReplId, ReplOffset};
 
-pub(crate) use self::links::MemberLinks;
+pub(crate) use self::links::{MemberLinks, encode_message};
 pub(crate) use self::part::changes_role;
 use crate::effect::{DiskOwner, Effects, LinkId};
 use crate::participation::Participation;
@@ -124,6 +124,7 @@ pub(crate) fn options(config: &Config) -> GroupOptions {
     GroupOptions {
         configured: config.group_members.iter().map(address).collect(),
         timeout: squall_clock::Nanos::from_millis(config.group_timeout_ms),
+        busy_timeout: squall_clock::Nanos::from_millis(config.group_busy_timeout_ms()),
     }
 }
 

@@ -7,7 +7,7 @@ use squall_commands::node_control::GroupChange;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_group::{Address, Envelope, GroupEvent, Service};
+use squall_group::{Address, Envelope, GroupEvent, Message, Service};
 use squall_resp::{Args, Reply};
 
 use super::{GroupFile, GroupPart, GroupState};
@@ -132,6 +132,9 @@ impl GroupPart {
             .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
         let state = self.running_mut();
         let state = state.ok_or(CommandError::line("LOADING Redis is loading the dataset in memory"))?;
+        if let Envelope { message: Message::Busy { .. }, address: Some(address), .. } = &envelope {
+            state.links.excuse(engine, address);
+        }
         let group = &mut state.group;
         group.receive(envelope, engine.data.now.mono);
         match group.membership() {

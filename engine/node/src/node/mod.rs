@@ -35,6 +35,7 @@
 //! - `config_set`, `cron`, `decisions`, `log_reload`, `readiness`, `resharding`, `scripts`, `shards`,
 //!   `shared_settings` and `shutdown` each coordinate one task that concerns several subsystems.
 
+pub(crate) mod busy;
 mod cluster;
 mod config_set;
 mod control;
@@ -65,6 +66,7 @@ mod turn;
 use std::io::{self, IoSlice};
 
 use bytes::{Bytes, BytesMut};
+use squall_base::work::{self, Work};
 use squall_clock::{Mono, Now};
 use squall_cluster::Cluster;
 use squall_commands::config::{CertificateUser, Config};
@@ -121,6 +123,7 @@ impl Node {
 
     /// Runs one turn, and measures how long it takes.
     fn turn<R>(&mut self, now: Now, due: Due, act: impl FnOnce(&mut Engine, &mut Subsystems) -> R) -> R {
+        work::count(Work::Turn, 1);
         let began = self.engine.begin_turn(now);
         self.subsystems.group_state.begin_turn(&mut self.engine);
         let outcome = act(&mut self.engine, &mut self.subsystems);

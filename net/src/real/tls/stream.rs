@@ -6,6 +6,7 @@ use std::future::Future;
 use std::io::{self, IoSlice, Write};
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio_rustls::rustls::{self, CertificateError, Error};
 use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, TlsStream};
 
 use super::verifier;
-use crate::CertifiedNames;
+use crate::{CertifiedNames, RawWriter};
 
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -26,7 +27,8 @@ pub(in crate::real) struct TlsSocket(State);
 
 enum State {
     Handshaking(Box<PendingHandshake>),
-    Open(Box<TlsStream<TcpStream>>),
+    /// The lock lets a [`TlsWriter`] write from another thread.
+    Open(Arc<Mutex<TlsStream<TcpStream>>>),
     /// The handshake failed, and the error has been returned once. The address of the peer stays for the log.
     Failed(Option<SocketAddr>),
 }
@@ -53,19 +55,25 @@ impl TlsSocket {
             Err(_) => ServerName::from(stream.peer_addr()?.ip()),
         };
         match tokio::time::timeout(HANDSHAKE_TIMEOUT, connector.connect(name, stream)).await {
-            Ok(Ok(agreed)) => Ok(TlsSocket(State::Open(Box::new(TlsStream::from(agreed))))),
+            Ok(Ok(agreed)) => Ok(TlsSocket(State::Open(Arc::new(Mutex::new(TlsStream::from(agreed)))))),
             Ok(Err(error)) => Err(refusal(error)),
             Err(_) => Err(handshake_timed_out()),
         }
     }
 
-    /// The underlying connection; `None` after a failed handshake.
-    pub fn tcp(&self) -> Option<&TcpStream> {
+    /// Calls `look` with the underlying connection. Returns `None` after a failed handshake.
+    pub fn with_tcp<R>(&self, look: impl FnOnce(&TcpStream) -> R) -> Option<R> {
         match &self.0 {
-            State::Handshaking(agreeing) => agreeing.handshake.get_ref(),
-            State::Open(stream) => Some(stream.get_ref().0),
+            State::Handshaking(agreeing) => agreeing.handshake.get_ref().map(look),
+            State::Open(stream) => Some(look(lock(stream).get_ref().0)),
             State::Failed(_) => None,
         }
+    }
+
+    /// A writer for other threads, once the handshake has succeeded.
+    pub fn raw_writer(&self) -> Option<Box<dyn RawWriter>> {
+        let State::Open(stream) = &self.0 else { return None };
+        Some(Box::new(TlsWriter(Arc::downgrade(stream))))
     }
 
     /// The address of a peer whose handshake has failed.
@@ -75,34 +83,34 @@ impl TlsSocket {
 
     /// Registers the connection with the runtime of the current thread instead of the old one.
     pub fn register_again(&mut self) -> io::Result<()> {
-        let stream = match &mut self.0 {
-            State::Handshaking(pending) => {
-                let deadline = pending.deadline.deadline();
-                pending.deadline = Box::pin(tokio::time::sleep_until(deadline));
-                pending.handshake.get_mut()
-            }
-            State::Open(stream) => Some(match &mut **stream {
-                TlsStream::Server(stream) => stream.get_mut().0,
-                TlsStream::Client(stream) => stream.get_mut().0,
-            }),
-            State::Failed(_) => None,
-        };
-        if let Some(stream) = stream {
+        let register = |stream: &mut TcpStream| {
             // rustls keeps the old handle in its place, so the new one is a copy.
             let copy = SockRef::from(&*stream).try_clone()?;
             *stream = TcpStream::from_std(copy.into())?;
+            Ok(())
+        };
+        match &mut self.0 {
+            State::Handshaking(pending) => {
+                let deadline = pending.deadline.deadline();
+                pending.deadline = Box::pin(tokio::time::sleep_until(deadline));
+                pending.handshake.get_mut().map_or(Ok(()), register)
+            }
+            State::Open(stream) => register(lock(stream).get_mut().0),
+            State::Failed(_) => Ok(()),
         }
-        Ok(())
     }
 
     /// The names in the peer's certificate, if it sent one.
     pub fn certified_names(&self) -> Option<CertifiedNames> {
         let State::Open(stream) = &self.0 else { return None };
-        verifier::certified_names(stream.get_ref().1.peer_certificates()?.first()?)
+        verifier::certified_names(lock(stream).get_ref().1.peer_certificates()?.first()?)
     }
 
     /// Waits for the handshake, then returns the connection.
-    fn poll_established(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut TlsStream<TcpStream>>>> {
+    fn poll_established(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Pin<MutexGuard<'_, TlsStream<TcpStream>>>>> {
         if let State::Handshaking(agreeing) = &mut self.0 {
             let outcome = match Pin::new(&mut agreeing.handshake).poll(cx) {
                 Poll::Ready(outcome) => outcome,
@@ -112,7 +120,7 @@ impl TlsSocket {
                 }
             };
             match outcome {
-                Ok(stream) => self.0 = State::Open(Box::new(TlsStream::from(stream))),
+                Ok(stream) => self.0 = State::Open(Arc::new(Mutex::new(TlsStream::from(stream)))),
                 Err(error) => {
                     self.0 = State::Failed(agreeing.peer);
                     return Poll::Ready(Err(handshake_error(error)));
@@ -120,7 +128,7 @@ impl TlsSocket {
             }
         }
         match &mut self.0 {
-            State::Open(stream) => Poll::Ready(Ok(Pin::new(stream))),
+            State::Open(stream) => Poll::Ready(Ok(Pin::new(lock(stream)))),
             _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
@@ -148,7 +156,7 @@ impl AsyncRead for TlsSocket {
 
 impl AsyncWrite for TlsSocket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        ready!(self.get_mut().poll_established(cx))?.poll_write(cx, buf)
+        ready!(self.get_mut().poll_established(cx))?.as_mut().poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -156,7 +164,7 @@ impl AsyncWrite for TlsSocket {
         cx: &mut Context<'_>,
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.get_mut().poll_established(cx))?.poll_write_vectored(cx, bufs)
+        ready!(self.get_mut().poll_established(cx))?.as_mut().poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -164,11 +172,11 @@ impl AsyncWrite for TlsSocket {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.get_mut().poll_established(cx))?.poll_flush(cx)
+        ready!(self.get_mut().poll_established(cx))?.as_mut().poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.get_mut().poll_established(cx))?.poll_shutdown(cx)
+        ready!(self.get_mut().poll_established(cx))?.as_mut().poll_shutdown(cx)
     }
 }
 
@@ -176,7 +184,7 @@ impl Drop for TlsSocket {
     /// Sends close_notify if that does not block. Without it, the peer would report a truncated stream.
     fn drop(&mut self) {
         let State::Open(stream) = &mut self.0 else { return };
-        match &mut **stream {
+        match &mut *lock(stream) {
             TlsStream::Server(stream) => {
                 let (socket, session) = stream.get_mut();
                 session.send_close_notify();
@@ -189,6 +197,46 @@ impl Drop for TlsSocket {
             }
         }
     }
+}
+
+/// Writes to the connection from any thread, without keeping it open.
+struct TlsWriter(Weak<Mutex<TlsStream<TcpStream>>>);
+
+impl RawWriter for TlsWriter {
+    fn try_write(&self, message: &[u8]) {
+        let Some(stream) = self.0.upgrade() else { return };
+        match &mut *lock(&stream) {
+            TlsStream::Server(stream) => {
+                let (socket, session) = stream.get_mut();
+                write_whole(socket, session, message);
+            }
+            TlsStream::Client(stream) => {
+                let (socket, session) = stream.get_mut();
+                write_whole(socket, session, message);
+            }
+        }
+    }
+}
+
+/// Encrypts and sends `message`, unless the socket is too full for earlier records. The session keeps what the
+/// socket does not take, and sends it before the next write.
+fn write_whole<Side>(socket: &TcpStream, session: &mut rustls::ConnectionCommon<Side>, message: &[u8]) {
+    let flush = |session: &mut rustls::ConnectionCommon<Side>| {
+        while session.wants_write() && session.write_tls(&mut NonBlockingWriter(socket)).is_ok() {}
+    };
+    flush(session);
+    if session.wants_write() {
+        return;
+    }
+    match session.writer().write_all(message) {
+        Ok(()) => flush(session),
+        // A part of a message would corrupt all that follows it.
+        Err(_) => _ = SockRef::from(socket).shutdown(std::net::Shutdown::Both),
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct NonBlockingWriter<'a>(&'a TcpStream);
