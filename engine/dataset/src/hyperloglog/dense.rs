@@ -4,8 +4,9 @@
 //! byte 0: 11000000   byte 1: 22221111   byte 2: 33333322   ...
 //! ```
 
-use super::{HEADER_BYTES, REGISTERS, Registers};
 use squall_store::work::{self, Work};
+
+use super::{HEADER_BYTES, REGISTERS, Registers};
 
 const BITS: usize = 6;
 pub(super) const BYTES: usize = REGISTERS * BITS / 8;

@@ -2,8 +2,9 @@
 //! represent. The estimator is from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog
 //! sketches", 2017. The hash is Austin Appleby's MurmurHash64A.
 
-use super::{INDEX_BITS, REGISTERS, Registers};
 use squall_store::work::{self, Work};
+
+use super::{INDEX_BITS, REGISTERS, Registers};
 
 /// The bits of the hash that do not select the register.
 const COUNTED_BITS: u32 = 64 - INDEX_BITS;

@@ -4,6 +4,7 @@
 mod strings;
 
 use crate::work::{self, Work};
+
 pub use strings::{EscapeError, Quoted, code_unit, is_first_of_pair, is_plain, joined, plain_len, unescaped};
 use strings::{Marks, string_len};
 
