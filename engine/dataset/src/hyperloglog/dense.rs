@@ -4,6 +4,8 @@
 //! byte 0: 11000000   byte 1: 22221111   byte 2: 33333322   ...
 //! ```
 
+use squall_store::work::{self, Work};
+
 use super::{HEADER_BYTES, REGISTERS, Registers};
 
 const BITS: usize = 6;
@@ -25,6 +27,7 @@ pub fn update_register(bytes: &mut [u8], index: usize, count: u8) -> bool {
 
 /// Raises `registers` to the values in `bytes`.
 pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) {
+    work::count(Work::TableCell, registers.len());
     const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
     let (groups, _) = bytes[HEADER_BYTES..].as_chunks::<6>();
     let (targets, _) = registers.as_chunks_mut::<8>();

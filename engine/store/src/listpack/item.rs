@@ -12,6 +12,7 @@
 
 use crate::number::parse_i64;
 use crate::short_bytes::bytes_equal;
+use crate::work::{self, Work};
 
 /// An element as it is stored: as a number if its text is the canonical form of one, otherwise as bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -108,6 +109,7 @@ pub(super) fn write_backlen(out: &mut Vec<u8>, len: usize) {
 /// The element that [`write_unframed`] has written at the beginning of `bytes`, and what follows it.
 #[inline(always)]
 pub(crate) fn split_item(bytes: &[u8]) -> (Item<'_>, &[u8]) {
+    work::count(Work::PackedElement, 1);
     match *bytes {
         [byte @ 0..0x80, ref rest @ ..] => (Item::Int(i64::from(byte)), rest),
         [byte @ 0x80..0xc0, ref rest @ ..] => {
@@ -184,6 +186,7 @@ impl<'a> Encoded<'a> {
     /// Writes the element into `place`, which has its length.
     #[inline]
     pub fn write(&self, place: &mut [u8]) {
+        work::count(Work::PackedElement, 1);
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
         head.copy_from_slice(&self.head[..self.head_len]);
