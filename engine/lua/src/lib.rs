@@ -18,6 +18,7 @@
 pub mod errors;
 #[forbid(unsafe_code)]
 pub mod libraries;
+mod meter;
 #[forbid(unsafe_code)]
 pub mod patterns;
 mod scoped_fn;
@@ -31,6 +32,7 @@ use std::ffi::{c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
+pub use meter::{metered_function, set_meter};
 use mlua::{Error, Function, LightUserData, Lua, Result, WeakLua, ffi};
 pub use scoped_fn::ScopedFn;
 pub use stack::{Frame, Item, KeptFunction, Stack};

@@ -74,6 +74,8 @@ pub struct Stack<'c> {
     pinned: usize,
     bytes_max: usize,
     unchecked_bytes: &'c Cell<usize>,
+    /// The bytes that this call has created, walked over or read, which are the measure of its work.
+    work_bytes: usize,
 }
 
 impl<'c> Stack<'c> {
@@ -96,7 +98,18 @@ impl<'c> Stack<'c> {
             pinned,
             bytes_max,
             unchecked_bytes,
+            work_bytes: 0,
         }
+    }
+
+    /// Counts the reading of so many bytes as work of this call. New values and walks over tables count by themselves.
+    #[inline]
+    pub fn count_work(&mut self, bytes: usize) {
+        self.work_bytes = self.work_bytes.saturating_add(bytes);
+    }
+
+    pub(crate) fn work_bytes(&self) -> usize {
+        self.work_bytes
     }
 
     /// Makes room for an error, which no limit may refuse.
@@ -284,6 +297,7 @@ impl<'c> Stack<'c> {
         let mut goes_on = Ok(true);
         while matches!(goes_on, Ok(true)) && unsafe { ffi::lua_next(self.state, table) } != 0 {
             self.top = key + 1;
+            self.count_work(VALUE_BYTES);
             goes_on = visit(self, key);
             self.truncate(key);
         }
@@ -392,6 +406,7 @@ impl<'c> Stack<'c> {
 
     #[inline]
     fn count_bytes(&mut self, bytes: usize) -> Result<()> {
+        self.count_work(bytes);
         self.unchecked_bytes.set(self.unchecked_bytes.get() + bytes);
         if self.unchecked_bytes.get() > UNCHECKED_BYTES_MAX { self.check_memory(bytes) } else { Ok(()) }
     }

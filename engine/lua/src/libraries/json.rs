@@ -4,7 +4,7 @@ use mlua::{Lua, Table};
 
 use super::{json_decode, json_encode};
 use crate::errors::{self, LuaError, push_record};
-use crate::{Item, Stack, function};
+use crate::{Item, Stack, function, metered_function};
 
 /// Settings that scripts can change.
 #[derive(Clone, Copy, Debug)]
@@ -133,7 +133,7 @@ pub fn cjson(lua: &Lua, note_settings: impl Fn() + Clone + 'static) -> mlua::Res
     for (name, method) in METHODS {
         let is_setting = !matches!(name, "encode" | "decode" | "new");
         let note_settings = note_settings.clone();
-        methods.push(function(lua, move |stack| {
+        methods.push(metered_function(lua, move |stack| {
             if is_setting {
                 note_settings();
             }
@@ -173,6 +173,7 @@ fn encode(stack: &mut Stack<'_>) -> mlua::Result<usize> {
 fn decode(stack: &mut Stack<'_>) -> mlua::Result<usize> {
     single(stack, "decode")?;
     let (text, settings) = (errors::string_at(stack, 1, "decode")?, Settings::load(stack)?);
+    stack.count_work(text.len());
     json_decode::push(stack, settings, &text).map(|()| 1)
 }
 

@@ -7,19 +7,19 @@ use super::check_length;
 use super::msgpack_unpack::{self, Unpacker};
 use crate::errors::{self, LuaError};
 use crate::table_order::Keys;
-use crate::{Item, Stack, function};
+use crate::{Item, Stack, metered_function};
 
 /// Tables nested deeper than this are encoded as nil.
 const DEPTH_MAX: usize = 16;
 
 pub fn cmsgpack(lua: &Lua) -> mlua::Result<Table> {
     let table = lua.create_table()?;
-    table.set("pack", function(lua, pack)?)?;
-    table.set("unpack", function(lua, |stack| unpack(stack, "unpack", None))?)?;
-    table.set("unpack_one", function(lua, |stack| unpack(stack, "unpack_one", Some((1, 2))))?)?;
+    table.set("pack", metered_function(lua, pack)?)?;
+    table.set("unpack", metered_function(lua, |stack| unpack(stack, "unpack", None))?)?;
+    table.set("unpack_one", metered_function(lua, |stack| unpack(stack, "unpack_one", Some((1, 2))))?)?;
     table.set(
         "unpack_limit",
-        function(lua, |stack| {
+        metered_function(lua, |stack| {
             let limit = errors::number_at(stack, 2, "unpack_limit")? as i64;
             unpack(stack, "unpack_limit", Some((limit, 3)))
         })?,

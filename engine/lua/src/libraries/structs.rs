@@ -5,16 +5,16 @@ use mlua::{Lua, Table};
 use super::msgpack_unpack::VALUES_MAX;
 use super::struct_format::{Format, Item};
 use crate::errors::{self, LuaError};
-use crate::{Item as Value, Stack, function};
+use crate::{Item as Value, Stack, metered_function};
 
 /// Maximum size of a structure.
 const BYTES_MAX: usize = crate::MEMORY_BYTES_MAX;
 
 pub fn structs(lua: &Lua) -> mlua::Result<Table> {
     let table = lua.create_table()?;
-    table.set("pack", function(lua, pack)?)?;
-    table.set("unpack", function(lua, unpack)?)?;
-    table.set("size", function(lua, size)?)?;
+    table.set("pack", metered_function(lua, pack)?)?;
+    table.set("unpack", metered_function(lua, unpack)?)?;
+    table.set("size", metered_function(lua, size)?)?;
     Ok(table)
 }
 

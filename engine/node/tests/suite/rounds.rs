@@ -154,6 +154,7 @@ fn a_script_that_needs_more_than_its_keys_runs_once_on_the_command_thread() {
         "tostring({})",
         "cjson.encode_number_precision(3)",
         "(function() for n = 1, 1000000 do end return 1 end)()",
+        "(function(text) for n = 1, 50 do cjson.decode(text) end return 1 end)('[' .. ('1,'):rep(5000) .. '1]')",
         "(function() for n = 1, 15000 do redis.call('LRANGE', KEYS[2], 0, -1) end return 1 end)()",
     ] {
         let script =

@@ -30,6 +30,35 @@ fn others_wait_while_a_script_goes_on() {
     assert_eq!(world.reply(other), Some(bulk("2")));
 }
 
+/// Each of these loops has too few instructions to end a time slice.
+#[test]
+fn the_work_of_library_calls_ends_a_time_slice() {
+    let data = "local text = '[' .. ('1,'):rep(2000) .. '1]' local list = cjson.decode(text) \
+                local packed = cmsgpack.pack(list)";
+    for call in [
+        "cjson.decode(text)",
+        "pcall(cjson.decode, text .. '?')",
+        "cjson.new().encode(list)",
+        "cmsgpack.pack(list)",
+        "cmsgpack.unpack(packed)",
+        "struct.pack('s', text)",
+        "redis.sha1hex(text)",
+        "next(list)",
+        "text:upper()",
+        "text:gsub('1', '2')",
+        "table.concat({text, text})",
+        "table.sort(list)",
+    ] {
+        let mut world = World::new(&[]);
+        let client = world.connect();
+        let script = |calls| format!("{data} for n = 1, {calls} do {call} end return 'done'");
+        assert_eq!(world.try_call(client, &["EVAL", &script(1), "0"]), Some(bulk("done")), "{call}");
+        assert_eq!(world.try_call(client, &["EVAL", &script(250), "0"]), None, "{call}");
+        world.advance(Nanos::from_secs(1));
+        assert_eq!(world.reply(client), Some(bulk("done")), "{call}");
+    }
+}
+
 /// A script is atomic for clients that wait for keys, too.
 #[test]
 fn half_of_a_script_unblocks_nobody() {

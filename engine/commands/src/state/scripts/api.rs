@@ -6,7 +6,7 @@ use mlua::{Lua, Table};
 use squall_base::budget::STEPS_PER_MS;
 use squall_base::number_format::with_argument;
 use squall_lua::errors::{self, LuaError};
-use squall_lua::{Item, Stack, function};
+use squall_lua::{Item, Stack, function, metered_function};
 use squall_resp::{OwnedArgs, Protocol};
 
 use super::channel::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
@@ -34,7 +34,7 @@ pub(crate) fn redis(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlu
     let redis = with_constants(lua, channel)?;
     redis.set("error_reply", function(lua, error_reply)?)?;
     redis.set("status_reply", function(lua, status_reply)?)?;
-    redis.set("sha1hex", function(lua, sha1hex)?)?;
+    redis.set("sha1hex", metered_function(lua, sha1hex)?)?;
     redis.set("call", with_channel(lua, channel, |stack, channel| call(stack, channel, true))?)?;
     redis.set("pcall", with_channel(lua, channel, |stack, channel| call(stack, channel, false))?)?;
     redis.set("acl_check_cmd", with_channel(lua, channel, check_permission)?)?;
@@ -203,6 +203,7 @@ fn sha1hex(stack: &mut Stack<'_>) -> mlua::Result<usize> {
         return Err(LuaError::line(b"ERR wrong number of arguments").into());
     }
     let text = errors::string_at(stack, 1, "sha1hex").unwrap_or_default();
+    stack.count_work(text.len());
     stack.returns(Item::String(super::ScriptDigest::of(&text).to_string().as_bytes()))
 }
 

@@ -120,8 +120,10 @@ pub(crate) struct ScriptChannel {
     pub clock_s: Cell<f64>,
     /// Set when a script has called `collectgarbage`, which may have stopped the garbage collector.
     pub touched_collector: Cell<bool>,
-    /// The instructions of the current script, as far as the hook has counted them.
+    /// The instructions of the current script, as far as the hook has counted them, and the steps of its library calls.
     pub instructions: Cell<u32>,
+    /// The steps of library calls since they last ended a time slice.
+    pub library_steps: Cell<u32>,
     /// Whether this VM runs scripts on lent keys, and whether it has had to give one up.
     pub is_confined: Cell<bool>,
     pub is_abandoned: Cell<bool>,

@@ -4,7 +4,7 @@
 //! A script runs as a coroutine with its own stack. To call a command, it puts a request into
 //! [`ScriptChannel`] and suspends; the engine handles the request and resumes it. A script therefore never
 //! borrows the engine. A script that computes for long is suspended in the same way, by a hook that Lua calls
-//! after a number of instructions.
+//! after a number of instructions, or by the meter that counts the work of library functions.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -14,7 +14,9 @@ use mlua::state::{GcIncParams, GcMode};
 use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value};
 use squall_base::budget::Budget;
 use squall_lua::errors::{self, Failure, LuaError};
-use squall_lua::{Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, patterns, table_order};
+use squall_lua::{
+    Item, MEMORY_BYTES_MAX, ScopedFn, Stack, function, libraries, metered_function, patterns, table_order,
+};
 use squall_resp::Protocol;
 
 use super::api;
@@ -78,6 +80,7 @@ impl Vm {
             clock_s: Cell::new(0.0),
             touched_collector: Cell::new(false),
             instructions: Cell::new(0),
+            library_steps: Cell::new(0),
             is_confined: Cell::new(false),
             is_abandoned: Cell::new(false),
             has_json_settings: Cell::new(false),
@@ -88,6 +91,8 @@ impl Vm {
         squall_lua::install(&lua, move |stack, error| {
             errors::push_error(stack, error, shared.one_line.get())
         });
+        let shared = channel.clone();
+        squall_lua::set_meter(&lua, move |steps| count_library_call(&shared, steps))?;
         let host = host_table(&lua, &channel, kind)?;
         let prelude: Table = lua
             .load(include_str!("prelude.lua"))
@@ -198,6 +203,7 @@ impl Vm {
         let channel = self.channel.clone();
         channel.killed.set(None);
         channel.instructions.set(0);
+        channel.library_steps.set(0);
         channel.protocol.set(Protocol::Resp2);
         channel.recorded.set(true);
         *channel.failure.borrow_mut() = None;
@@ -221,6 +227,24 @@ pub(crate) fn compiled_bytes(function: &Function) -> usize {
     FUNCTION_BYTES + function.dump(false).len() * 8 / 5
 }
 
+/// Counts the steps of a library call like instructions, and ends the time slice if earlier calls have used it up. A
+/// script with one long call is thus not suspended when its work is already done.
+fn count_library_call(channel: &ScriptChannel, steps: usize) -> mlua::Result<()> {
+    let is_slice_over = if channel.is_confined.get() {
+        channel.instructions.get() >= CONFINED_INSTRUCTIONS_MAX
+    } else {
+        channel.library_steps.get() >= INSTRUCTIONS_PER_SLICE
+    };
+    let steps = u32::try_from(steps).unwrap_or(u32::MAX);
+    channel.instructions.update(|count| count.saturating_add(steps));
+    if is_slice_over {
+        channel.library_steps.set(0);
+        return channel.pause();
+    }
+    channel.library_steps.update(|count| count.saturating_add(steps));
+    Ok(())
+}
+
 fn set_collector(lua: &Lua) {
     let parameters = GcIncParams::default().pause(COLLECTOR_PAUSE).step_multiplier(COLLECTOR_SPEED);
     lua.gc_set_mode(GcMode::Incremental(parameters));
@@ -234,7 +258,7 @@ fn host_table(lua: &Lua, channel: &Rc<ScriptChannel>, kind: VmKind) -> mlua::Res
     host.set("null", Value::NULL)?;
     host.set("pattern_bytes_max", PATTERN_BYTES_MAX)?;
     host.set("no_order", table_order::NO_ORDER)?;
-    host.set("has_order", function(lua, table_order::has_order)?)?;
+    host.set("has_order", metered_function(lua, table_order::has_order)?)?;
     host.set("search_plain", function(lua, patterns::search_plain)?)?;
     let with_channels: [(&str, ChannelFunction); 9] = [
         ("arguments", push_arguments),
