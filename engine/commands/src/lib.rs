@@ -78,6 +78,7 @@ pub use state::clients::{Client, Clients};
 pub use state::frontend::Frontend;
 pub use state::pending::{PendingReplies, ReplyTicket};
 pub use state::process_info::ProcessInfo;
+pub use state::reply_segments::ReplySegments;
 pub use state::session::{BlockedOn, ReplyMode, RoundStage, Session};
 pub use state::stats::DefragProgress;
 pub use state::waiters::Waiters;

@@ -186,6 +186,28 @@ impl Output {
         filled
     }
 
+    /// How many bytes [`Output::slices`] has in all: those that wait and were not moved to a batch.
+    #[inline]
+    pub fn buffered_len(&self) -> usize {
+        self.len() - self.unsent
+    }
+
+    /// As [`Output::slices`], but with only the first `count` bytes.
+    pub fn first_slices<'a>(&'a self, mut count: usize, slices: &mut [IoSlice<'a>]) -> usize {
+        let blocks = self.queue.iter().map(|block| &block[..]).chain([&self.tail[self.tail_sent..]]);
+        let mut filled = 0;
+        for (block, slice) in blocks.zip(slices) {
+            let part = &block[..count.min(block.len())];
+            if part.is_empty() {
+                break;
+            }
+            *slice = IoSlice::new(part);
+            count -= part.len();
+            filled += 1;
+        }
+        filled
+    }
+
     /// All waiting bytes in one piece. Only a long output is copied for that.
     #[inline]
     pub fn contiguous(&mut self) -> &[u8] {
@@ -221,6 +243,36 @@ impl Output {
             self.loans = Some(loans);
         }
         count
+    }
+
+    /// As [`Output::move_to`], but moves only the first `count` bytes, which must be there.
+    #[inline]
+    pub fn move_first_to(&mut self, count: usize, batch: &mut OutputBatch) {
+        if count == self.buffered_len() {
+            self.move_to(batch);
+        } else {
+            self.move_part_to(count, batch);
+        }
+    }
+
+    fn move_part_to(&mut self, count: usize, batch: &mut OutputBatch) {
+        let mut left = count;
+        for block in &self.queue {
+            if left == 0 {
+                break;
+            }
+            let part = block.slice(..left.min(block.len()));
+            left -= part.len();
+            batch.push(part);
+        }
+        batch.extend(&self.tail[self.tail_sent..][..left]);
+        // The loans last until the other thread has sent their blocks, so `advance` must not end them.
+        let loans = self.loans.take();
+        self.advance(count);
+        if let Some(mut loans) = loans {
+            loans.taken += count;
+            self.loans = Some(loans);
+        }
     }
 
     /// How many of the bytes that were moved to a batch still wait to be sent.

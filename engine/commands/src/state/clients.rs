@@ -8,6 +8,7 @@ use squall_resp::{Loan, Output, Reply, RequestParser};
 
 use super::frontend::UNBLOCKED;
 use super::message::Message;
+use super::reply_segments::ReplySegments;
 use super::session::FIRST_SHARD_LINK;
 use crate::config::{Config, OutputLimits, Shard};
 use crate::session::ClientId;
@@ -18,6 +19,10 @@ pub struct Client {
     pub session: Session,
     pub parser: RequestParser,
     pub output: Output,
+    /// The parts of `output` that wait for less than the client's latest replies do.
+    pub segments: ReplySegments,
+    /// The client has closed the connection, or only its sending side. The server cannot tell which.
+    pub has_input_ended: bool,
     /// Number of request batches for which the node skips prefetching.
     pub prefetch_skips_left: u8,
     /// The share of `Clients::total_memory` that belongs to this client; zero while the client is being
@@ -40,9 +45,17 @@ impl Client {
             session,
             parser: RequestParser::new(),
             output: Output::new(),
+            segments: ReplySegments::default(),
+            has_input_ended: false,
             prefetch_skips_left: 0,
             counted_memory: ClientMemory::default(),
         }
+    }
+
+    /// Drops all replies that have not left yet.
+    pub fn discard_output(&mut self) {
+        self.output.clear();
+        self.segments.clear();
     }
 
     /// Memory of this connection: the client itself, its output, queued commands and incomplete requests.

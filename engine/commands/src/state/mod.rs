@@ -18,6 +18,7 @@ pub(crate) mod pending;
 pub(crate) mod process_info;
 pub(crate) mod publishing;
 pub(crate) mod releases;
+pub(crate) mod reply_segments;
 pub(crate) mod routing;
 pub(crate) mod scripts;
 pub mod session;

@@ -19,6 +19,10 @@ impl Waiters {
         !self.is_empty() && self.0.values().any(|clients| clients.contains(&client))
     }
 
+    pub fn waits_for(&self, client: ClientId, hold: Hold) -> bool {
+        self.0.get(&hold).is_some_and(|clients| clients.contains(&client))
+    }
+
     pub fn park(&mut self, client: ClientId, hold: Hold) {
         self.0.entry(hold).or_default().insert(client);
     }

@@ -183,7 +183,12 @@ proptest! {
                 }
             }
             let (bytes, start) = (sent(&output), batch.end());
-            prop_assert_eq!(output.move_to(&mut batch), bytes.len());
+            let first = bytes.len() / 3;
+            let mut slices = [std::io::IoSlice::new(&[]); 256];
+            let filled = output.first_slices(first, &mut slices);
+            prop_assert!(slices[..filled].iter().flat_map(|slice| slice.iter()).eq(&bytes[..first]));
+            output.move_first_to(first, &mut batch);
+            prop_assert_eq!(output.move_to(&mut batch), bytes.len() - first);
             prop_assert!(output.is_empty());
             expected.push((start..batch.end(), bytes));
         }
