@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 
 use squall_clock::Nanos;
-use squall_driver::{CONFIG_READER, Config, Launcher, LogLevel, ProcessInfo, ServerOptions, start_shards};
+use squall_driver::{CONFIG_READER, Config, LogLevel, ProcessInfo, RunningServer};
 use squall_net::Host;
-use squall_net::real::{RealHost, platform};
+use squall_net::real::RealHost;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use crate::{leftovers, previews, shard_directory};
+use crate::{previews, startup};
 
 /// Another process may take a free port before the server has it.
 const PORT_ATTEMPTS: usize = 5;
@@ -76,14 +76,14 @@ impl Embedded {
         self.address
     }
 
-    fn spawn(config: Config, directory: TempDir) -> io::Result<Embedded> {
+    fn spawn(mut config: Config, directory: TempDir) -> io::Result<Embedded> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, config.port));
         let ((stop, stopped), (report, reported)) = (oneshot::channel(), mpsc::channel());
         if let Some(complaint) = squall_backup::unfinished_restore(config.dir.as_ref()) {
             return Err(io::Error::other(complaint));
         }
-        let lock = shard_directory::lock(&config).map_err(io::Error::other)?;
-        leftovers::remove(&config).iter().for_each(|line| tracing::info!("{line}"));
+        let lock =
+            startup::prepare(&mut config, |line| tracing::info!("{line}")).map_err(io::Error::other)?;
         let thread = thread::Builder::new()
             .name(format!("squall-{}", config.port))
             .stack_size(8 << 20)
@@ -128,9 +128,6 @@ fn configure(options: &[String], port: u16, directory: &TempDir) -> io::Result<C
         .map_err(|error| invalid(format!("--dir {}: {error}", config.dir)))?
         .to_string_lossy()
         .into_owned();
-    if let Some(line) = crate::memory_limit::apply(&mut config) {
-        tracing::info!("{line}");
-    }
     Ok(config)
 }
 
@@ -154,26 +151,20 @@ async fn serve(
         LogLevel::Notice => tracing::info!("{}", line.message),
         _ => tracing::debug!("{}", line.message),
     };
-    let (cores, node_log) = (thread::available_parallelism().map_or(1, usize::from), log.clone());
-    let start = move |host: RealHost, config, launcher: Launcher| {
-        let environment = ProcessInfo {
-            process_id: std::process::id(),
-            commit: squall_version::COMMIT,
-            ..ProcessInfo::default()
-        };
-        let options = ServerOptions { config, environment, log: Box::new(node_log.clone()) };
-        let running = launcher.start(host.clone(), options);
-        running.read_memory_limit_with(platform::memory_limit_bytes);
+    let environment = ProcessInfo {
+        process_id: std::process::id(),
+        commit: squall_version::COMMIT,
+        ..ProcessInfo::default()
+    };
+    let spawn_tasks = |host: &RealHost, running: &RunningServer<RealHost>| {
         // A preview is no reason for a failed start, so its line stays out of `warnings`.
         let warn = |line: squall_driver::LogLine<'_>| tracing::warn!("{}", line.message);
         host.spawn(previews::announce(host.clone(), running.clone(), warn));
-        running
     };
-    let running = match start_shards(host.clone(), config.clone(), cores, &log, start).await {
+    let running = match startup::start_nodes(&host, &config, environment, log, spawn_tasks).await {
         Ok(running) => running,
         Err(complaint) => return drop(report.send(Err(io::Error::other(complaint)))),
     };
-    shard_directory::remove_empty_folders(&config);
     let life = async {
         if !running.listening().await {
             return std::future::pending().await;

@@ -12,6 +12,8 @@ pub mod memory_limit;
 pub mod previews;
 #[doc(hidden)]
 pub mod shard_directory;
+#[doc(hidden)]
+pub mod startup;
 
 pub use embedded::Embedded;
 // Each name here is a promise to users, so a new export of the driver must not appear by itself.

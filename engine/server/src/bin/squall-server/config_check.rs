@@ -27,7 +27,11 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
         }
         warnings.extend(host.tls_warnings());
         if Path::new(&config.dir).is_dir() {
-            faults.extend(squall_server::check_layout(host.disk(), &config, crate::cores()).await.err());
+            faults.extend(
+                squall_server::check_layout(host.disk(), &config, squall_server::startup::cores())
+                    .await
+                    .err(),
+            );
         }
         faults.extend(of_ports(&host, &config).await);
         faults

@@ -29,11 +29,9 @@ use std::process::ExitCode;
 
 use squall_clock::Nanos;
 use squall_net::Host;
-use squall_net::real::{RealHost, platform};
+use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{
-    Launcher, RunningServer, ServerOptions, leftovers, previews, shard_directory, start_shards,
-};
+use squall_server::{RunningServer, previews, startup};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -140,17 +138,13 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
         log::say(LogLevel::Warning, &warning);
     }
     // Each thread needs open files of its own.
-    config.set_cores(cores());
+    config.set_cores(startup::cores());
     if let Some(warning) = open_files::raise_limit(config) {
         log::say(LogLevel::Warning, &warning);
     }
     let _lock = cluster_lock::take(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
-    let _shards_lock =
-        shard_directory::lock(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
-    leftovers::remove(config).iter().for_each(|line| log::say(LogLevel::Notice, line));
-    if let Some(line) = squall_server::memory_limit::apply(config) {
-        log::say(LogLevel::Notice, &line);
-    }
+    let _shards_lock = startup::prepare(config, |line| log::say(LogLevel::Notice, line))
+        .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     let _pidfile = daemon::write_pidfile(config);
     loop {
         let ended = RealHost::run(".", async |host| run(host, config.clone(), launch).await)
@@ -163,11 +157,6 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     }
 }
 
-/// The cores that this process may use, within its affinity mask and the CPU limit of its container.
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
-}
-
 /// How a server has ended.
 struct Ended {
     status: i32,
@@ -177,23 +166,15 @@ struct Ended {
 
 async fn run(host: RealHost, config: Config, launch: &Launch) -> Result<Ended, String> {
     let supervisor = daemon::Supervisor::new(&config);
-    if let Err(error) = squall_backup::note_whether_log_is_used(host.disk(), &config).await {
-        log::say(LogLevel::Warning, &format!("Backups may take the wrong files: {error}"));
-    }
     let mut observer = Observer::new(&config);
     let environment = observer.observe();
-    let start = move |host: RealHost, config, launcher: Launcher| {
-        let options = ServerOptions { config, environment: environment.clone(), log: Box::new(log::write) };
-        let running = launcher.start(host.clone(), options);
-        running.read_memory_limit_with(platform::memory_limit_bytes);
+    let spawn_tasks = |host: &RealHost, running: &RunningServer<RealHost>| {
         host.spawn(previews::announce(host.clone(), running.clone(), log::write));
         host.spawn(defrag::keep_defragmenting(host.clone(), running.clone()));
-        running
     };
-    let running = start_shards(host.clone(), config.clone(), cores(), &log::write, start)
+    let running = startup::start_nodes(&host, &config, environment, log::write, spawn_tasks)
         .await
         .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
-    shard_directory::remove_empty_folders(&config);
     watch_signals(&host, &running).map_err(|error| format!("signals cannot be caught: {error}"))?;
     host.spawn(observe(host.clone(), running.clone(), observer, supervisor));
     if running.listening().await {
