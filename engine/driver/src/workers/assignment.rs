@@ -38,6 +38,8 @@ pub(crate) struct Workers {
     /// The clients that workers serve. One that has closed is missing, and so is one that the command thread serves.
     /// Effects and messages that were queued earlier can still name such a client, and are then ignored here.
     clients: RefCell<BTreeMap<ClientId, Assignment>>,
+    /// The clients that move after their next input or output, each with its new worker. Most of the time there are none.
+    planned_moves: RefCell<BTreeMap<ClientId, usize>>,
     /// Where workers send their messages. Created with the first worker.
     commands: RefCell<Option<UnboundedSender<ToCommands>>>,
     /// Notified when a client has output that follows no request.
@@ -64,8 +66,6 @@ struct Assignment {
     is_woken: bool,
     /// Where the client goes, from when its worker is asked to release the connection until it has done so.
     recalled: Option<Destination>,
-    /// The worker to which the client moves after its next input or output.
-    planned: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -150,18 +150,23 @@ impl Workers {
             return;
         }
         self.relief.set(None);
-        for (position, assignment) in self.clients.borrow_mut().values_mut().enumerate() {
-            assignment.planned = position.checked_rem(count);
-        }
+        let clients = self.clients.borrow();
+        let moves = clients.iter().zip((0..count).cycle()).filter_map(|((client, assignment), worker)| {
+            // A client that is on its way may arrive at any worker, so it needs a plan in any case.
+            (worker != assignment.worker || assignment.recalled.is_some()).then_some((*client, worker))
+        });
+        self.planned_moves.replace(moves.collect());
     }
 
     /// Moves a client that has just had input or output, if another worker is planned for it.
     pub fn move_as_planned(&self, client: ClientId) {
-        let mut clients = self.clients.borrow_mut();
-        // A client that is on its way already keeps its plan until it has arrived.
-        if let Some(assignment) = clients.get_mut(&client)
+        let mut planned_moves = self.planned_moves.borrow_mut();
+        let clients = self.clients.borrow();
+        if planned_moves.contains_key(&client)
+            && let Some(assignment) = clients.get(&client)
+            // A client that is on its way already keeps its plan until it has arrived.
             && assignment.recalled.is_none()
-            && let Some(worker) = assignment.planned.take()
+            && let Some(worker) = planned_moves.remove(&client)
             && worker != assignment.worker
         {
             drop(clients);
@@ -193,7 +198,7 @@ impl Workers {
     /// Assigns a new client. Returns its worker.
     pub fn assign(&self, client: ClientId) -> usize {
         let worker = self.least_occupied().expect("there are workers in use");
-        let assignment = Assignment { worker, is_woken: false, recalled: None, planned: None };
+        let assignment = Assignment { worker, is_woken: false, recalled: None };
         self.clients.borrow_mut().insert(client, assignment);
         self.links.borrow_mut()[worker].clients += 1;
         worker
@@ -202,6 +207,7 @@ impl Workers {
     /// Returns false if no worker serves the client.
     pub fn forget(&self, client: ClientId) -> bool {
         let Some(assignment) = self.clients.borrow_mut().remove(&client) else { return false };
+        self.planned_moves.borrow_mut().remove(&client);
         if let Some(link) = self.links.borrow_mut().get_mut(assignment.worker) {
             link.clients -= 1;
         }

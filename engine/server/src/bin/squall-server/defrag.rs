@@ -3,7 +3,6 @@
 //! The decision depends on the allocator, which differs from run to run. That is why it is made here and not in the
 //! node: a move changes no reply.
 
-use rustix::time::{ClockId, clock_gettime};
 use squall_clock::Nanos;
 use squall_net::Host;
 use squall_net::real::RealHost;
@@ -123,6 +122,7 @@ pub async fn keep_defragmenting(host: RealHost, running: RunningServer<RealHost>
 
 /// Moves all data once, in slices with pauses between them. False if defragmentation was switched off meanwhile.
 async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentation: Fragmentation) -> bool {
+    let thread_cpu_nanos = || host.thread_cpu_time().map_or(0, |time| time.0);
     let mut defrag = Defrag::of(fragmentation.classes);
     let began = host.now().mono;
     // Since the last measurement: when it was, the thread's CPU time then, and what the slices have taken.
@@ -175,9 +175,4 @@ where
     tikv_jemalloc_ctl::Name: Access<T>,
 {
     format!("{name}\0").as_str().name().read().unwrap_or_default()
-}
-
-fn thread_cpu_nanos() -> u64 {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
