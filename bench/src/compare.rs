@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
+use clap::ValueEnum;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::interrupt::Interrupt;
 use crate::launch::ServerProgram;
-use crate::parts::Comparison;
+use crate::parts::{Comparison, Part};
 use crate::process::pin_thread;
 use crate::{CompareOptions, Failure, report};
 
@@ -24,6 +26,13 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     if options.vectors < options.rounds {
         return Err("--vectors must be at least --rounds, since each round adds some".into());
     }
+    if options.rates.iter().any(|rate| *rate == 0 || !rate.is_multiple_of(1_000)) {
+        return Err(
+            "--rates must be positive multiples of 1000, since the load sends once a millisecond".into()
+        );
+    }
+    let page = options.into.as_deref().map(read_page).transpose()?;
+    let parts = selected_parts(&options.parts, page.as_deref())?;
     // The load must not share a core with a server, since waiting for the core would count as latency.
     pin_thread(options.load_core, "--load-core")?;
     // Some parts have thousands of connections.
@@ -31,7 +40,7 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     setrlimit(Resource::Nofile, Rlimit { current: files_max, maximum: files_max })?;
     let comparison = Comparison { servers: programs, options, interrupt: Interrupt::watch()? };
     let mut measured = BTreeMap::new();
-    for part in &options.parts {
+    for part in parts {
         let other = part.other_program()?;
         let tables = part.measure(&comparison)?;
         let text = |with_goals| {
@@ -45,7 +54,7 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
             println!("{}", text(true));
         }
         if let Some(file) = &options.into {
-            replace_section(file, &part.name(), &text(false))?;
+            replace_section(file, part, &text(false))?;
         }
         measured.insert(part.name(), tables);
     }
@@ -63,13 +72,58 @@ fn header<'a>(servers: impl Iterator<Item = &'a ServerProgram>, rounds: usize, c
     format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the median of the rounds' ratios.\n")
 }
 
-/// Replaces the text between the two marks of a part.
-fn replace_section(file: &Path, part: &str, text: &str) -> Result<(), Failure> {
-    let (begin, end) = (format!("<!-- {part} -->\n"), format!("<!-- /{part} -->"));
-    let old = fs::read_to_string(file)?;
-    let parts = old.split_once(&begin).and_then(|(head, rest)| Some((head, rest.split_once(&end)?.1)));
-    let (head, tail) =
-        parts.ok_or_else(|| format!("{} has no lines {begin:?} and {end:?}", file.display()))?;
-    fs::write(file, format!("{head}{begin}{text}{end}{tail}"))?;
-    Ok(())
+/// The parts to measure. `page` is the text of the file of `--into`. A part without a place there is refused now, and
+/// not after an hour of measurements.
+fn selected_parts(named: &[Part], page: Option<&str>) -> Result<Vec<Part>, Failure> {
+    let check = |part: &Part| page.map_or(Ok(()), |page| section(page, *part).map(drop));
+    if !named.is_empty() {
+        named.iter().try_for_each(check)?;
+        return Ok(named.to_vec());
+    }
+    let mut parts = Vec::new();
+    for part in Part::value_variants().iter().filter(|part| part.is_default()) {
+        match check(part) {
+            Ok(()) => parts.push(*part),
+            Err(reason) => eprintln!("{} is left out: {reason}", part.name()),
+        }
+    }
+    if parts.is_empty() {
+        return Err("the file of --into has a place for none of the default parts".into());
+    }
+    Ok(parts)
+}
+
+fn read_page(file: &Path) -> Result<String, Failure> {
+    fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()).into())
+}
+
+/// Where the text between the two marks of a part is.
+fn section(page: &str, part: Part) -> Result<Range<usize>, Failure> {
+    let name = part.name();
+    let opening = format!("<!-- {name} -->\n");
+    let closing = format!("<!-- /{name} -->");
+    let missing = || format!("the file of --into has no lines `{}` and `{closing}`", opening.trim_end());
+    let start = page.find(&opening).ok_or_else(missing)? + opening.len();
+    let len = page[start..].find(&closing).ok_or_else(missing)?;
+    Ok(start..start + len)
+}
+
+fn replace_section(file: &Path, part: Part, text: &str) -> Result<(), Failure> {
+    let mut page = read_page(file)?;
+    page.replace_range(section(&page, part)?, text);
+    Ok(fs::write(file, page)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Part, selected_parts};
+
+    #[test]
+    fn only_parts_with_a_place_in_the_file_are_measured() {
+        let page = Some("<!-- groups -->\nold\n<!-- /groups -->\n<!-- soak -->\n<!-- /soak -->\n");
+        assert_eq!(selected_parts(&[], page).unwrap(), [Part::Groups]);
+        assert_eq!(selected_parts(&[Part::Soak], page).unwrap(), [Part::Soak]);
+        assert!(selected_parts(&[Part::Groups, Part::Tails], page).is_err());
+        assert!(selected_parts(&[], None).unwrap().contains(&Part::Tails));
+    }
 }

@@ -70,8 +70,8 @@ enum Action {
 #[derive(Parser)]
 #[command(verbatim_doc_comment)]
 pub struct CompareOptions {
-    /// Parts to measure
-    #[arg(long, value_name = "PART,...", value_delimiter = ',', value_enum, default_values_t = <Part as clap::ValueEnum>::value_variants().iter().copied().filter(|part| part.is_default()))]
+    /// Parts to measure [default: all but `soak` and those that need special peers or programs; with --into, those of them that the file has]
+    #[arg(long, value_name = "PART,...", value_delimiter = ',', value_enum)]
     parts: Vec<Part>,
     /// A server to compare with: a program on the PATH or a path; may be repeated
     #[arg(long = "peer", value_name = "PROGRAM", default_value = "redis-server")]
@@ -91,6 +91,9 @@ pub struct CompareOptions {
     /// Depths of pipelining to measure
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_values_t = [1, 16])]
     pipelines: Vec<u32>,
+    /// Writes a second in the part `open-loop`, in multiples of 1000
+    #[arg(long, value_name = "N,...", value_delimiter = ',', default_values_t = [1_000, 10_000, 50_000, 100_000])]
+    rates: Vec<u32>,
     /// Commands to measure, by the names in their table [default: all]
     #[arg(long, value_name = "TEST,...", value_delimiter = ',')]
     tests: Vec<String>,

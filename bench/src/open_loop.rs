@@ -15,6 +15,8 @@ use crate::Failure;
 
 const CONNECTIONS: usize = 10;
 const TICKS_PER_SECOND: u32 = 1_000;
+/// How long a server may take for the writes that it has not answered when the load ends.
+const FINISH_TIME_MAX: Duration = Duration::from_secs(120);
 const REPLY: &[u8] = b"+OK\r\n";
 
 /// The phase in which a write was scheduled.
@@ -67,8 +69,19 @@ pub fn write_strings(
     keys: u64,
     control: &WriterControl,
 ) -> Result<Latencies, Failure> {
+    write_strings_over(CONNECTIONS, port, per_second, keys, control)
+}
+
+/// The same over so many connections. The rate is a multiple of 1,000, since the writes of a millisecond are sent together.
+pub fn write_strings_over(
+    connection_count: usize,
+    port: u16,
+    per_second: u32,
+    keys: u64,
+    control: &WriterControl,
+) -> Result<Latencies, Failure> {
     let mut connections: Vec<Connection> =
-        (0..CONNECTIONS).map(|_| Connection::connect(port)).collect::<Result<_, _>>()?;
+        (0..connection_count).map(|_| Connection::connect(port)).collect::<Result<_, _>>()?;
     let per_tick = (per_second / TICKS_PER_SECOND) as usize;
     let (tick, mut due) = (Duration::from_secs(1) / TICKS_PER_SECOND, Instant::now());
     let (mut latencies, mut key) = (Latencies::default(), 0u64);
@@ -78,7 +91,7 @@ pub fn write_strings(
             for n in 0..per_tick {
                 // A step that is coprime to the number of keys visits all of them.
                 key = (key + 618_033) % keys;
-                connections[n * CONNECTIONS / per_tick].enqueue(key, due, phase);
+                connections[n * connection_count / per_tick].enqueue(key, due, phase);
             }
             due += tick;
         }
@@ -90,13 +103,30 @@ pub fn write_strings(
             connection.receive(&mut latencies)?;
         }
     }
+    // The writes that are still unanswered are the slowest. Without them, an overloaded server would look better.
+    for connection in &mut connections {
+        connection.finish(&mut latencies)?;
+    }
     Ok(latencies)
 }
 
-/// Waits for a reply, at most for this time.
+/// Sends SETs of so many different keys over one connection as fast as the server takes them, as `redis-cli --pipe`
+/// does. Returns the time until the last reply.
+pub fn mass_load(port: u16, keys: u64) -> Result<Duration, Failure> {
+    let mut connection = Connection::connect(port)?;
+    let due = Instant::now();
+    (0..keys).for_each(|key| connection.enqueue(key, due, Phase::Uncounted as u8));
+    let began = Instant::now();
+    connection.finish(&mut Latencies::default())?;
+    Ok(began.elapsed())
+}
+
+/// Waits for a reply or for room to send, at most for this time.
 fn wait(connections: &[Connection], time: Duration) -> io::Result<()> {
-    let mut descriptors: Vec<PollFd<'_>> =
-        connections.iter().map(|connection| PollFd::new(&connection.stream, PollFlags::IN)).collect();
+    let mut descriptors: Vec<PollFd<'_>> = connections
+        .iter()
+        .map(|connection| PollFd::new(&connection.stream, connection.awaited_events()))
+        .collect();
     let timeout = Timespec { tv_sec: 0, tv_nsec: i64::from(time.subsec_nanos()) };
     match poll(&mut descriptors, Some(&timeout)) {
         Err(rustix::io::Errno::INTR) | Ok(_) => Ok(()),
@@ -125,6 +155,28 @@ impl Connection {
         let (name, value) = (format!("key:{key:012}"), format!("value:{key:026}"));
         encode_command(&mut self.unsent, [&b"SET"[..], name.as_bytes(), value.as_bytes()].into_iter());
         self.unanswered.push_back((due, phase));
+    }
+
+    fn awaited_events(&self) -> PollFlags {
+        if self.unsent.is_empty() { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT }
+    }
+
+    /// Sends the remaining requests, and waits for all replies.
+    fn finish(&mut self, latencies: &mut Latencies) -> Result<(), Failure> {
+        let deadline = Instant::now() + FINISH_TIME_MAX;
+        while !self.unanswered.is_empty() {
+            if Instant::now() > deadline {
+                return Err(format!(
+                    "{} writes had no reply after {FINISH_TIME_MAX:?}",
+                    self.unanswered.len()
+                )
+                .into());
+            }
+            self.send()?;
+            wait(std::slice::from_ref(self), Duration::from_millis(100))?;
+            self.receive(latencies)?;
+        }
+        Ok(())
     }
 
     fn send(&mut self) -> Result<(), Failure> {

@@ -12,6 +12,7 @@ mod large_dataset;
 mod maxmemory;
 mod memcached;
 mod memory;
+mod open_loop;
 mod pauses;
 mod programs;
 pub mod proxy;
@@ -80,6 +81,8 @@ pub enum Part {
     Vectors,
     /// Writes to a group, beside writes to a primary with asynchronous replicas
     Groups,
+    /// Latency against the rate of a client that does not wait, and a mass load of --requests keys, also in a group
+    OpenLoop,
     /// CPU time through proxy-port, beside Twemproxy (`nutcracker`), which has to be installed, with the first peer
     Proxy,
     /// Two and eight threads on two cores, beside one thread, and the peers with I/O threads
@@ -135,7 +138,7 @@ impl Part {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
             Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
-            Part::Merges | Part::SiteExpiry | Part::SitePauses => 1,
+            Part::Merges | Part::SiteExpiry | Part::SitePauses | Part::OpenLoop => 1,
             Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
@@ -205,6 +208,7 @@ impl Part {
             Part::IoThreadsTls => io_threads::measure(comparison, &[Transport::Tcp, Transport::Tls]),
             Part::Vectors => vectors::measure(comparison),
             Part::Groups => groups::measure(comparison),
+            Part::OpenLoop => open_loop::measure(comparison),
             Part::Scripts => scripts::measure(comparison),
             Part::Search => search::measure(comparison),
             Part::IndexRestart => index_restart::measure(comparison),
