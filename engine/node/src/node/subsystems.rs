@@ -15,7 +15,7 @@ use squall_group::Record;
 use super::cron::Cron;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
-use super::scheduler::Scheduler;
+use super::scheduler::{CursorUser, Scheduler};
 use super::scripts::SlowScript;
 use super::securing::Securing;
 use super::shared_settings::SharedFile;
@@ -353,6 +353,9 @@ impl Subsystems {
             // may be outdated. The primary sends the current ones to each new replica.
             self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
             self.group_dataset_replaced(engine);
+            if self.persistence.dataset_received(engine) {
+                self.queue_for_cursor(CursorUser::Save);
+            }
         }
         while self.apply_stream(engine, id, input) {}
         engine.stats.replication_input_bytes += (arrived - input.len()) as u64;
@@ -449,6 +452,7 @@ impl Subsystems {
                     | SaveFor::LogBase
                     | SaveFor::BackupBase
                     | SaveFor::ImportLog
+                    | SaveFor::ReceivedDataset
                     | SaveFor::SetAside,
                 ..
             } => {}

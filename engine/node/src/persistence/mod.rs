@@ -115,6 +115,8 @@ pub(crate) struct Persistence {
     pub has_begun_loading: bool,
     /// This process has loaded a snapshot, or saved one.
     has_snapshot: bool,
+    /// A full sync has replaced the dataset, and no snapshot has been saved since.
+    has_unsaved_dataset: bool,
     /// `appendonly` was on when this process began.
     has_started_with_log: bool,
     set_aside: Option<SetAside>,
@@ -151,6 +153,7 @@ impl Persistence {
             delayed_load: None,
             has_begun_loading: false,
             has_snapshot: false,
+            has_unsaved_dataset: false,
             has_started_with_log: engine.config.appendonly,
             set_aside: None,
         }
@@ -191,13 +194,19 @@ impl Persistence {
 
     /// Whether a BGSAVE or an automatic save is running. No client waits for these, so they can be aborted.
     pub fn is_saving_in_background(&self) -> bool {
-        self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::Background)
+        self.saving
+            .as_ref()
+            .is_some_and(|save| matches!(save.purpose, SaveFor::Background | SaveFor::ReceivedDataset))
     }
 
-    /// Aborts a snapshot that only the import log has asked for, so that SAVE and BGSAVE are not refused
-    /// because of it. The client's snapshot serves the import log just as well.
+    /// Aborts a snapshot that only the import log or a full sync has asked for, so that SAVE and BGSAVE are
+    /// not refused because of it. The client's snapshot serves them just as well.
     pub fn yield_to_client(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::ImportLog) {
+        if self
+            .saving
+            .as_ref()
+            .is_some_and(|save| matches!(save.purpose, SaveFor::ImportLog | SaveFor::ReceivedDataset))
+        {
             self.abort_snapshot(engine, effects);
         }
     }
@@ -274,7 +283,24 @@ impl Persistence {
         save.abort(engine, effects);
     }
 
-    /// Starts a save that the save points or a `BGSAVE SCHEDULE` ask for.
+    /// Notes that a full sync has brought a dataset, and returns whether a snapshot of it is due.
+    ///
+    /// The dataset goes straight into memory, and save points count only later changes. Without this snapshot:
+    ///
+    /// 1. A new replica gets keys that its primary has had on disk for months.
+    /// 2. The primary's machine is lost, and the replica is promoted.
+    /// 3. The replica is killed before it reaches a save point, and restarts empty.
+    pub fn dataset_received(&mut self, engine: &Engine) -> bool {
+        self.has_unsaved_dataset = true;
+        self.wants_snapshot_after_sync(engine)
+    }
+
+    /// An append-only file gets a new base instead. A server without save points is not meant to write snapshots.
+    fn wants_snapshot_after_sync(&self, engine: &Engine) -> bool {
+        self.has_unsaved_dataset && !engine.config.appendonly && !engine.config.save.is_empty()
+    }
+
+    /// Starts a save that the save points, a `BGSAVE SCHEDULE`, the import log or a full sync ask for.
     pub fn start_due_saves(
         &mut self,
         engine: &mut Engine,
@@ -304,6 +330,8 @@ impl Persistence {
             SaveFor::Background
         } else if self.wants_snapshot_for_imports(engine) {
             SaveFor::ImportLog
+        } else if self.wants_snapshot_after_sync(engine) && may_retry {
+            SaveFor::ReceivedDataset
         } else {
             return;
         };
@@ -363,11 +391,13 @@ impl Persistence {
         match &result {
             Ok(()) => {
                 self.saves += 1;
+                self.has_unsaved_dataset = false;
                 self.last_save = engine.data.now.unix_ms();
                 engine.data.dirty = engine.data.dirty.saturating_sub(self.dirty_at_start);
                 effects.notice(match save.purpose {
                     SaveFor::Background => "Background saving terminated with success",
                     SaveFor::ImportLog => "DB saved on disk, because keys move to this node",
+                    SaveFor::ReceivedDataset => "DB saved on disk after the full sync",
                     _ => "DB saved on disk",
                 });
             }

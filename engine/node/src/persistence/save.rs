@@ -30,6 +30,8 @@ pub(crate) enum SaveFor {
     BackupBase,
     /// A snapshot to `dbfilename` that only the import log has asked for.
     ImportLog,
+    /// A snapshot to `dbfilename` of the dataset that a full sync has brought.
+    ReceivedDataset,
     /// Keys are about to be deleted that may exist nowhere else.
     SetAside,
 }

@@ -37,6 +37,25 @@ fn a_replica_takes_over_the_dataset_and_the_stream() {
     assert_eq!(role[3], crate::common::bulk("connected"));
 }
 
+#[test]
+fn a_replica_with_save_points_keeps_a_received_dataset_through_a_crash() {
+    for (save_points, is_disk_full_at_first) in [("3600 1", false), ("3600 1", true), ("", false)] {
+        let mut mesh = Mesh::of(2, &[]);
+        mesh.call(A, &["SET", "old", "1"]);
+        mesh.call(B, &["CONFIG", "SET", "save", save_points]);
+        mesh.servers[B].disk.is_full = is_disk_full_at_first;
+        mesh.replica_of(B, A);
+        mesh.run(seconds(1));
+        mesh.servers[B].disk.is_full = false;
+        mesh.run(seconds(10));
+        let saves = if save_points.is_empty() { "0" } else { "1" };
+        assert_eq!(mesh.info(B, "rdb_saves"), saves);
+        mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+        mesh.restart(B, &[]);
+        assert_eq!(mesh.text(B, &["EXISTS", "old"]), saves);
+    }
+}
+
 /// `rdb-key-save-delay` keeps a replica in the middle of its synchronisation.
 #[test]
 fn a_full_synchronisation_takes_as_long_as_is_wished() {
