@@ -403,3 +403,27 @@ fn writes_with_nx_at_two_sites_both_yield_to_a_prolonged_value() {
     assert_eq!([say(mesh, A, "GET n"), say(mesh, A, "HGET h f")], ["52", "52"]);
     assert_at_rest(mesh, &[A, B, C]);
 }
+
+#[test]
+fn a_late_write_expires_although_two_sites_have_each_begun_its_key_anew() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "RPUSH l old; EXPIRE l 4");
+    heal(mesh);
+    mesh.isolate(A);
+    mesh.isolate(B);
+    say(mesh, C, "RPUSH l late");
+    mesh.run(seconds(4));
+    for at in [A, B] {
+        say(mesh, at, "RPUSH l new; EXPIRE l 900");
+    }
+    // The batches arrive during the pause. `C` then merges all of them in one turn, before another site can help.
+    for at in [A, B, C] {
+        say(mesh, at, "CLIENT PAUSE 10000 WRITE");
+    }
+    heal(mesh);
+    say(mesh, C, "CLIENT UNPAUSE");
+    mesh.run(seconds(1));
+    assert_eq!(say(mesh, C, "LRANGE l 0 -1"), "new new");
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B, C]);
+}

@@ -77,6 +77,9 @@ pub(super) struct Generation {
     /// author who has seen it and has left it in place has treated it as a part of the key.
     pub reach: VersionVector,
     pub life: Life,
+    /// The first batch of each writer that has ended the generation. A snapshot keeps only the one in [`Life::Ended`].
+    /// The others matter until the primary has resolved the contest, which it does in the turn of the merge.
+    ends: VersionVector,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,22 +102,38 @@ pub(super) enum Life {
 pub(super) type ShownTime = Option<Option<u64>>;
 
 impl Generation {
+    fn new(origins: VersionVector, reach: VersionVector, life: Life) -> Generation {
+        let mut generation = Generation { origins, reach, life, ends: VersionVector::default() };
+        if let Life::Ended { by, .. } = life {
+            generation.note_end(by);
+        }
+        generation
+    }
+
+    fn note_end(&mut self, by: Version) {
+        if self.ends.of(by.writer) == 0 {
+            self.ends.raise(by.writer, by.number);
+        }
+    }
+
     fn begun_by(author: Author<'_>, life: Life) -> Generation {
         let mut origins = VersionVector::default();
         origins.raise(author.version.writer, author.version.number);
-        Generation { origins, reach: author.knew.clone(), life }
+        Generation::new(origins, author.knew.clone(), life)
     }
 
     pub fn is_known_to(&self, knew: &VersionVector) -> bool {
         self.origins.is_empty() || knew.has_any(&self.origins)
     }
 
-    /// Whether a write of this author goes into the generation.
+    /// Whether a write of this author goes into the generation. It does not if the author has seen any end of it:
+    ///
+    /// 1. sgp is cut off, and adds to a list that then expires.
+    /// 2. fra and nyc each expire the list and begin a new one, without hearing of each other.
+    /// 3. sgp merges both in one turn. If only fra's expiry counted, nyc's new element would join the old generation,
+    ///    and keep sgp's expired element alive.
     fn takes_write_of(&self, knew: &VersionVector) -> bool {
-        match self.life {
-            Life::Ended { by, .. } if knew.has(by) => false,
-            _ => self.is_known_to(knew),
-        }
+        self.is_known_to(knew) && !knew.has_any(&self.ends)
     }
 }
 
@@ -130,8 +149,11 @@ pub(super) fn latest_time_within(times: &[Time], births: &Births, reach: &Versio
 
 impl Generations {
     pub fn memory_bytes(&self) -> usize {
-        let of_vectors: usize =
-            self.list.iter().map(|it| it.origins.heap_bytes() + it.reach.heap_bytes()).sum();
+        let of_vectors: usize = self
+            .list
+            .iter()
+            .map(|it| it.origins.heap_bytes() + it.reach.heap_bytes() + it.ends.heap_bytes())
+            .sum();
         box_bytes::<Generations>()
             + allocation_bytes(self.list.len() * size_of::<Generation>())
             + self.contested.heap_bytes()
@@ -153,8 +175,9 @@ impl Generations {
     /// Ends the generations that an author had seen. Those without concurrent writes leave nothing behind.
     fn end(&mut self, author: Author<'_>, deadline_of: impl Fn(&Generation) -> Option<u64>) {
         self.list.retain(|generation| !author.knew.covers(&generation.reach));
-        for generation in &mut self.list {
-            if generation.life == Life::Current && generation.is_known_to(author.knew) {
+        for generation in self.list.iter_mut().filter(|generation| generation.is_known_to(author.knew)) {
+            generation.note_end(author.version);
+            if generation.life == Life::Current {
                 generation.life = Life::Ended { by: author.version, deadline_ms: deadline_of(generation) };
             }
         }
@@ -183,6 +206,7 @@ impl Generations {
             generation.reach.unite(seen);
             generation.reach.raise(version.writer, version.number);
             generation.life = Life::Current;
+            generation.ends = VersionVector::default();
         }
     }
 
@@ -217,7 +241,7 @@ impl Generations {
                 2 => Life::Ended { by: Version::read(from)?, deadline_ms: from.option(Reader::number)? },
                 _ => return None,
             };
-            Some(Generation { origins, reach, life })
+            Some(Generation::new(origins, reach, life))
         })?;
         Some(Generations { list, contested: VersionVector::read(from)?, period: from.number()? })
     }
@@ -339,7 +363,7 @@ impl KeyVersions {
         // The authors of the remaining writes had seen the key begin. An expiry of only those writes has to say so, or a
         // concurrent PERSIST of the same key would not cancel it.
         reach.unite(&origins);
-        Some(Generation { origins, reach, life: Life::Current })
+        Some(Generation::new(origins, reach, Life::Current))
     }
 
     /// The versions of all values that have one.
