@@ -338,6 +338,26 @@ impl Keys<'_> {
         missing
     }
 
+    /// Adds the keys that a batch of this site evicts to the `missing` ones, since the same batch may begin them anew:
+    ///
+    /// 1. fra evicts a list and creates it again in one batch. That reaches nyc, but fra loses it in a crash.
+    /// 2. fra restarts, adds an element to the list, and then gets the batch back from nyc.
+    /// 3. The eviction takes that concurrent element too. If the new list counted as complete, only fra would lack it.
+    pub fn add_evicted<'a>(&self, batch: &'a Batch, missing: &mut Missing<'a>) {
+        if self.beside.evictions.phase < Phase::Ready {
+            return;
+        }
+        let mut evicted = BTreeSet::new();
+        for Effect { key, change } in batch.effects() {
+            let place = (key.db, key.name);
+            if change == EVICT && self.owns(key) {
+                evicted.insert(place);
+            } else if begins_anew(change) && evicted.contains(&place) {
+                missing.insert(place, true);
+            }
+        }
+    }
+
     /// Does the cache's part after an effect has merged. `is_own` says whether this site has written the
     /// effect. Returns true if the effect concerns nothing but eviction.
     #[inline]

@@ -289,7 +289,10 @@ impl Shared {
         let mut dirty = data.dirty;
         let mut defines = false;
         let keys = &mut Keys { data, beside, list_event: "rpush" };
-        let missing = keys.find_missing(batch);
+        let mut missing = keys.find_missing(batch);
+        if is_own {
+            keys.add_evicted(batch, &mut missing);
+        }
         state.merge(batch, keys, |keys, effect| {
             match effect.change {
                 _ if keys.follow_eviction(effect, is_own) => {}

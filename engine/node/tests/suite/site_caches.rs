@@ -218,3 +218,24 @@ fn a_late_write_of_an_evicted_key_never_shows_in_its_successor() {
     }
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn an_eviction_that_a_site_has_lost_and_gets_back_leaves_no_part_of_a_key() {
+    let mesh = &mut sites(3);
+    say(mesh, A, "CONFIG SET maxmemory 5mb maxmemory-policy volatile-lru");
+    say(mesh, A, "SETRANGE filler 100 x; SETRANGE k 3000000 x; EXPIRE k 600");
+    heal(mesh);
+    // Nothing becomes stable while the third site is away.
+    mesh.isolate(C);
+    let backup = mesh.servers[A].disk.clone();
+    // One batch evicts the key and creates it again.
+    mesh.send_raw(A, b"SETRANGE filler 3000000 x\r\nRPUSH k first\r\n");
+    mesh.run(seconds(1));
+    assert_eq!(say(mesh, B, "LRANGE k 0 -1"), "first");
+    mesh.isolate(B);
+    mesh.servers[A].disk = backup;
+    start(mesh, A, 3);
+    say(mesh, A, "DEL k; RPUSH k second");
+    heal(mesh);
+    assert_eq!([A, B].map(|at| say(mesh, at, "LRANGE k 0 -1")), ["", "first second"]);
+}
