@@ -10,6 +10,7 @@ use squall_site::{
 };
 use squall_store::{End, Entry, Keyspace, List, Stream, ZSet};
 
+use crate::births::Replacement;
 use crate::elements::{content_of, expiry_of, kind_of, try_each_name};
 use crate::site::{Shared, SiteData};
 
@@ -227,17 +228,24 @@ impl<'a> Author<'a> {
 
     /// Sends a key whole: deletes what this site has seen of it, and puts what it holds now.
     pub fn replace(&mut self, key: Key<'_>) {
-        self.replace_as(key, Merging::Newest, false);
+        self.replace_as(key, Merging::Newest, Replacement::Rewrite);
     }
 
-    /// Sends a key whole, and says how its values merge with concurrent ones. With `is_birth` it is a new
-    /// key, for which concurrent prolongations of the old one do not count.
-    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging, is_birth: bool) {
+    /// Sends a key whole, and says how its values merge with concurrent ones.
+    pub fn replace_as(&mut self, key: Key<'_>, merging: Merging, replacement: Replacement) {
+        let is_birth = replacement == Replacement::Birth;
         let entry = self.entry(key);
         let expires = entry.and_then(expiry_of);
         // For a string, one effect stands for the delete, the value and the time.
         if let Some(string) = entry.and_then(Entry::string).filter(|_| merging == Merging::Newest) {
-            return self.set(key, string.as_bytes(&mut itoa::Buffer::new()), expires, is_birth);
+            self.set(key, string.as_bytes(&mut itoa::Buffer::new()), expires, is_birth);
+            // The time of a SET counts for any key of its name. So a time that was only kept is repeated as a
+            // prolongation, which replaces it and is bound to this key. That includes "never", which would
+            // otherwise make another site's new one-time code permanent.
+            if replacement == Replacement::Rewrite && self.binds_times() {
+                self.prolong(key, expires);
+            }
+            return;
         }
         let Some(entry) = entry else { return self.note(key, Change::DELETE) };
         let is_rewrite = !is_birth && self.binds_times();

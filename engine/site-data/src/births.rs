@@ -6,10 +6,51 @@
 
 use squall_dataset::table::Group;
 use squall_site::Key;
+use squall_store::parse_i64;
 
 use crate::capture::SiteCommand;
 use crate::expiry::stored_entry;
 use crate::site::SiteData;
+
+/// Why a key is sent whole.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Replacement {
+    /// It is a new key, for which concurrent prolongations of the old one do not count.
+    Birth,
+    /// A living key has become a string with a time of its own, or explicitly without one.
+    Overwrite,
+    /// A living key has kept its time, which must not count for a successor that another site has created.
+    Rewrite,
+}
+
+impl Replacement {
+    /// What a command does to those of its keys that live on.
+    #[inline]
+    pub fn of_living_key<H>(request: &SiteCommand<'_, H>) -> Replacement {
+        let args = request.args;
+        let first_option = match request.full_name {
+            "set" => 3,
+            // The options follow the pairs of keys and values.
+            "msetex" => {
+                let pairs = parse_i64(args.at(1)).and_then(|count| usize::try_from(count).ok());
+                pairs.unwrap_or(0).saturating_mul(2).saturating_add(2)
+            }
+            "getset" | "mset" | "psetex" | "setex" => return Replacement::Overwrite,
+            _ => return Replacement::Rewrite,
+        };
+        let mut options = (first_option..args.len()).map(|at| args.at(at));
+        while let Some(option) = options.next() {
+            if option.eq_ignore_ascii_case(b"keepttl") {
+                return Replacement::Rewrite;
+            }
+            // IFEQ and its relatives compare with the next argument, which may be any text.
+            if option.get(..2).is_some_and(|start| start.eq_ignore_ascii_case(b"if")) {
+                options.next();
+            }
+        }
+        Replacement::Overwrite
+    }
+}
 
 impl SiteData<'_> {
     /// Whether a client finds the key.

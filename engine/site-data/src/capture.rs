@@ -18,6 +18,7 @@ use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protoco
 use squall_store::{Entry, Stream, parse_i64, rdb};
 
 use crate::author::Author;
+use crate::births::Replacement;
 use crate::definitions::{Definitions, in_force};
 use crate::deletes::Named;
 use crate::edits;
@@ -253,14 +254,23 @@ impl SiteData<'_> {
                 match self.author().filter(|_| has_changed) {
                     // Without options the arguments are the whole result, which saves a lookup.
                     Some(mut author) if args.len() == 3 => author.set(key, args.at(2), None, is_birth),
-                    Some(mut author) => author.replace_as(key, Merging::Newest, is_birth),
+                    Some(mut author) if is_birth => {
+                        author.replace_as(key, Merging::Newest, Replacement::Birth)
+                    }
+                    Some(mut author) => {
+                        author.replace_as(key, Merging::Newest, Replacement::of_living_key(request))
+                    }
                     None => {}
                 }
                 return self.data.propagation.leave_to_batch();
             }
             Known::Continued(names) => {
                 self.send_taken_elements();
-                self.send_whole_keys(|name| names.binary_search(&name).is_err());
+                let of_living_key = Replacement::of_living_key(request);
+                self.send_whole_keys(|name| match names.binary_search(&name) {
+                    Ok(_) => of_living_key,
+                    Err(_) => Replacement::Birth,
+                });
             }
             Known::Nothing => match footprint {
                 Footprint::Flush if is_ok => self.send_flush(db..db + 1),
@@ -358,16 +368,16 @@ impl<'a> Call<'a> {
 impl SiteData<'_> {
     /// Sends each key whole that the observer has noted as changed.
     pub(crate) fn send_changes(&mut self) {
-        self.send_whole_keys(|_| false);
+        self.send_whole_keys(|_| Replacement::Rewrite);
     }
 
-    /// Does what [`SiteData::send_changes`] does. `is_birth` tells by its name whether a key is a new one.
-    fn send_whole_keys(&mut self, is_birth: impl Fn(&[u8]) -> bool) {
+    /// Does what [`SiteData::send_changes`] does. `replacement_of` tells by its name why a key is sent.
+    fn send_whole_keys(&mut self, replacement_of: impl Fn(&[u8]) -> Replacement) {
         let selected = self.site.selected;
         for KeyChange { db, key: name, .. } in self.data.observer.take_changes() {
             self.select_range(site_slot(self.data, db, &name));
             if let Some(mut author) = self.author() {
-                author.replace_as(Key { db, name: &name }, Merging::Newest, is_birth(&name));
+                author.replace_as(Key { db, name: &name }, Merging::Newest, replacement_of(&name));
             }
         }
         self.site.selected = selected;
@@ -484,13 +494,15 @@ impl SiteData<'_> {
                 // `ts-compaction-policy` creates the targets of its rules together with a series. Like the
                 // series, they have to be united with those that another site creates concurrently.
                 (None, _) if author.is_upgraded() && author.entry(key).is_some_and(edits::has_edits) => {
-                    author.replace_as(key, Merging::First, true);
+                    author.replace_as(key, Merging::First, Replacement::Birth);
                     true
                 }
                 (None, _) => false,
             };
             if !is_sent && (call.part == Part::Expiry || !author.remove_taken_elements(key)) {
-                author.replace_as(key, Merging::Newest, before.is_some_and(|before| before.kind.is_none()));
+                let was_missing = before.is_some_and(|before| before.kind.is_none());
+                let replacement = if was_missing { Replacement::Birth } else { Replacement::Rewrite };
+                author.replace_as(key, Merging::Newest, replacement);
             }
             // Effects do not tell this site's replicas which entry a producer's message has become, and they
             // need that to recognise the message if it is sent again.

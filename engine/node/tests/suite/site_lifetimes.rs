@@ -490,6 +490,35 @@ fn a_collection_that_is_sent_whole_stays_the_same_key() {
     check(&cases, "SORT @", "TTL @");
 }
 
+#[test]
+fn the_time_that_a_string_has_only_kept_does_not_pass_to_a_new_key() {
+    let mut cases = Vec::new();
+    for keep in ["SET @ v KEEPTTL", "SET @ v IFEQ v keepttl", "MSETEX 1 @ v KEEPTTL", "SITES REWRITE @"] {
+        for (old, other, ttl) in [
+            ("SET @ v EX 2000", "DEL @; SET @ v EX 1000", SHORT),
+            ("SET @ v EX 2000", "DEL @; APPEND @ v", FOREVER),
+            ("SET @ v EX 3", "DEL @; APPEND @ v", FOREVER),
+            ("SET @ v", "DEL @; SET @ v EX 1000", SHORT),
+            // There is no new key.
+            ("SET @ v EX 2000", "DEL @", FIRST),
+            ("SET @ v EX 2000", "EXPIRE @ 3000", LONG),
+            ("SET @ v EX 2000", "", FIRST),
+        ] {
+            for apart in [[keep, other, ""], [other, keep, ""]] {
+                let allowed = vec![("v".to_owned(), ttl)];
+                cases.push(Case { before: old.to_owned(), apart: apart.map(str::to_owned), allowed });
+            }
+        }
+    }
+    // This SET gives a time of its own, which counts as that of a namesake does.
+    cases.push(Case {
+        before: "SET @ keepttl".to_owned(),
+        apart: ["SET @ v IFEQ keepttl EX 3000", "DEL @; SET @ v EX 1000", ""].map(str::to_owned),
+        allowed: vec![("v".to_owned(), LONG)],
+    });
+    check(&cases, "GET @", "TTL @");
+}
+
 /// Writes at two sites that are apart. Then the site `full` drops its versions, so that the other one has to rebase.
 fn rebased(cases: &[Case], full: usize) -> Mesh {
     let mut mesh = limited(2);

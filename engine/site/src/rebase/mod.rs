@@ -424,6 +424,8 @@ impl Rebaser {
             Change::Delete { .. } | Change::Expired(_)
                 if is_later() && out.store.head(key).is_some_and(|it| it.0 == Kind::String) => {}
             Change::Step { kind: Kind::String, on, .. } if self.replaced.contains(&place(on)) => {}
+            // The time that SET KEEPTTL repeats goes with its value, or it would end the later one.
+            Change::Prolong { .. } if self.replaced.contains(&place(out.version)) => {}
             Change::Edit { edit, .. } if Edit::read(edit).is_some_and(|edit| edit.has_index()) => {}
             _ => return false,
         }

@@ -11,7 +11,7 @@ use squall_site::codec::Reader;
 use squall_site::{Batch, Fit, State, VersionVector, Writer};
 
 use crate::document::Action;
-use crate::meaning::Command::{Delete, Edit, Expire, Flush, Increment, Put, Remove};
+use crate::meaning::Command::{Delete, Edit, Expire, Flush, Increment, Put, PutKeepingTime, Remove};
 use crate::meaning::{Command, DOCUMENT, STRING, Write, X, Y};
 use crate::one_key::Data;
 
@@ -141,6 +141,12 @@ fn every_order_of_writes_to_two_kinds_and_to_the_expiry() {
 #[test]
 fn every_order_of_a_time_and_a_new_key_of_the_same_name() {
     explore_from(World::after(2, Put(X)), 3, &[Put(X), Remove(X), Expire(Some(5)), Flush], 0);
+}
+
+#[test]
+fn every_order_of_a_kept_time_and_a_new_key_of_the_same_name() {
+    let commands = [PutKeepingTime, Increment(STRING), Expire(Some(5)), Delete];
+    explore_from(World::after(2, Put(STRING)), 4, &commands, 0);
 }
 
 const ON_MEMBERS: &[Command] = &[

@@ -20,6 +20,8 @@ pub const FAR_AHEAD_MS: u64 = 1 << 50;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Command {
     Put(Element),
+    /// SET with KEEPTTL, of a key that exists. Its [`Write`] is a put of the string that has a `kept_time`.
+    PutKeepingTime,
     Increment(Element),
     Remove(Element),
     Edit(Action),
@@ -39,6 +41,8 @@ pub struct Write {
     pub on: Option<Version>,
     pub stamp: Stamp,
     pub begins_or_ends_key: bool,
+    /// The expiry time that the key had, if a put of the string has kept it.
+    pub kept_time: Option<Option<u64>>,
 }
 
 /// The numbers of a key, and its expiry time.
@@ -51,13 +55,13 @@ impl Write {
             Command::Increment(own) => own.0 != element.0,
             Command::Edit(_) => element != DOCUMENT,
             Command::Expire(_) => false,
-            Command::Delete | Command::Flush => true,
+            Command::PutKeepingTime | Command::Delete | Command::Flush => true,
         }
     }
 
     fn time(&self) -> Option<Option<u64>> {
         match self.command {
-            Command::Put(STRING) => Some(None),
+            Command::Put(STRING) => Some(self.kept_time.flatten()),
             Command::Expire(time) => Some(time.map(|time| time + FAR_AHEAD_MS)),
             _ => None,
         }
@@ -121,7 +125,7 @@ pub fn shown(writes: &[&Write]) -> Shown {
 }
 
 /// The longest of the times that nobody has replaced. An EXPIRE belongs to the key that its author had: once
-/// that has ended and the name has a new key, the EXPIRE does not count.
+/// that has ended and the name has a new key, the EXPIRE does not count. Nor does a time that a SET has only kept.
 fn expiry_time(writes: &[&Write]) -> Option<u64> {
     let is_taken = |write: &Write, takes: fn(&Write) -> bool| {
         writes.iter().any(|by| takes(by) && by.knew.has(write.version))
@@ -129,7 +133,7 @@ fn expiry_time(writes: &[&Write]) -> Option<u64> {
     let living_keys =
         Vec::from_iter(writes.iter().filter(|it| it.creates_key() && !is_taken(it, Write::ends_seen_key)));
     let is_of_predecessor = |write: &Write| {
-        matches!(write.command, Command::Expire(_))
+        (matches!(write.command, Command::Expire(_)) || write.kept_time.is_some())
             && !living_keys.is_empty()
             && !living_keys.iter().any(|creation| write.knew.has(creation.version))
     };

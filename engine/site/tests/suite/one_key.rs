@@ -130,6 +130,11 @@ impl Data {
                 self.store.1.apply(&Edit::read(edit)?)?;
                 Change::Edit { kind: Kind::Whole, element: b"", stamp, edit }
             }
+            Command::PutKeepingTime => {
+                let (_, expires) = before?;
+                self.store.set_string(KEY, &content.bytes, expires);
+                Change::Set { bytes: &content.bytes, expires, is_birth: false }
+            }
             Command::Put(STRING) => {
                 self.store.set_string(KEY, &content.bytes, None);
                 Change::Set { bytes: &content.bytes, expires: None, is_birth: before.is_none() }
@@ -184,8 +189,24 @@ impl Data {
         if begins_or_ends_key && matches!(change, Change::Remove { .. }) {
             self.state.note(&Effect { key: KEY, change: Change::DropExpiry });
         }
+        let kept_time = before.filter(|_| command == Command::PutKeepingTime).map(|(_, expires)| expires);
+        if let Some(expires) = kept_time {
+            let origins = &self.state.versions.origins(KEY, unix_ms, &self.state.ledger.stable).to_bytes();
+            self.state
+                .note(&Effect { key: KEY, change: Change::Prolong { expires, origins, is_bound: true } });
+        }
+        let command = if kept_time.is_some() { Command::Put(STRING) } else { command };
         let batch = self.state.seal()?;
-        writes.push(Write { command, amount, version: batch.version, knew, on, stamp, begins_or_ends_key });
+        writes.push(Write {
+            command,
+            amount,
+            version: batch.version,
+            knew,
+            on,
+            stamp,
+            begins_or_ends_key,
+            kept_time,
+        });
         Some(batch)
     }
 
