@@ -50,8 +50,6 @@ struct Decoder {
     range: RangeReader,
     /// The number of parts that the loader has got.
     parts: usize,
-    /// The number of auxiliary fields that `range` has got.
-    fields: usize,
 }
 
 /// A completely received dataset, which no client uses yet.
@@ -167,7 +165,6 @@ impl Decoder {
             loader,
             input: BytesMut::new(),
             parts: 0,
-            fields: 0,
         })
     }
 
@@ -178,11 +175,14 @@ impl Decoder {
             self.input.extend_from_slice(part);
             let fed =
                 self.loader.feed(&mut self.input, &mut self.data.keyspace).map_err(|it| it.to_string())?;
-            let loaded = if let Loading::Done(loaded) = &fed { loaded } else { self.loader.progress() };
-            let fields = &loaded.aux.attachments.site.loaded;
-            fields[self.fields..].iter().try_for_each(|field| self.range.feed(field)).ok_or(UNREADABLE)?;
-            self.fields = fields.len();
-            if fed != Loading::NeedMore {
+            let is_complete = fed != Loading::NeedMore;
+            // Each field is freed once it is decoded. Together they are a second copy of the log and the versions.
+            let fields = match fed {
+                Loading::Done(loaded) => loaded.aux.attachments.site.loaded,
+                Loading::NeedMore => self.loader.take_site_fields(),
+            };
+            fields.iter().try_for_each(|field| self.range.feed(field)).ok_or(UNREADABLE)?;
+            if is_complete {
                 return Ok(true);
             }
         }

@@ -4,7 +4,7 @@
 //! remembers how many bytes the item needs, and parses it again only when they are there. Large collections and
 //! long strings are read piece by piece.
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use squall_clock::UnixMs;
 
 use super::metadata::Aux;
@@ -203,6 +203,11 @@ impl Loader {
     /// What was loaded so far. Empty once the file is complete.
     pub fn progress(&self) -> &Loaded {
         &self.loaded
+    }
+
+    /// Takes the fields of a site that were loaded so far, for a caller that decodes them as they come.
+    pub fn take_site_fields(&mut self) -> Vec<Bytes> {
+        std::mem::take(&mut self.loaded.aux.attachments.site.loaded)
     }
 
     /// How many bytes of the file were consumed.
