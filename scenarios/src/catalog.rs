@@ -259,6 +259,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-session-is-prolonged-elsewhere",
     "site-dataset-with-gaps",
     "site-three-wait-in-a-circle",
+    "site-small-log-behind-a-slow-link",
     "site-small-log-between-distant-sites",
     "site-report-overtakes",
     "site-remove-in-three-steps",

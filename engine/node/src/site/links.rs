@@ -13,6 +13,7 @@ use squall_commands::{ClientId, Engine};
 use squall_resp::{Reply, Value};
 use squall_site::{Connection, Message, SlotRange};
 
+use super::slow_links::SlowLinks;
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::{self, PeerError, PeerLink, Purpose, Retries};
 
@@ -42,6 +43,7 @@ pub(super) struct SiteLinks {
     accepted: BTreeMap<ClientId, Accepted>,
     /// The attempts to reach each site.
     retries: BTreeMap<String, Retries>,
+    pub slow: SlowLinks,
 }
 
 struct Dialed {
@@ -53,6 +55,10 @@ struct Dialed {
     silent_ticks: u32,
     /// The factor for this link's timeouts. With fixed ones, a very slow link would never open.
     backoff: u32,
+    /// How long the connection took to open. It is kept until the first reply.
+    opening_ticks: Option<u32>,
+    /// The measured round trip, from that reply until a message shows that the address is that of the primary.
+    round_trip_ticks: Option<u32>,
     unsent: Vec<u8>,
 }
 
@@ -69,8 +75,8 @@ pub(super) fn waiting_bytes(effects: &Effects, connection: Connection) -> usize 
 }
 
 impl SiteLinks {
-    pub fn new(slots: Option<SlotRange>) -> SiteLinks {
-        SiteLinks { slots: slots.map(|slots| slots.to_string()), ..SiteLinks::default() }
+    pub fn new(slots: Option<SlotRange>, slow: SlowLinks) -> SiteLinks {
+        SiteLinks { slots: slots.map(|slots| slots.to_string()), slow, ..SiteLinks::default() }
     }
 
     pub fn has(&self, connection: Connection) -> bool {
@@ -114,13 +120,16 @@ impl SiteLinks {
         for listed @ SitePeer { site, addresses } in config.other_sites() {
             if self.dialed.values().all(|link| link.site != *site) {
                 let ((host, port), backoff) = self.retries.entry(site.clone()).or_default().next(addresses);
+                let backoff = backoff.max(self.slow.timeout_factor(site));
+                let last_primary =
+                    self.slow.take_primary(site).filter(|it| addresses.contains(&(it.host.clone(), it.port)));
                 let owner = self.owners.remove(site);
                 let referred_by = owner.as_ref().map(|_| listed.clone());
                 let peer = PeerLink::connect(
                     engine,
                     effects,
                     Purpose::Site,
-                    owner.unwrap_or_else(|| Address::new(host, *port)),
+                    owner.or(last_primary).unwrap_or_else(|| Address::new(host, *port)),
                 );
                 let LinkId::Site(number) = peer.id else { unreachable!("the purpose names the link") };
                 let link = Dialed {
@@ -129,6 +138,8 @@ impl SiteLinks {
                     referred_by,
                     silent_ticks: 0,
                     backoff,
+                    opening_ticks: None,
+                    round_trip_ticks: None,
                     unsent: Vec::new(),
                 };
                 self.dialed.insert(number, link);
@@ -141,7 +152,7 @@ impl SiteLinks {
     pub fn opened(&mut self, effects: &mut Effects, number: u64) -> Option<&str> {
         let link = self.dialed.get_mut(&number)?;
         link.peer.opened(effects);
-        link.silent_ticks = 0;
+        link.opening_ticks = Some(std::mem::take(&mut link.silent_ticks));
         Some(&link.site)
     }
 
@@ -229,13 +240,21 @@ impl SiteLinks {
     ) -> Result<Option<Message>, Option<String>> {
         let foreign = || "its address leads to something that is no site".to_owned();
         let link = self.dialed.get_mut(&number).ok_or(None)?;
-        link.silent_ticks = 0;
+        let waited_ticks = std::mem::take(&mut link.silent_ticks);
+        // Opening and the first reply each take a round trip. The shorter wait counts, so that the end of a
+        // partition or a stalled server does not pass for a slow link.
+        if let Some(opening_ticks) = link.opening_ticks.take() {
+            link.round_trip_ticks = Some(opening_ticks.min(waited_ticks));
+        }
         loop {
             match link.peer.next_reply(input).map(|reply| reply.map(|reply| reply.value)) {
                 Ok(None) => return Ok(None),
                 Ok(Some(Value::Simple(_))) => {}
                 Ok(Some(Value::Bulk(frame))) => {
                     self.retries.get_mut(&link.site).expect("the site was dialed").timeouts = 0;
+                    if let Some(ticks) = link.round_trip_ticks.take() {
+                        self.slow.note_answer(&link.site, &link.peer.to, ticks);
+                    }
                     let message = Message::take(&mut frame[..].into(), STATUS_BYTES_MAX)?;
                     return Ok(Some(message.ok_or_else(foreign)?));
                 }

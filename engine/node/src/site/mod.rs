@@ -17,7 +17,7 @@
 //! # The normal course
 //!
 //! 1. The server becomes a primary, and begins a writer for each range that it owns (`ranges`).
-//! 2. Each writer dials the other sites, and accepts their connections (`links`).
+//! 2. Each writer dials the other sites, and accepts their connections (`links`, `slow_links`).
 //! 3. At the end of a turn, the writer applies the records that its exchange has ready, and sends this site's
 //!    new batches (`writer`).
 //! 4. When batches have become safe (`safety`), the exchange reports them to the other sites.
@@ -37,6 +37,7 @@ mod lost_values;
 mod ranges;
 mod requests;
 mod safety;
+mod slow_links;
 pub(crate) mod status;
 mod writer;
 
@@ -55,6 +56,7 @@ use self::requests::Requests;
 pub(crate) use self::requests::reply_lines;
 pub(crate) use self::safety::Reach;
 use self::safety::Replicas;
+use self::slow_links::SlowLinks;
 pub(crate) use self::writer::RangeWriter;
 use crate::effect::Effects;
 use crate::slice;
@@ -76,6 +78,8 @@ pub(crate) struct SitePrimary {
     expiry_allowance: usize,
     /// The version of the cluster's routes that the writers fit. `None` if the ranges have changed since.
     pub fitted: Option<u64>,
+    /// What the last writer that has ended knew of slow links, for the next ones.
+    slow_links: SlowLinks,
 }
 
 fn range(engine: &Engine, slots: SlotRange) -> Option<&SiteRange> {
@@ -100,6 +104,7 @@ impl SitePrimary {
             is_tick: false,
             expiry_allowance: 0,
             fitted: None,
+            slow_links: SlowLinks::default(),
         }
     }
 
@@ -112,7 +117,7 @@ impl SitePrimary {
         ends: impl Fn(&Engine, &RangeWriter) -> bool,
     ) {
         while let Some(at) = self.writers.iter().position(|writer| ends(engine, writer)) {
-            self.writers.remove(at).end(engine, effects);
+            self.slow_links = self.writers.remove(at).end(engine, effects);
             // A waiting request covers all writers, so it cannot be answered once one of them is gone.
             std::mem::take(&mut self.requests).abort(engine, effects);
             for writer in &mut self.writers {

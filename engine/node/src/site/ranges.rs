@@ -83,7 +83,7 @@ impl SitePrimary {
         });
         for slots in slots_of_ranges(engine, |range| !range.has_writer()) {
             if serves(engine, slots) && range(engine, slots).is_some_and(|range| !range.is_being_replaced()) {
-                self.writers.push(RangeWriter::begin(engine, slots, None));
+                self.writers.push(RangeWriter::begin(engine, slots, None, &self.slow_links));
             } else if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(slots)) {
                 range.refusal = Some(BETWEEN_WRITERS.to_owned());
             }
@@ -126,7 +126,7 @@ impl SitePrimary {
     pub fn join(&mut self, engine: &mut Engine, effects: &mut Effects, source: &str) {
         let ranges: Vec<SlotRange> = self.writers.iter().map(|writer| writer.slots).collect();
         self.end_writers(engine, effects, |_, _| true);
-        let begin = |slots| RangeWriter::begin(engine, slots, Some(source.to_owned()));
+        let begin = |slots| RangeWriter::begin(engine, slots, Some(source.to_owned()), &self.slow_links);
         self.writers = ranges.into_iter().map(begin).collect();
     }
 }

@@ -15,6 +15,7 @@ use super::checks::Checks;
 use super::full_sync::FullSync;
 use super::links::{self, SiteLinks};
 use super::safety::Safety;
+use super::slow_links::SlowLinks;
 use super::{LOST_VALUES_FILE, ledger, range};
 use crate::effect::{Effects, LinkId};
 use crate::{peers, slice};
@@ -77,7 +78,12 @@ fn options(engine: &Engine) -> Options {
 
 impl RangeWriter {
     /// Begins a writer for a range. If `joins` names a site, that site's dataset is to replace this one.
-    pub fn begin(engine: &mut Engine, slots: SlotRange, joins: Option<String>) -> RangeWriter {
+    pub(super) fn begin(
+        engine: &mut Engine,
+        slots: SlotRange,
+        joins: Option<String>,
+        slow_links: &SlowLinks,
+    ) -> RangeWriter {
         let random = engine.data.rng.next_u64();
         // An earlier writer was receiving a full sync, whose rest was lost with its connection.
         if range(engine, slots).is_some_and(|range| range.has_copy_parts()) {
@@ -92,7 +98,7 @@ impl RangeWriter {
         let mut begun = RangeWriter {
             slots,
             exchange: Exchange::new(options(engine), writer, joins),
-            links: SiteLinks::new(Some(slots).filter(|_| engine.config.cluster_enabled)),
+            links: SiteLinks::new(Some(slots).filter(|_| engine.config.cluster_enabled), slow_links.clone()),
             safety: Safety::default(),
             full_sync: None,
             recovery: RecoveryProgress::default(),
@@ -109,6 +115,7 @@ impl RangeWriter {
         engine.own_site().set_writer(slots, Some(writer));
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);
+        begun.adapt_timeouts(engine);
         begun.inform(engine);
         // Backpressure has to hold from the first moment, and not only from the first tick:
         // 1. fra's versions are above the limit, so the writes of many clients wait.
@@ -120,7 +127,8 @@ impl RangeWriter {
         begun
     }
 
-    pub fn end(mut self, engine: &mut Engine, effects: &mut Effects) {
+    /// Ends the writer, and returns what it has learnt of the links.
+    pub(super) fn end(mut self, engine: &mut Engine, effects: &mut Effects) -> SlowLinks {
         self.abort_full_sync(engine);
         self.links.close_all(engine, effects);
         if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
@@ -128,6 +136,13 @@ impl RangeWriter {
             range.holds_writes = false;
             engine.own_site().set_writer(self.slots, None);
         }
+        self.links.slow
+    }
+
+    /// Makes the exchange wait as long as the slowest link needs.
+    fn adapt_timeouts(&mut self, engine: &Engine) {
+        let factors = engine.config.other_sites().map(|peer| self.links.slow.timeout_factor(&peer.site));
+        self.exchange.set_timeout_factor(factors.max().unwrap_or(1));
     }
 
     pub fn abort_full_sync(&mut self, engine: &mut Engine) {
@@ -195,6 +210,7 @@ impl RangeWriter {
         for silent in self.links.tick(engine, effects, is_syncing) {
             self.exchange.closed(silent);
         }
+        self.adapt_timeouts(engine);
         self.share_losses(engine, effects);
         self.exchange.tick(ledger(engine, self.slots), engine.data.now);
         self.inform(engine);
@@ -216,14 +232,19 @@ impl RangeWriter {
         }
     }
 
-    fn next_record(&mut self, engine: &Engine) -> Option<Record> {
-        let range = range(engine, self.slots)?;
+    /// Tells the exchange its limit, and how much of it the versions take.
+    fn measure_versions(&mut self, engine: &Engine) {
+        let Some(range) = range(engine, self.slots) else { return };
         // During a sweep the size includes versions that are about to be dropped, which must not count
         // against the limit.
         let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
         self.exchange
             .set_memory(self.bytes_max, Some(range.version_bytes(self.bytes_max)).filter(|_| !is_sweeping));
-        self.exchange.next_record(range.ledger())
+    }
+
+    fn next_record(&mut self, engine: &Engine) -> Option<Record> {
+        self.measure_versions(engine);
+        self.exchange.next_record(range(engine, self.slots)?.ledger())
     }
 
     /// Decides whether this turn applies records. `is_spent` tells that the turn has had a slice of some job
@@ -364,6 +385,10 @@ impl RangeWriter {
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if engine.config.site_refuse_writes {
             self.inform(engine);
+        }
+        // While records wait for a slice, `next_record` is not called in each turn, but clients go on writing.
+        if self.has_records {
+            self.measure_versions(engine);
         }
         self.apply_backpressure(engine);
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));

@@ -393,3 +393,17 @@ fn two_pairs_of_sites_come_together_while_all_of_them_write() {
     assert_eq!(say(mesh, A, "DBSIZE"), "4002");
     assert_at_rest(mesh, &all);
 }
+
+#[test]
+fn a_burst_of_edits_waits_at_the_limit_although_no_site_is_connected() {
+    let mesh = &mut limited(2);
+    mesh.isolate(B);
+    mesh.run(seconds(6));
+    let script = "for n = 1, 200 do redis.call('ZINCRBY', 'edited', 0.1, 'm') end";
+    // No time passes, so no tick drops versions. These requests would take three times the limit.
+    let has_to_wait = (0..80).any(|_| mesh.try_call(A, &["EVAL", script, "0"]).is_none());
+    assert!(has_to_wait);
+    mesh.run(Nanos::from_millis(300));
+    assert!(mesh.reply(A).is_some());
+    assert!(figure(mesh, A, "site_version_bytes") < LIMIT);
+}

@@ -35,7 +35,7 @@ impl Exchange {
 
     /// Whether this site still waits for connected sites, instead of dropping what they need.
     pub(super) fn is_patient(&self) -> bool {
-        self.congested_ticks < self.options.patience_ticks
+        self.congested_ticks < self.options.patience_ticks.saturating_mul(self.timeout_factor)
     }
 
     /// Counts a tick of congestion, unless another site has made progress.
@@ -95,7 +95,21 @@ impl Exchange {
         // `next_forcing_record`). If nothing was written since a site left, holding the clients back would
         // prevent the very write that ends the congestion.
         let needs_a_write = |peer: &Peer| peer.left_at.as_ref().is_some_and(|had| had.covers(&ledger.seen));
-        self.awaits_stability(ledger) && !self.peers.values().any(needs_a_write)
+        (self.awaits_stability(ledger) || self.is_about_to_force(ledger))
+            && !self.peers.values().any(needs_a_write)
+    }
+
+    /// Whether the versions are above the limit, and the next tick may force them stable. Clients wait for that even
+    /// if no site is connected. Otherwise:
+    ///
+    /// 1. fra gives up waiting for nyc. All writes that were held run before the next tick, and take twice the limit.
+    /// 2. nyc connects again, so fra keeps those versions for its sake, and nyc gets them with fra's dataset.
+    /// 3. fra drops them first, and writes on. nyc then holds three times the limit.
+    fn is_about_to_force(&self, ledger: &Ledger) -> bool {
+        self.memory.has_excess()
+            && ledger.protocol >= Protocol::Third
+            && !self.holds_batches()
+            && !self.keeps_all(ledger)
     }
 
     /// Whether the versions are above the limit, and will go once the connected sites have answered.
@@ -116,7 +130,14 @@ impl Exchange {
         // it.
         let is_reached = |has: &VersionVector| own().all(|it| has.of(it) >= ledger.dropped.of(it));
         let mut delivered = ledger.seen.clone();
-        for mut has in self.peers.values().filter_map(Peer::will_have).filter(is_reached) {
+        // Over a slow link, the log could overflow between each full sync and the first status that follows it.
+        // So a peer that has not been heard yet is taken to need the whole log.
+        let awaits_status = self.timeout_factor > 1 && self.memory.awaits_sites;
+        let will_have = |peer: &Peer| match peer.status {
+            None if awaits_status => Some(ledger.dropped.clone()),
+            _ => peer.will_have(),
+        };
+        for mut has in self.peers.values().filter_map(will_have).filter(is_reached) {
             // The batches of other sites are for their authors to keep.
             let others = ledger.seen.iter().filter(|(it, _)| ledger.site_of(*it) != Some(&self.options.site));
             others.for_each(|(writer, number)| has.raise(writer, number));

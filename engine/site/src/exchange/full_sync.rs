@@ -232,17 +232,20 @@ impl Exchange {
     /// 2. nyc's full log has dropped the newest batches of sgp, so fra takes nyc's dataset.
     /// 3. That ends all connections again, and fra never gets to hear sgp.
     fn awaits_a_log(&self, now: Mono) -> bool {
-        let is_recent =
-            |peer: &Peer| peer.heard_at.or(self.began).is_some_and(|at| now < at + CONNECTING_TIME);
+        let is_recent = |peer: &Peer| {
+            peer.heard_at.or(self.began).is_some_and(|at| now < at + self.timeout(CONNECTING_TIME))
+        };
         self.peers.values().any(|peer| peer.connected().is_none() && is_recent(peer))
     }
 
     /// Notes which peers are away, and asks one for its dataset if this site needs that. It is called once a
     /// tick.
     pub(super) fn request_full_sync(&mut self, ledger: Option<&Ledger>, now: Mono) {
+        let connecting_time = self.timeout(CONNECTING_TIME);
+        let silence_max = self.timeout(SILENCE_MAX);
         for peer in self.peers.values_mut() {
-            peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + CONNECTING_TIME);
-            peer.is_recent = peer.heard_at.is_some_and(|at| now < at + SILENCE_MAX);
+            peer.is_long_gone = peer.heard_at.is_some_and(|at| now >= at + connecting_time);
+            peer.is_recent = peer.heard_at.is_some_and(|at| now < at + silence_max);
             if peer.is_long_gone {
                 peer.stable = VersionVector::default();
                 peer.will_fork = false;
@@ -336,7 +339,8 @@ impl Exchange {
         let stalled = self.peers.values().filter(|peer| peer.stalled.is_some()).filter_map(Peer::connected);
         let turn = stalled.map(|status| self.turn(ledger, status)).max()?;
         let is_due = |(_, peer): &(&String, &Peer)| {
-            peer.stalled.is_some_and(|(since, _)| now >= since + Nanos::from_secs(TURN_SECONDS * turn))
+            peer.stalled
+                .is_some_and(|(since, _)| now >= since + self.timeout(Nanos::from_secs(TURN_SECONDS * turn)))
         };
         let (site, peer) = self.peers.iter().find(is_due)?;
         let mut delivered = peer.connected()?.seen.clone();

@@ -33,7 +33,7 @@ mod view;
 use std::collections::{BTreeMap, VecDeque};
 
 use squall_base::LogLevel;
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 
 use self::batches::Pace;
 pub use self::batches::run_bytes;
@@ -136,6 +136,8 @@ pub struct Exchange {
     pace: Pace,
     /// See [`Status::losses`].
     pub losses: (u64, u64),
+    /// See [`Exchange::set_timeout_factor`].
+    timeout_factor: u32,
     /// The time of the first tick.
     began: Option<Mono>,
     /// The last line that was logged on each subject, so that none is repeated.
@@ -232,7 +234,15 @@ impl Exchange {
     /// whatever is lost by it.
     pub fn new(options: Options, writer: Writer, joins: Option<String>) -> Exchange {
         let peers = options.peers.iter().map(|name| (name.clone(), Peer::default())).collect();
-        Exchange { options, writer, peers, joins, memory: Memory::of_new_writer(), ..Exchange::default() }
+        Exchange {
+            options,
+            writer,
+            peers,
+            joins,
+            memory: Memory::of_new_writer(),
+            timeout_factor: 1,
+            ..Exchange::default()
+        }
     }
 
     pub fn writer(&self) -> Writer {
@@ -247,6 +257,20 @@ impl Exchange {
         self.peers.retain(|name, _| options.peers.contains(name));
         options.peers.iter().for_each(|name| _ = self.peers.entry(name.clone()).or_default());
         self.options = options;
+    }
+
+    /// Lengthens all waits for other sites by this factor, because the link to one of them is slow. With fixed waits:
+    ///
+    /// 1. fra takes the dataset of sgp, which ends their connections. New ones take ten seconds.
+    /// 2. sgp takes fra for gone after five, and lets its log overflow.
+    /// 3. fra needs the dataset again, and so on for ever.
+    pub fn set_timeout_factor(&mut self, factor: u32) {
+        self.timeout_factor = factor.max(1);
+    }
+
+    /// How long a wait lasts that takes `usual` between sites with fast links.
+    fn timeout(&self, usual: Nanos) -> Nanos {
+        Nanos(usual.0 * u64::from(self.timeout_factor))
     }
 
     /// Notes that no failover or restart can take these batches from the site any more.
@@ -343,7 +367,7 @@ impl Exchange {
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
         self.pace.tick();
-        let is_new = now.mono < *self.began.get_or_insert(now.mono) + CONNECTING_TIME;
+        let is_new = now.mono < *self.began.get_or_insert(now.mono) + self.timeout(CONNECTING_TIME);
         self.count_congestion(ledger);
         // A fork makes all other sites rebase. So the time towards it does not run while this site refuses
         // writes instead, or while the connected sites are about to drop their versions together with it.
