@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_analysis::traffic::{Access, Command, HTTP};
+use squall_analysis::traffic::{Command, HTTP};
 use squall_clock::Mono;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
@@ -117,7 +117,7 @@ fn has_reached_a_node(scenario: &Scenario, record: &RunRecord, program: &Program
     let is_work = |command: &Command| {
         is_node(scenario, &connections[command.connection].peer)
             && command.error().is_none()
-            && (command.access != Access::None || command.sent >= record.begin)
+            && (command.access.uses_keys_or_channels() || command.sent >= record.begin)
     };
     let is_unreadable = connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer));
     is_unreadable || program.traffic.commands.iter().any(is_work)
@@ -128,7 +128,7 @@ fn has_accessed_data(scenario: &Scenario, record: &RunRecord) -> bool {
     let mut programs = record.programs.iter().filter(|program| !scenario.is_setup(&program.machine));
     scenario.nodes.is_empty()
         || programs.any(|ProgramRun { traffic, .. }| {
-            traffic.commands.iter().any(|command| command.access != Access::None)
+            traffic.commands.iter().any(|command| command.access.uses_keys_or_channels())
                 || traffic.connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer))
         })
 }
@@ -136,7 +136,7 @@ fn has_accessed_data(scenario: &Scenario, record: &RunRecord) -> bool {
 /// The commands that a program has sent several times, and that a node has never executed. Each comes with its first error.
 fn refused_commands(program: &ProgramRun) -> Vec<(&'static str, &str)> {
     let mut errors: BTreeMap<&'static str, Vec<&str>> = BTreeMap::new();
-    let commands = program.traffic.commands.iter().filter(|command| command.access != Access::None);
+    let commands = program.traffic.commands.iter().filter(|command| command.access.uses_keys_or_channels());
     for command in commands.clone().filter(|command| !command.is_routine_error()) {
         if let Some(error) = command.error() {
             errors.entry(command.name).or_default().push(error);
@@ -217,9 +217,23 @@ pub(super) fn has_false_start(scenario: &Scenario, record: &RunRecord) -> bool {
     })
 }
 
+/// Names the real servers and programs of a scenario with `cpu_speed`, since their work is not counted.
+fn untimed_machines(scenario: &Scenario) -> Option<String> {
+    let mut nodes = scenario.nodes.iter().map(|node| node.get_ref());
+    let has_speed = scenario.cpu_speed.is_some() || nodes.any(|node| node.cpu_speed.is_some());
+    let servers = scenario.real_servers().into_iter().map(|(name, _)| name);
+    let names: Vec<String> = servers.chain(scenario.program_machines().map(|(name, _)| name)).collect();
+    (has_speed && !names.is_empty()).then(|| {
+        format!(
+            "the computing time of {}: cpu_speed does not apply to real servers and programs",
+            names.join(", ")
+        )
+    })
+}
+
 /// The parts of the set-up about which the run says nothing, each in a sentence.
 pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
-    let mut parts = Vec::new();
+    let mut parts = Vec::from_iter(untimed_machines(scenario));
     if record.programs.is_empty() {
         if scenario.clients.is_empty() && scenario.backups.is_empty() {
             parts.push("traffic: the scenario has no clients and no programs".to_owned());

@@ -1,10 +1,11 @@
 //! Reading a listpack, wherever its bytes are.
 
-use super::item::{Encoded, backlen_bytes, decode, head_and_text_len, read_backlen};
+use super::item::{Encoded, backlen_bytes, decode, head_and_text_len, read_backlen, split_item};
 use super::{
     COMPARED_ITEMS_MAX, ELEMENT_OVERHEAD_BYTES, END, HEADER_BYTES, Item, LISTPACK_BYTES_MAX,
     LISTPACK_ELEMENTS_MAX, Position,
 };
+use crate::work::{self, Work};
 
 /// The valid, canonical bytes of a listpack. A [`Listpack`](super::Listpack) owns them, as a `String` owns a `str`.
 #[derive(PartialEq, Eq)]
@@ -107,6 +108,7 @@ impl ListpackBytes {
     /// The element after this one.
     #[inline]
     pub fn next(&self, at: Position) -> Option<Position> {
+        work::count(Work::SkippedElement, 1);
         self.element_at(at.0 + self.element_len(at.0))
     }
 
@@ -160,6 +162,10 @@ impl ListpackBytes {
     #[inline]
     pub fn find(&self, from: Option<Position>, wanted: Item<'_>, stride: usize) -> Option<Position> {
         let wanted = Encoded::of(wanted);
+        if work::is_counting() {
+            // A search passes half of the elements on average. An exact count would slow this loop down.
+            work::count(Work::SkippedElement, self.len() / 2);
+        }
         let (mut at, mut skip) = (from?.0, 0);
         while self.0[at] != END {
             if skip == 0 {
@@ -217,9 +223,10 @@ impl<'a> Iterator for Iter<'a> {
             return None;
         }
         let rest = &self.bytes[self.front..];
-        let (head, text) = head_and_text_len(rest).expect("an element starts here");
-        self.front += head + text + backlen_bytes(head + text);
-        Some(decode(rest))
+        let (item, behind) = split_item(rest);
+        let len = rest.len() - behind.len();
+        self.front += len + backlen_bytes(len);
+        Some(item)
     }
 }
 
