@@ -1,5 +1,7 @@
 //! The client of a workload: either a list of nodes, or a cluster client that knows the owners of slots.
 
+use std::rc::Rc;
+
 use squall_clock::Nanos;
 use squall_net::Host;
 use squall_resp::Value;
@@ -7,6 +9,7 @@ use squall_resp::Value;
 use crate::client::{CallError, Client};
 use crate::cluster_client::ClusterClient;
 use crate::host::SimHost;
+use crate::session::Session;
 use crate::testbed::{Testbed, TestbedHost};
 use crate::workload::{WorkSpec, Workload};
 
@@ -49,6 +52,21 @@ impl<H: TestbedHost> AnyClient<H> {
         match is_clustered {
             true => AnyClient::Cluster(ClusterClient::new(host, nodes, timeout).with_database(database)),
             false => AnyClient::NodeList(Client::logged_in(host, nodes, timeout).with_database(database)),
+        }
+    }
+
+    pub(crate) fn session(&self) -> Option<&Session> {
+        match self {
+            AnyClient::NodeList(client) => client.session.as_deref(),
+            AnyClient::Cluster(client) => client.session.as_deref(),
+        }
+    }
+
+    /// Makes the client an impatient one. It must not have sent anything yet.
+    pub(crate) fn set_session(&mut self, session: Session) {
+        match self {
+            AnyClient::NodeList(client) => client.session = Some(Rc::new(session)),
+            AnyClient::Cluster(client) => client.session = Some(Rc::new(session)),
         }
     }
 
@@ -103,11 +121,11 @@ impl<H: TestbedHost> AnyClient<H> {
             AnyClient::NodeList(client) if at_replicas => {
                 let readonly: &[&[u8]] = &[b"READONLY"];
                 let all: Vec<&[&[u8]]> = [readonly].into_iter().chain(requests.iter().copied()).collect();
-                let mut replies = client.pipeline(&all).await?;
+                let mut replies = client.send_operation(key, &all).await?;
                 replies.remove(0);
                 Ok(replies)
             }
-            AnyClient::NodeList(client) => client.pipeline(requests).await,
+            AnyClient::NodeList(client) => client.send_operation(key, requests).await,
             AnyClient::Cluster(client) => client.pipeline(key, requests, at_replicas).await,
         }
     }

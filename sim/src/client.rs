@@ -4,6 +4,7 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::Poll;
 
 use bytes::{Buf, BytesMut};
@@ -12,7 +13,9 @@ use squall_net::{Address, Host};
 use squall_resp::{Value, decode, encode_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::history::{CONNECTION_CLOSED, TIMED_OUT};
 use crate::host::SimHost;
+use crate::session::{Session, size_of_reply};
 use crate::testbed::{Testbed, TestbedHost};
 
 /// A client with a list of nodes, which uses one of them at a time.
@@ -32,6 +35,8 @@ pub struct Client<H: Host = SimHost> {
     connections_opened: u64,
     input: BytesMut,
     output: BytesMut,
+    /// Only an impatient client has one.
+    pub(crate) session: Option<Rc<Session>>,
 }
 
 /// Why there is no reply.
@@ -60,6 +65,7 @@ impl<H: Host> Client<H> {
             connections_opened: 0,
             input,
             output,
+            session: None,
         }
     }
 
@@ -77,7 +83,21 @@ impl<H: Host> Client<H> {
     /// Closes the connection and turns to the next node of the list.
     pub fn switch_node(&mut self) {
         self.disconnect();
-        self.current = (self.current + 1) % self.nodes.len();
+        let next = (self.current + 1) % self.nodes.len();
+        // Many sessions fail at one node together. Only the first moves the client on, or it would skip nodes.
+        if let Some(session) = &self.session
+            && session.routing.current.get() == self.current
+        {
+            session.routing.current.set(next);
+        }
+        self.current = next;
+    }
+
+    /// Turns to the node that the client's other sessions use.
+    pub(crate) fn follow_siblings(&mut self) {
+        if let Some(session) = &self.session {
+            self.current = session.routing.current.get();
+        }
     }
 
     /// Closes the connection; the next request opens another one.
@@ -102,7 +122,7 @@ impl<H: Host> Client<H> {
         match with_timeout(&host, timeout, stream.write_all(&self.output)).await {
             Some(Ok(())) => Ok(()),
             Some(Err(error)) => Err(CallError::Unanswered(error.to_string())),
-            None => Err(CallError::Unanswered("timeout".to_owned())),
+            None => Err(CallError::Unanswered(TIMED_OUT.to_owned())),
         }
     }
 
@@ -134,7 +154,45 @@ impl<H: Host> Client<H> {
         for request in requests {
             encode_command(&mut self.output, request.iter().copied());
         }
+        if let Some(session) = &self.session
+            && let Some(multiplexer) = &session.multiplexer
+        {
+            let node = &self.nodes[self.current];
+            let call = multiplexer.call(&self.host, node, self.output.split(), requests.len(), self.timeout);
+            let (replies, place) = call.await?;
+            session.last_place.set(Some(place));
+            return Ok(replies);
+        }
         self.call_with(async |client| client.exchange(requests.len()).await).await
+    }
+
+    /// Like [`Client::pipeline`], with the command of `preceded_by` in front. Its reply is left out: a redirect in it
+    /// would make a cluster client repeat an operation that has been applied.
+    pub(crate) async fn send_operation(
+        &mut self,
+        key: &[u8],
+        requests: &[&[&[u8]]],
+    ) -> Result<Vec<Value>, CallError> {
+        let Some(session) = self.session.clone().filter(|session| !session.preceded_by.is_empty()) else {
+            return self.pipeline(requests).await;
+        };
+        let key = String::from_utf8_lossy(key);
+        let words: Vec<String> = session.preceded_by.iter().map(|word| word.replace("{key}", &key)).collect();
+        let words: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
+        let mut replies = self.pipeline(&[&[words.as_slice()], requests].concat()).await?;
+        let is_refused = matches!(replies.last(), Some(Value::Error(_)));
+        match replies.remove(0) {
+            // A mistyped command must not pass for a heavy one.
+            Value::Error(error)
+                if !is_refused && (error.starts_with("ERR") || error.starts_with("WRONGTYPE")) =>
+            {
+                Err(CallError::Unanswered(format!("preceded_by has failed: {error}")))
+            }
+            reply => {
+                session.extra_bytes.set(size_of_reply(&reply));
+                Ok(replies)
+            }
+        }
     }
 
     /// Sends a request of another protocol, and reads until the reply `is_whole`.
@@ -179,7 +237,7 @@ impl<H: Host> Client<H> {
             }
             None => {
                 self.disconnect();
-                Err(CallError::Unanswered("timeout".to_owned()))
+                Err(CallError::Unanswered(TIMED_OUT.to_owned()))
             }
         }
     }
@@ -238,7 +296,7 @@ impl<H: Host> Client<H> {
     async fn read_more(&mut self) -> Result<(), String> {
         let stream = self.stream.as_mut().expect("the connection was opened before");
         match stream.read_buf(&mut self.input).await.map_err(|error| error.to_string())? {
-            0 => Err("the connection was closed".to_owned()),
+            0 => Err(CONNECTION_CLOSED.to_owned()),
             _ => Ok(()),
         }
     }

@@ -3,6 +3,7 @@
 //! request surely had no effect.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
 use squall_net::{Address, Host};
@@ -11,6 +12,7 @@ use squall_resp::Value;
 use crate::client::{CallError, Client};
 use crate::host::SimHost;
 use crate::known_nodes::{KnownNodes, NodeNumber};
+use crate::session::{LoadedSlotMap, Session};
 use crate::testbed::{Testbed, TestbedHost};
 
 pub(crate) const SLOT_COUNT: u16 = 16_384;
@@ -40,6 +42,8 @@ pub struct ClusterClient<H: Host = SimHost> {
     /// A counter that rotates through nodes for map requests, and through replicas for reads.
     rotation: usize,
     last_node: NodeNumber,
+    /// Only an impatient client has one.
+    pub(crate) session: Option<Rc<Session>>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,6 +75,7 @@ impl<H: TestbedHost> ClusterClient<H> {
             map_loaded_at: Mono(0),
             rotation: host.machine().index(),
             last_node: 0,
+            session: None,
         };
         client.seeds = seeds.iter().map(|seed| client.nodes.number_of(&seed.host, seed.port)).collect();
         client
@@ -103,6 +108,7 @@ impl<H: TestbedHost> ClusterClient<H> {
         let mut ask: Option<NodeNumber> = None;
         let mut failure = CallError::NotSent("sent from node to node for ever".to_owned());
         for _ in 0..REDIRECTS_MAX {
+            self.adopt_newer_map();
             if self.map_is_stale && !self.reload_map().await {
                 return Err(CallError::NotSent("no node tells who serves what".to_owned()));
             }
@@ -121,7 +127,7 @@ impl<H: TestbedHost> ClusterClient<H> {
             let prefixed = prefix.map(|prefix| [&[prefix], requests].concat());
             let all = prefixed.as_deref().unwrap_or(requests);
             self.last_node = target;
-            match self.client_for(target).pipeline(all).await {
+            match self.client_for(target).send_operation(key, all).await {
                 Ok(mut replies) => {
                     replies.drain(..all.len() - requests.len());
                     let here = &self.nodes.address(target).host;
@@ -159,7 +165,9 @@ impl<H: TestbedHost> ClusterClient<H> {
 
     fn client_for(&mut self, node: NodeNumber) -> &mut Client<H> {
         self.nodes.client_or_create(node, |address| {
-            Client::logged_in(&self.host, vec![address.clone()], self.timeout).with_database(self.database)
+            let mut client = Client::logged_in(&self.host, vec![address.clone()], self.timeout);
+            client.session.clone_from(&self.session);
+            client.with_database(self.database)
         })
     }
 
@@ -194,8 +202,26 @@ impl<H: TestbedHost> ClusterClient<H> {
         self.map_is_stale = self.ranges.len() > usize::from(SLOT_COUNT) / 256;
     }
 
+    /// Takes over the map of another session of this client, if that one has loaded it later.
+    fn adopt_newer_map(&mut self) {
+        let shared = self.session.as_ref().and_then(|session| session.routing.slot_map.borrow().clone());
+        if let Some(map) = shared.filter(|map| map.at > self.map_loaded_at) {
+            self.use_map(&map);
+        }
+    }
+
+    /// Returns false if the reply is no map, or an empty one.
+    fn use_map(&mut self, map: &LoadedSlotMap) -> bool {
+        let ranges = self.parse_slot_map(&map.reply, &map.sender);
+        let Some(ranges) = ranges.filter(|ranges| !ranges.is_empty()) else { return false };
+        self.ranges = ranges;
+        self.map_is_stale = false;
+        self.map_loaded_at = map.at;
+        true
+    }
+
     /// Asks the nodes for the map, one after another, each time starting with another node.
-    async fn reload_map(&mut self) -> bool {
+    pub(crate) async fn reload_map(&mut self) -> bool {
         let known = self.ranges.values().flat_map(|range| &range.nodes);
         let mut nodes: Vec<NodeNumber> = known.chain(&self.seeds).copied().collect();
         nodes.sort_unstable_by_key(|node| self.nodes.address(*node));
@@ -204,11 +230,13 @@ impl<H: TestbedHost> ClusterClient<H> {
             self.rotation += 1;
             let node = nodes[self.rotation % nodes.len()];
             let reply = self.client_for(node).call(&[b"CLUSTER", b"SLOTS"]).await;
-            let here = self.nodes.address(node).host.clone();
-            let ranges = reply.ok().and_then(|reply| self.parse_slot_map(&reply, &here));
-            if let Some(ranges) = ranges.filter(|ranges| !ranges.is_empty()) {
-                self.ranges = ranges;
-                (self.map_is_stale, self.map_loaded_at) = (false, self.host.now().mono);
+            let Ok(reply) = reply else { continue };
+            let sender = self.nodes.address(node).host.clone();
+            let map = LoadedSlotMap { at: self.host.now().mono, sender, reply };
+            if self.use_map(&map) {
+                if let Some(session) = &self.session {
+                    session.routing.slot_map.replace(Some(Rc::new(map)));
+                }
                 return true;
             }
         }

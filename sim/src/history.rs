@@ -1,9 +1,10 @@
 //! The history of a run: the operations of all clients and their replies. The checkers use nothing else. An operation
 //! of unknown outcome may have been applied at any later time, or not at all.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io::ErrorKind;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
@@ -20,6 +21,9 @@ pub(crate) const LIMIT_REACHED: &str = "the limit is reached";
 pub(crate) const CAS_LOST: [&str; 3] = ["EXISTS", "NOT_STORED", "NOT_FOUND"];
 /// The key of a rate limiter's window ends in this and its limit.
 pub(crate) const LIMIT_MARK: &str = ":limit-";
+/// The reasons for a missing reply.
+pub(crate) const TIMED_OUT: &str = "timeout";
+pub(crate) const CONNECTION_CLOSED: &str = "the connection was closed";
 
 /// An operation of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,6 +46,33 @@ pub struct Operation {
     pub completed: Option<Mono>,
     /// What the client learnt.
     pub outcome: Outcome,
+}
+
+/// How an impatient client has sent an operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Dispatch {
+    /// When the operation should have started. Its latency counts from here, but it cannot have taken effect before
+    /// it was invoked.
+    pub due: Mono,
+    /// Which of the client's sessions has run it. Only the operations of one session follow each other.
+    pub session: u32,
+    /// The place of the attempt that was answered, if the client pipelines its requests.
+    pub place: Option<PipelinePlace>,
+    /// How long the client has backed off between its attempts.
+    pub backed_off: Nanos,
+    /// Roughly the size of the reply to the command of `preceded_by`.
+    pub extra_bytes: u64,
+}
+
+/// The place of an operation among those that were written to one connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct PipelinePlace {
+    /// No other connection of the run has this number.
+    pub connection: u64,
+    /// The number of operations that were written to it earlier.
+    pub position: u64,
 }
 
 /// The kind of an operation.
@@ -177,6 +208,8 @@ pub struct Subscription {
 #[derive(Clone, Default)]
 pub struct History {
     operations: Rc<RefCell<Vec<Operation>>>,
+    dispatches: Rc<RefCell<BTreeMap<OpId, Dispatch>>>,
+    connection_count: Rc<Cell<u64>>,
     transactions: Rc<RefCell<BTreeMap<OpId, Vec<ListAccess>>>>,
     /// The number of transactions that have been drawn for each key of `list-append`.
     transaction_counts: Rc<RefCell<BTreeMap<String, u64>>>,
@@ -233,6 +266,21 @@ impl History {
         assert_eq!(operation.outcome, Outcome::Pending, "an operation completes once");
         operation.completed = Some(now);
         operation.outcome = outcome;
+    }
+
+    /// Records how an operation is sent. A later call replaces the record.
+    pub(crate) fn record_dispatch(&self, id: OpId, dispatch: Dispatch) {
+        self.dispatches.borrow_mut().insert(id, dispatch);
+    }
+
+    /// How each operation of an impatient client was sent.
+    pub fn dispatches(&self) -> BTreeMap<OpId, Dispatch> {
+        self.dispatches.borrow().clone()
+    }
+
+    /// Counts a pipelined connection, and returns how many there were before it.
+    pub(crate) fn count_connection(&self) -> u64 {
+        self.connection_count.replace(self.connection_count.get() + 1)
     }
 
     /// Records the commands of an operation that is a transaction. A later call replaces them, to add what the reads returned.
@@ -365,6 +413,18 @@ impl Operation {
                 || self.action == Action::Increment && CAS_LOST.contains(&reason.as_str())
         };
         self.is_acknowledged() || matches!(&self.outcome, Outcome::Refused(reason) if is_taken(reason))
+    }
+
+    /// Whether the client gave up waiting for the reply.
+    pub fn has_timed_out(&self) -> bool {
+        matches!(&self.outcome, Outcome::Unknown(reason) | Outcome::Refused(reason) if reason == TIMED_OUT)
+    }
+
+    /// Whether the server closed or reset a simulated connection in place of a reply.
+    pub fn was_disconnected(&self) -> bool {
+        let Outcome::Unknown(reason) = &self.outcome else { return false };
+        let resets = [ErrorKind::ConnectionReset, ErrorKind::BrokenPipe];
+        reason == CONNECTION_CLOSED || resets.iter().any(|kind| *reason == kind.to_string())
     }
 
     /// The time from invocation to completion.

@@ -73,12 +73,14 @@ pub mod junit;
 mod known_nodes;
 mod link;
 mod machine;
+mod multiplexer;
 mod network_control;
 mod network_paths;
 mod old_names;
 pub mod page;
 mod quantity;
 pub mod random;
+mod session;
 mod stream;
 mod testbed;
 mod timeline;
@@ -103,7 +105,9 @@ pub use fault::{
     Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,
     is_role,
 };
-pub use history::{Action, Answer, FinalData, History, ListAccess, OpId, Operation, Outcome};
+pub use history::{
+    Action, Answer, Dispatch, FinalData, History, ListAccess, OpId, Operation, Outcome, PipelinePlace,
+};
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};

@@ -197,6 +197,12 @@ pub trait TestbedHost: Host {
     fn name(&self) -> String {
         self.world().machine_name(self.machine())
     }
+
+    /// Like [`Host::connect`], for a client that connects hundreds of times in a second on purpose. The simulator takes
+    /// that for a bug otherwise.
+    fn connect_without_limit(&self, address: &Address) -> impl Future<Output = io::Result<Self::Stream>> {
+        self.connect(address, None)
+    }
 }
 
 impl TestbedHost for SimHost {
@@ -208,6 +214,10 @@ impl TestbedHost for SimHost {
 
     fn machine(&self) -> MachineId {
         self.machine()
+    }
+
+    fn connect_without_limit(&self, address: &Address) -> impl Future<Output = io::Result<Self::Stream>> {
+        self.connect_unlimited(address)
     }
 }
 

@@ -10,6 +10,7 @@ use squall_resp::Value;
 
 use super::items::ItemClient;
 use super::keys::Keys;
+use super::open_loop::{self, sleep_unless_stopped};
 use super::queries::Queries;
 use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
@@ -20,9 +21,10 @@ use super::{list_append, merging, mixed_commands, namesakes, successors, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
-use crate::history::{Action, Answer, History, LIMIT_MARK, ListAccess, OpId, Outcome};
+use crate::history::{Action, Answer, Dispatch, History, LIMIT_MARK, ListAccess, OpId, Outcome};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
+use crate::session::Session;
 use crate::testbed::{Testbed, TestbedHost};
 
 /// The delay before a client tries the next node. Without it, a client would loop while all nodes refuse.
@@ -35,6 +37,10 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     host: H,
     name: String,
     number: u64,
+    /// With `in_flight`, there is one of these structs for each session of a client.
+    session: u32,
+    /// With `in_flight`: when the current operation was due.
+    due: Option<Mono>,
     workload: WorkSpec,
     history: History,
     rng: ChaCha8Rng,
@@ -69,13 +75,46 @@ impl<H: TestbedHost> WorkloadClient<H> {
 
     /// Like [`WorkloadClient::new`], for a [`WorkSpec`].
     pub fn for_spec(host: &H, number: u64, workload: &WorkSpec, history: &History) -> WorkloadClient<H> {
+        WorkloadClient::beside(None, host, number, workload, history)
+    }
+
+    /// Creates a further session of this client, with random numbers of its own.
+    pub(super) fn sibling(&self, session: u32) -> WorkloadClient<H> {
+        let seed = self.host.world().seed();
+        let stream = (u64::from(session) << 32) | self.number;
+        WorkloadClient {
+            session,
+            rng: seeded_rng(seed, "worker", stream),
+            letters: seeded_rng(seed, "letters", stream),
+            ..WorkloadClient::beside(Some(self), &self.host, self.number, &self.workload, &self.history)
+        }
+    }
+
+    fn beside(
+        sibling: Option<&WorkloadClient<H>>,
+        host: &H,
+        number: u64,
+        workload: &WorkSpec,
+        history: &History,
+    ) -> WorkloadClient<H> {
         let seed = host.world().seed();
-        let client = |names: &[String]| AnyClient::for_spec(host, names, workload);
+        let client = |names: &[String], sibling: Option<&AnyClient<H>>| {
+            let mut client = AnyClient::for_spec(host, names, workload);
+            if workload.is_impatient() {
+                client.set_session(Session::new(
+                    host,
+                    workload,
+                    history,
+                    sibling.and_then(AnyClient::session),
+                ));
+            }
+            client
+        };
         let reader = (!workload.read_from.is_empty()).then(|| {
             // Clients start at different nodes, so reads are spread.
             let mut names = workload.read_from.clone();
             names.rotate_left(number as usize % workload.read_from.len());
-            client(&names)
+            client(&names, sibling.and_then(|sibling| sibling.reader.as_ref()))
         });
         let mut write_to = workload.write_to.clone();
         if workload.proxy {
@@ -84,15 +123,17 @@ impl<H: TestbedHost> WorkloadClient<H> {
         WorkloadClient {
             name: host.name(),
             number,
+            session: 0,
+            due: None,
             workload: workload.clone(),
             history: history.clone(),
             rng: seeded_rng(seed, "worker", number),
             letters: seeded_rng(seed, "letters", number),
-            writer: client(&write_to),
+            writer: client(&write_to, sibling.map(|sibling| &sibling.writer)),
             reader,
             items: (workload.kind == WorkKind::CompareAndSwap)
                 .then(|| ItemClient::new(host, &write_to, workload)),
-            keys: Keys::new(workload),
+            keys: sibling.map_or_else(|| Keys::new(workload), |sibling| sibling.keys.clone()),
             queries: (workload.kind == WorkKind::Queries).then(|| Queries::new(host.name())),
             transaction: Vec::new(),
             claimed: None,
@@ -112,9 +153,20 @@ impl<H: TestbedHost> WorkloadClient<H> {
             self.host.spawn(user::share(self.host.clone(), nodes, Rc::clone(&has_new_user)));
         }
         let period = Nanos((1e9 / self.workload.rate) as u64);
+        let begin = self.host.now().mono;
+        let start = begin + self.workload.from.unwrap_or_default().0;
+        let end = self.workload.until.map_or(Mono(u64::MAX), |until| begin + until.0);
+        sleep_unless_stopped(&self.host, start, &stop).await;
         // A random start keeps the clients from running in lockstep.
         let mut due = self.host.now().mono + Nanos(below(&mut self.rng, period.0));
-        loop {
+        if self.workload.in_flight > 1 {
+            // Otherwise each operation of the first batch would ask for the slot map.
+            if let AnyClient::Cluster(client) = &mut self.writer {
+                client.reload_map().await;
+            }
+            return open_loop::run(&self.host, &self.workload, &self, due..end, stop).await;
+        }
+        while due < end {
             self.host.sleep_until(due).await;
             if stop() {
                 return;
@@ -130,6 +182,14 @@ impl<H: TestbedHost> WorkloadClient<H> {
             self.run_operation(since).await;
             due = if self.workload.open { due + period } else { (due + period).max(self.host.now().mono) };
         }
+    }
+
+    /// The history gets the real start of the operation. An earlier one would let the checkers accept a value that had
+    /// been overwritten while the operation was still waiting for a session.
+    pub(super) async fn run_operation_due_at(&mut self, due: Mono) {
+        self.due = Some(due);
+        self.plain_clients().for_each(Client::follow_siblings);
+        self.run_operation(self.host.now().mono).await;
     }
 
     fn log_in(&mut self) {
@@ -227,12 +287,21 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let id = self.history.invoke(&self.name, &node, key, action, since);
         self.host.world().trace(&self.name, format_args!("op {} {action:?} {key} at {node}", id.0));
         let requests = self.requests(action, key, id);
+        let mut dispatch =
+            Dispatch { due: self.due.unwrap_or(since), session: self.session, ..Dispatch::default() };
+        self.record_dispatch(id, action, dispatch);
         let mut retries = self.workload.retries;
         let mut turns = self.attempts_max(action);
         let mut sent_before = false;
         let outcome = loop {
             match self.attempt(action, key, &requests).await {
                 AttemptResult::Completed(Outcome::Unknown(_)) if retries > 0 && action != Action::Confirm => {
+                    if let Some(backoff) = self.workload.backoff {
+                        let wait = backoff.draw(&mut self.rng, self.workload.retries - retries);
+                        dispatch.backed_off = dispatch.backed_off + wait;
+                        self.record_dispatch(id, action, dispatch);
+                        self.host.sleep_until(self.host.now().mono + wait).await;
+                    }
                     retries -= 1;
                     sent_before = true;
                     self.history.count_resend(id);
@@ -254,8 +323,17 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if self.workload.kind == WorkKind::ListAppend && matches!(outcome, Outcome::Done(_)) {
             self.record_transaction(id);
         }
+        self.record_dispatch(id, action, dispatch);
         self.complete(id, &outcome);
         (id, outcome)
+    }
+
+    /// Adds what the session knows of the last attempt, and records it all. Patient clients have nothing to record.
+    fn record_dispatch(&mut self, id: OpId, action: Action, mut dispatch: Dispatch) {
+        let Some(session) = self.client(action).session() else { return };
+        dispatch.place = session.last_place.take();
+        dispatch.extra_bytes = session.extra_bytes.get();
+        self.history.record_dispatch(id, dispatch);
     }
 
     fn record_transaction(&self, id: OpId) {

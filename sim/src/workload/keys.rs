@@ -1,8 +1,10 @@
 //! Chooses the key of an operation, with equal or Zipf-distributed probabilities, and its name. In a cluster, the
 //! name may have to be in certain slots.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::rc::Rc;
 
 use rand_chacha::ChaCha8Rng;
 
@@ -10,15 +12,17 @@ use super::WorkSpec;
 use crate::cluster_client::slot_of;
 use crate::random::{below, unit_interval};
 
+/// The sessions of a client have clones, which share the large tables.
+#[derive(Clone)]
 pub(super) struct Keys {
     prefix: &'static str,
     database: u32,
     slots: Option<[u16; 2]>,
     count: u64,
     /// For unequal probabilities: the cumulative weights.
-    weights: Vec<f64>,
+    weights: Rc<[f64]>,
     /// Hash tags found so far. If only a few slots are allowed, each tag takes long to find.
-    tags: BTreeMap<u64, String>,
+    tags: Rc<RefCell<BTreeMap<u64, String>>>,
 }
 
 impl Keys {
@@ -29,8 +33,8 @@ impl Keys {
             database,
             slots,
             count: keys,
-            weights: weights_of(workload),
-            tags: BTreeMap::new(),
+            weights: weights_of(workload).into(),
+            tags: Rc::default(),
         }
     }
 
@@ -49,7 +53,8 @@ impl Keys {
             None => format!("{prefix}:{number}"),
             Some([first, last]) => {
                 let which = which % u64::from(last - first + 1);
-                let tag = self.tags.entry(which).or_insert_with(|| tag_within([first, last], which));
+                let mut tags = self.tags.borrow_mut();
+                let tag = tags.entry(which).or_insert_with(|| tag_within([first, last], which));
                 format!("{prefix}:{{{tag}}}:{number}")
             }
         }

@@ -4,6 +4,7 @@
 //! This file has the settings of a workload and its [`WorkKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
 //! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
+//! [`impatience`] has the settings of clients that do not wait, and [`open_loop`] their schedule.
 
 mod client;
 mod impatience;
@@ -13,6 +14,7 @@ mod list_append;
 mod merging;
 mod mixed_commands;
 mod namesakes;
+mod open_loop;
 mod queries;
 mod released;
 mod replies;

@@ -1,9 +1,10 @@
 //! Linearizability of each key: is there an order in which each operation takes effect at one moment between its
 //! invocation and its completion, and all replies are correct?
 //!
-//! Keys are independent, so each is checked alone: [`registers`] handles registers, and [`search`] handles counters,
-//! and registers whose writes may have been applied more than once.
+//! Keys are independent, so each is checked alone: [`registers`] handles registers, and [`counters`] handles counters.
+//! [`search`] takes what they cannot decide, such as registers whose writes may have been applied more than once.
 
+mod counters;
 mod registers;
 mod search;
 
@@ -61,7 +62,7 @@ pub fn linearizable(history: &[Operation]) -> Linearizability {
         operation.action == Action::Increment || matches!(operation.outcome, Outcome::Done(Answer::Count(_)))
     };
     if operations.iter().any(counts) {
-        return search::check(&operations, search::KeyState::Counter(0));
+        return check_counter(&operations);
     }
     let verdict = registers::check(&operations);
     let writes = || operations.iter().filter(|operation| operation.action == Action::Write);
@@ -71,6 +72,18 @@ pub fn linearizable(history: &[Operation]) -> Linearizability {
             search::check(&operations, search::KeyState::Register(None))
         }
         _ => verdict,
+    }
+}
+
+fn check_counter(operations: &[&Operation]) -> Linearizability {
+    let verdict = counters::check(operations);
+    if verdict == Some(Linearizability::Linearizable) {
+        return Linearizability::Linearizable;
+    }
+    // The search names the earliest reply that does not fit, which is the better proof of a violation.
+    match search::check(operations, search::KeyState::Counter(0)) {
+        undecided @ Linearizability::Undecided { .. } => verdict.unwrap_or(undecided),
+        decided => decided,
     }
 }
 
@@ -175,6 +188,15 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_counter_is_decided_however_many_operations_overlap() {
+        let mut script: Vec<_> = (1..=100).map(|n| (0, 10, Action::Increment, count(n))).collect();
+        script.extend((0..400).map(|n| (1, 10, Action::Read, count(n / 4))));
+        assert_eq!(linearizable(&history(&script)), Linearizability::Linearizable);
+        script.push((20, 30, Action::Read, count(99)));
+        assert!(matches!(linearizable(&history(&script)), Linearizability::Violated { .. }));
+    }
+
     proptest! {
         #[test]
         fn the_check_of_registers_agrees_with_an_exhaustive_search(
@@ -212,6 +234,8 @@ mod tests {
                 .collect();
             let history = history(&script);
             let expected = by_trying_all(&history, KeyState::Counter(0));
+            let without_search = counters::check(&Vec::from_iter(&history));
+            prop_assert_eq!(without_search == Some(Linearizability::Linearizable), expected, "{:?}", history);
             prop_assert_eq!(linearizable(&history) == Linearizability::Linearizable, expected, "{:?}", history);
         }
     }
