@@ -19,6 +19,8 @@ pub enum Excuse {
     EchoedMessage,
     EndingSubscription,
     Reconnecting,
+    EarlyTimeout,
+    StalledNode,
     MemorySlack,
     PingInFlight,
     UnfaithfulDisk,
@@ -66,6 +68,12 @@ impl Excuse {
             }
             Excuse::Reconnecting => {
                 ("reconnecting", "suspected nodes and missed messages while links were coming back")
+            }
+            Excuse::EarlyTimeout => {
+                ("early-timeout", "timeouts without a fault that busy nodes or slow links explain")
+            }
+            Excuse::StalledNode => {
+                ("stalled-node", "elections after a node was busy for longer than its set-up tolerates")
             }
             Excuse::MemorySlack => ("memory-slack", "samples of memory at most 256 kB above a limit"),
             Excuse::PingInFlight => ("ping-in-flight", "replicas that were one PING behind at the end"),

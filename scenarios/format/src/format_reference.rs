@@ -85,7 +85,16 @@ pub fn markdown() -> String {
     }
     page.push_str(&fault_targets::markdown());
     page.push_str("\n## Values\n");
-    for name in ["Workload", "WriteConfirmation", "LinkChange", "Latency", "DiskFault", "Readiness", "Load"] {
+    for name in [
+        "Workload",
+        "WriteConfirmation",
+        "Backoff",
+        "LinkChange",
+        "Latency",
+        "DiskFault",
+        "Readiness",
+        "Load",
+    ] {
         let definition = &reference.schema["$defs"][name];
         let _ = write!(page, "\n### {}\n\n{}\n", heading(name), text(definition));
         reference.write_section(&mut page, definition);

@@ -7,18 +7,21 @@ use std::collections::BTreeMap;
 use squall_analysis::outage::{Outage, longest_outage};
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
     LockOverlap, LostWrites, MemoryReport, OffsetSample, PubSubReport, RateLimitReport, SessionViolations,
     StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing, check_memory,
     check_pubsub, check_rate_limits, check_sessions, check_transactions, find_divergences,
-    impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, stale_reads, withdrawn_reads,
+    impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests, stale_reads,
+    withdrawn_reads,
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
 use crate::measures::cluster_checks::ClusterChecks;
 use crate::measures::lag::Lag;
 use crate::measures::latency::PhaseLatencies;
+use crate::measures::liveness::Liveness;
 use crate::measures::losses::Losses;
 use crate::measures::statistics::quantile;
 use crate::nodes::sampler::StateSample;
@@ -29,6 +32,7 @@ use crate::run::run_record::RunRecord;
 pub(crate) const LINKS_RECOVER_WITHIN: Nanos = Nanos::from_secs(2);
 
 pub(crate) struct CheckedRun<'a> {
+    scenario: &'a Scenario,
     pub(crate) record: &'a RunRecord,
     /// The final data; empty if it could not be read.
     pub(super) final_data: FinalData,
@@ -57,12 +61,15 @@ results! {
     losses(run): LostWrites = lost_writes(&run.record.history, &run.final_data);
     lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses(), &run.transactions().lost);
     transactions(run): TransactionReport =
-        check_transactions(&run.record.history, &run.record.transactions, &run.record.final_lists);
+        check_transactions(&run.record.history_by_session(), &run.record.transactions, &run.record.final_lists);
     fencing(run): FencingReport = check_fencing(&run.record.history);
     rate_limits(run): RateLimitReport = check_rate_limits(&run.record.history);
     reads(run): StaleReads = stale_reads(&run.record.history);
     linearizability(run): BTreeMap<String, Linearizability> = linearizable_keys(&run.record.history);
-    sessions(run): SessionViolations = check_sessions(&run.record.history);
+    sessions(run): SessionViolations = check_sessions(&run.record.history_by_session());
+    reordered_requests(run): Vec<OpId> =
+        reordered_requests(&run.record.history, &run.record.dispatches, &run.final_data);
+    liveness(run): Option<Liveness> = Liveness::check(run.scenario, run.record);
     lock_overlaps(run): Vec<LockOverlap> = lock_overlaps(&run.record.lock_holds);
     atomicity(run): AtomicityViolations = check_atomicity(&run.record.history, &run.final_data);
     deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
@@ -85,9 +92,9 @@ results! {
 }
 
 impl<'a> CheckedRun<'a> {
-    pub(crate) fn new(record: &'a RunRecord) -> CheckedRun<'a> {
+    pub(crate) fn new(scenario: &'a Scenario, record: &'a RunRecord) -> CheckedRun<'a> {
         let final_data = record.final_data.clone().unwrap_or_default();
-        CheckedRun { record, final_data, results: Results::default() }
+        CheckedRun { scenario, record, final_data, results: Results::default() }
     }
 
     pub(crate) fn operations(&self, which: fn(&Operation) -> bool) -> Amount {
@@ -101,6 +108,11 @@ impl<'a> CheckedRun<'a> {
             .filter(|operation| which(operation))
             .map(|operation| operation.id)
             .collect()
+    }
+
+    /// A figure of liveness, which is unknown in a scenario whose liveness is not judged.
+    pub(crate) fn of_liveness(&self, figure: fn(&Liveness) -> Amount) -> Amount {
+        self.liveness().as_ref().map_or(Amount::Unknown, figure)
     }
 
     pub(crate) fn denied(&self) -> Vec<OpId> {

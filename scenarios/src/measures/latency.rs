@@ -10,7 +10,7 @@ use crate::run::run_record::RunRecord;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Latencies(Vec<Nanos>);
 
-/// The latencies of served operations by the phase in which they began.
+/// The latencies of served operations by the phase in which they were due.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PhaseLatencies {
     pub(crate) before: Latencies,
@@ -23,12 +23,12 @@ impl PhaseLatencies {
         let (first, last) = (record.first_fault().unwrap_or(Mono(u64::MAX)), record.faults_end());
         let mut phases = PhaseLatencies::default();
         for operation in record.history.iter().filter(|operation| operation.is_served()) {
-            let phase = match operation.invoked {
+            let phase = match record.due_at(operation) {
                 at if at < first => &mut phases.before,
                 at if at < last => &mut phases.during,
                 _ => &mut phases.after,
             };
-            phase.0.extend(operation.latency().filter(|_| !waits_for_elements(operation)));
+            phase.0.extend(record.latency_of(operation).filter(|_| !waits_for_elements(operation)));
         }
         for phase in [&mut phases.before, &mut phases.during, &mut phases.after] {
             phase.0.sort_unstable();

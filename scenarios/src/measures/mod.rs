@@ -11,6 +11,7 @@ pub mod harm;
 pub mod judged_share;
 pub mod lag;
 pub(crate) mod latency;
+mod liveness;
 pub(crate) mod losses;
 mod managed_checks;
 pub mod statistics;
@@ -345,6 +346,47 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
     .of(Subject::CLIENTS)
     .and_of_programs(),
+    measure(
+        "reordered-requests",
+        "requests that took effect before an earlier one of their connection and key",
+        |run| count(run.reordered_requests().len() as u64),
+    )
+    .with_proof(|run| run.reordered_requests().clone())
+    .anomaly()
+    .of(Subject::Pipelines),
+    measure(
+        "late-replies",
+        "operations whose reply came late or never, although no fault was active",
+        |run| run.of_liveness(|found| count(found.late_replies.len() as u64)),
+    )
+    .counted("time in which a node was computing does not count")
+    .with_proof(|run| run.liveness().iter().flat_map(|found| found.late_replies.clone()).collect())
+    .of(Subject::Liveness)
+    .harm("replies late or missing"),
+    measure("unjudged-replies", "operations that had no bound for their reply, as during a fault", |run| {
+        run.of_liveness(|found| count(found.unjudged_replies))
+    })
+    .of(Subject::Liveness),
+    measure("needless-elections", "replicas that became primaries without a fault or an order", |run| {
+        run.of_liveness(|found| count(found.needless_elections))
+    })
+    .of(Subject::Liveness)
+    .harm("needless elections"),
+    measure(
+        "overload-after-trigger",
+        "how long the nodes stayed overloaded after the last fault or spike",
+        |run| run.of_liveness(|found| Amount::Time(found.overload_after_trigger)),
+    )
+    .in_time()
+    .of(Subject::Liveness),
+    measure(
+        "metastable-failures",
+        "1 if that overload never ended, under a load that the nodes had carried before",
+        |run| run.of_liveness(|found| count(found.is_metastable.into())),
+    )
+    .of(Subject::Liveness)
+    .harm("metastable failures")
+    .finding(),
     of_programs("possibly-lost-writes", "acknowledged writes of programs whose fate could not be followed")
         .harm("writes possibly lost"),
     of_programs("doubled-writes", "writes of programs that a retry applied a second time")

@@ -16,6 +16,10 @@ pub(crate) enum Subject {
     Programs,
     /// Clients with `own_user`.
     Users,
+    /// Clients with several operations on one connection.
+    Pipelines,
+    /// Nodes whose work takes time, or impatient clients.
+    Liveness,
     /// Clients with one of these workloads.
     Work(fn(WorkKind) -> bool),
     /// The same, with a share of reads.
@@ -64,6 +68,8 @@ impl Subject {
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
             Subject::Users => works.any(|work| work.own_user),
+            Subject::Pipelines => works.any(|work| work.is_pipelined()),
+            Subject::Liveness => super::liveness::is_judged(scenario),
             Subject::Work(fits) => works.any(|work| fits(work.kind)),
             Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
         }
@@ -85,6 +91,8 @@ impl Subject {
             Subject::Programs => "a [[program]]".to_owned(),
             Subject::Sites => "a [[site]]".to_owned(),
             Subject::Users => "clients with `own_user`".to_owned(),
+            Subject::Pipelines => "clients with `in_flight` and without `pool`".to_owned(),
+            Subject::Liveness => "`cpu_speed`, or impatient clients".to_owned(),
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
         }

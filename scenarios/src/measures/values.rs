@@ -30,6 +30,8 @@ pub struct Measures {
     pub(crate) lost_between: Option<(Nanos, Nanos)>,
     pub(crate) outage: Option<Outage>,
     pub(crate) lag: Lag,
+    /// The questions of liveness that the run leaves open.
+    pub(crate) unjudged_liveness: Vec<String>,
     /// `None` unless a measure has needed the checker of transactions.
     pub(crate) transactions: Option<TransactionReport>,
     /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
@@ -46,7 +48,7 @@ pub struct Measures {
 impl Measures {
     /// Computes the invariants, and the measures for which `is_wanted` is true.
     pub fn compute(scenario: &Scenario, record: &RunRecord, is_wanted: impl Fn(&str) -> bool) -> Measures {
-        let run = CheckedRun::new(record);
+        let run = CheckedRun::new(scenario, record);
         let is_wanted = |measure: &&Measure| {
             let is_known = !measure.needs_final_state || record.final_data.is_some();
             let is_of_programs = measure.covers_programs && !record.programs.is_empty();
@@ -65,7 +67,11 @@ impl Measures {
             excuses.join(granted);
         }
         excuses.grant(Excuse::StandbyConsumer, findings.standby_consumers);
+        let liveness = run.liveness().clone().unwrap_or_default();
+        excuses.grant(Excuse::EarlyTimeout, liveness.early_timeouts);
+        excuses.grant(Excuse::StalledNode, liveness.elections_after_stalls);
         Measures {
+            unjudged_liveness: liveness.not_judged,
             amounts,
             proofs,
             findings,

@@ -99,10 +99,10 @@ pub(crate) fn history(scenario: &Scenario, record: &RunRecord) -> String {
     }
     let mut export = Export::default();
     let mut keys = BTreeMap::new();
-    for operation in &record.history {
+    for (operation, of_session) in record.history.iter().zip(record.history_by_session().iter()) {
         let Some(&model) = models.get(&operation.client) else { continue };
         keys.insert(operation.key.as_str(), model);
-        export.add_operation(operation, &call_of(model, operation, record), record.stopped);
+        export.add_operation(of_session, &call_of(model, operation, record), record.stopped);
     }
     export.add_nemesis(record);
     export.add_final_reads(record, &keys);

@@ -56,9 +56,9 @@ impl Report {
             .flat_map(|program| program.not_judged.iter().map(|text| format!("{}: {text}", program.machine)))
     }
 
-    /// What the scenario demands, but the servers of this run cannot show.
+    /// What the scenario demands, but this run cannot show.
     pub(super) fn unjudged_expectations(&self) -> Vec<String> {
-        let mut parts = Vec::new();
+        let mut parts = self.measures.unjudged_liveness.clone();
         if !self.unjudged_probes.is_empty() {
             let probes = self.unjudged_probes.join(", ");
             parts.push(format!("whether a node reached {probes}, which real processes do not report"));

@@ -108,6 +108,22 @@ impl Report {
         (!parts.is_empty()).then(|| ("latency", parts.join("; ")))
     }
 
+    fn liveness_row(&self) -> Option<(&'static str, String)> {
+        let get = |name| self.measures.without_programs(name);
+        let unjudged = get("unjudged-replies").number()?;
+        let mut text = format!(
+            "{} of {} replies late or missing, {unjudged} more not judged; {}",
+            get("late-replies"),
+            self.operations - unjudged,
+            get("needless-elections").of("needless elections"),
+        );
+        let overload = get("overload-after-trigger");
+        if overload.number() > Some(0) {
+            let _ = write!(text, "; overloaded for {overload} after the trigger");
+        }
+        Some(("liveness", text))
+    }
+
     fn resync_row(&self) -> Option<(&'static str, String)> {
         let names =
             ["full-resyncs", "partial-resyncs", "refused-partial-resyncs", "interrupted-full-resyncs"];
@@ -194,6 +210,7 @@ impl Report {
         }
         rows.extend(self.transactions.as_ref().map(TransactionFindings::summary_row));
         rows.extend(self.latency_row());
+        rows.extend(self.liveness_row());
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));
             rows.push((

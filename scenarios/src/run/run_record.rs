@@ -1,5 +1,6 @@
 //! The record of a run, which the checkers evaluate.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_analysis::datasets::Versions;
@@ -10,7 +11,7 @@ use squall_guest::{Halt, Inputs};
 use squall_sim::checkers::{
     DatasetSample, LockHold, MemorySample, ObservedView, ReceivedMessage, Subscription,
 };
-use squall_sim::{Action, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote};
+use squall_sim::{Action, Dispatch, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote};
 
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
@@ -40,6 +41,10 @@ pub struct RunRecord {
     /// When the clients stopped, or the wait for them was given up.
     pub stopped: Mono,
     pub history: Vec<Operation>,
+    /// How the operations of impatient clients were sent.
+    pub dispatches: BTreeMap<OpId, Dispatch>,
+    /// The run had real processes on this computer's clock, instead of a simulated world.
+    pub(crate) is_in_real_time: bool,
     /// The commands of the operations of `list-append`.
     pub transactions: BTreeMap<OpId, Vec<ListAccess>>,
     /// The clients of `proxy-port`. The node of such an operation may only have forwarded it.
@@ -182,6 +187,29 @@ impl RunRecord {
 
     pub(crate) fn operation(&self, id: OpId) -> Option<&Operation> {
         self.history.get(usize::try_from(id.0).ok()?.checked_sub(1)?)
+    }
+
+    /// When an operation should have started.
+    pub(crate) fn due_at(&self, operation: &Operation) -> Mono {
+        self.dispatches.get(&operation.id).map_or(operation.invoked, |dispatch| dispatch.due)
+    }
+
+    /// The latency from the time at which the operation was due. Counting from its start would hide a stall from all
+    /// operations that had to wait for their client, which is known as coordinated omission.
+    pub(crate) fn latency_of(&self, operation: &Operation) -> Option<Nanos> {
+        Some(operation.completed?.since(self.due_at(operation)))
+    }
+
+    /// The history for checkers that take a client's operations to follow each other. Each session of a client with
+    /// `in_flight` is a client of its own in it, such as `w1/3`.
+    pub(crate) fn history_by_session(&self) -> Cow<'_, [Operation]> {
+        let mut history = Cow::from(&self.history);
+        for (id, dispatch) in self.dispatches.iter().filter(|(_, dispatch)| dispatch.session > 0) {
+            if let Some(operation) = history.to_mut().get_mut(id.0 as usize - 1) {
+                operation.client = format!("{}/{}", operation.client, dispatch.session);
+            }
+        }
+        history
     }
 
     /// When the first fault began.

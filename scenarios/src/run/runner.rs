@@ -217,6 +217,8 @@ impl<W: Testbed> Runner<W> {
                 true => self.history.take_operations(),
                 false => self.history.operations(),
             },
+            dispatches: self.history.dispatches(),
+            is_in_real_time: !(&self.world as &dyn Any).is::<World>(),
             transactions: self.history.transactions(),
             lock_holds: self.history.lock_holds(),
             received_messages: self.history.received_messages(),

@@ -6,6 +6,7 @@
 
 mod clients;
 mod clusters;
+mod liveness;
 mod programs;
 mod servers;
 
@@ -156,6 +157,7 @@ fn all() -> Vec<Calibration> {
         clients::of_transactions(),
         clients::of_queues_and_channels(),
         clients::of_locks_and_limits(),
+        liveness::all(),
         servers::of_replication(),
         servers::of_memory(),
         servers::of_sites(),

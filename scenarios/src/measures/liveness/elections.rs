@@ -1,0 +1,24 @@
+//! Needless elections: replicas that became primaries although nothing had happened to their primary.
+
+use std::collections::BTreeMap;
+
+use super::Liveness;
+use super::calm::Disturbances;
+use crate::run::run_record::RunRecord;
+
+pub(super) fn judge(record: &RunRecord, disturbances: &Disturbances, found: &mut Liveness) {
+    let mut previous = BTreeMap::new();
+    for sample in record.samples.iter().filter(|_| record.elects_primaries) {
+        let Some(before) = previous.insert(&sample.node, sample) else { continue };
+        let is_promoted = sample.at > record.begin && sample.state.is_primary && !before.state.is_primary;
+        let window = before.at..sample.answered;
+        if !is_promoted || disturbances.injected.touches(window.clone()) {
+            continue;
+        }
+        if disturbances.all.touches(window) {
+            found.elections_after_stalls += 1;
+        } else {
+            found.needless_elections += 1;
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The checker of liveness. While nothing disturbs a set-up, it has to answer each request in time, and must not replace
+//! a primary. After a fault or a spike of load, it has to return to that state.
+//!
+//! [`calm`] finds the times that can be judged. [`replies`] and [`elections`] judge them, and [`overload`] looks at what
+//! follows the last disturbance.
+
+mod calm;
+mod elections;
+mod overload;
+mod periods;
+mod replies;
+
+use squall_clock::Nanos;
+use squall_scenario_format::file::Scenario;
+use squall_sim::OpId;
+
+use crate::run::run_record::RunRecord;
+
+const MEASURE_NAMES: [&str; 5] = [
+    "late-replies",
+    "unjudged-replies",
+    "needless-elections",
+    "metastable-failures",
+    "overload-after-trigger",
+];
+
+/// What the checker has found in a run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Liveness {
+    pub(crate) late_replies: Vec<OpId>,
+    pub(crate) unjudged_replies: u64,
+    /// The operations whose client gave up before a reply was overdue.
+    pub(crate) early_timeouts: usize,
+    pub(crate) needless_elections: u64,
+    /// The elections that only the stall of a node explains.
+    pub(crate) elections_after_stalls: usize,
+    pub(crate) overload_after_trigger: Nanos,
+    pub(crate) is_metastable: bool,
+    /// The questions that the run leaves open, each with its reason.
+    pub(crate) not_judged: Vec<String>,
+}
+
+/// Whether liveness is judged. It is not in files that use none of the settings for load, whose verdicts thus stay as
+/// they were in earlier releases.
+pub(crate) fn is_judged(scenario: &Scenario) -> bool {
+    scenario.nodes.iter().any(|node| scenario.cpu_speed_of(node.get_ref()).is_some())
+        || scenario.clients.iter().any(|group| group.get_ref().work.is_impatient())
+        || MEASURE_NAMES.iter().any(|name| scenario.expects(name))
+}
+
+impl Liveness {
+    pub(crate) fn check(scenario: &Scenario, record: &RunRecord) -> Option<Liveness> {
+        if !is_judged(scenario) || record.never_began() {
+            return None;
+        }
+        let mut found = Liveness::default();
+        if let Some(reason) = calm::why_never_calm(scenario, record) {
+            found.unjudged_replies = record.history.len() as u64;
+            found.not_judged.push(format!("liveness, because {reason}"));
+            return Some(found);
+        }
+        let disturbances = calm::Disturbances::of(scenario, record);
+        replies::judge(scenario, record, &disturbances, &mut found);
+        elections::judge(record, &disturbances, &mut found);
+        overload::judge(scenario, record, &mut found);
+        if found.unjudged_replies > 0 && found.unjudged_replies == record.history.len() as u64 {
+            found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
+        }
+        Some(found)
+    }
+}

@@ -1,0 +1,118 @@
+//! Overload that outlasts its trigger. A trigger is a fault, an order, or a spike: clients with `from` and `until`.
+//!
+//! The failure is metastable if the set-up carried its steady load before the trigger, and no longer does long after it.
+//! Something then sustains the overload, such as the retries of the requests that it makes time out.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
+
+use super::Liveness;
+use crate::run::run_record::RunRecord;
+
+/// Overload is judged in windows of this length.
+const WINDOW: Nanos = Nanos::from_millis(500);
+/// A node that computes for this share of a window is saturated.
+const SATURATED: f64 = 0.9;
+/// An overload is never called metastable before it has outlasted its trigger by this time.
+const OBSERVED_MIN: Nanos = Nanos::from_secs(5);
+
+/// The operations of the steady clients by their start, each with whether it was served within its timeout.
+struct SteadyLoad<'a> {
+    record: &'a RunRecord,
+    operations: Vec<(Mono, bool)>,
+    /// When the load ended.
+    end: Mono,
+}
+
+pub(super) fn judge(scenario: &Scenario, record: &RunRecord, found: &mut Liveness) {
+    let Some(trigger) = trigger(scenario, record) else { return };
+    let load = SteadyLoad::of(scenario, record, trigger.end);
+    let window_count = load.end.since(trigger.end).0 / WINDOW.0;
+    let start_of = |number: u64| trigger.end + Nanos(number * WINDOW.0);
+    let is_overloaded = |number: &u64| load.is_overloaded(start_of(*number)..start_of(number + 1));
+    let Some(last) = (0..window_count).rev().find(is_overloaded) else { return };
+    found.overload_after_trigger = start_of(last + 1).since(trigger.end);
+    // The very last window may look better than it was, because the load ends while its operations still wait.
+    if last + 2 < window_count {
+        return;
+    }
+    let before = record.begin..trigger.start;
+    let has_more_load = scenario.clients.iter().map(|group| &group.get_ref().work).any(|work| {
+        work.until.is_none() && work.from.is_some_and(|from| record.begin + from.0 >= trigger.start)
+    });
+    let doubt =
+        if has_more_load || load.within(before.clone()).is_empty() || load.utilisation(before) >= SATURATED {
+            "the set-up had not carried that load before the trigger"
+        } else if found.overload_after_trigger < OBSERVED_MIN + load.time_to_drain(trigger) {
+            "the run ended too soon after the trigger"
+        } else {
+            found.is_metastable = true;
+            return;
+        };
+    found.not_judged.push(format!("whether the overload at the end is metastable, because {doubt}"));
+}
+
+/// The time from the start of the first trigger to the end of the last.
+fn trigger(scenario: &Scenario, record: &RunRecord) -> Option<Range<Mono>> {
+    let faults = record.injected_faults.iter().map(|fault| fault.from..fault.until.unwrap_or(record.stopped));
+    let orders = record.completed_orders.iter().map(|order| order.began..order.at);
+    let workloads = scenario.clients.iter().map(|group| &group.get_ref().work);
+    let spikes = workloads.filter_map(|work| Some(record.begin + work.from?.0..record.begin + work.until?.0));
+    faults.chain(orders).chain(spikes).reduce(|all, one| all.start.min(one.start)..all.end.max(one.end))
+}
+
+impl<'a> SteadyLoad<'a> {
+    fn of(scenario: &Scenario, record: &'a RunRecord, trigger_end: Mono) -> SteadyLoad<'a> {
+        let mut load =
+            SteadyLoad { record, operations: Vec::new(), end: record.recovered.unwrap_or(record.stopped) };
+        let mut timeouts = BTreeMap::new();
+        for group in scenario.clients.iter().map(toml::Spanned::get_ref) {
+            let until = group.work.until.map_or(record.stopped, |until| record.begin + until.0);
+            if until > trigger_end {
+                load.end = load.end.min(until);
+                timeouts.extend(group.machine_names().map(|name| (name, group.work.timeout.0)));
+            }
+        }
+        for operation in &record.history {
+            let Some(timeout) = timeouts.get(&operation.client) else { continue };
+            let is_timely = operation.is_served() && record.latency_of(operation) <= Some(*timeout);
+            load.operations.push((operation.invoked, is_timely));
+        }
+        load.operations.sort_unstable();
+        load
+    }
+
+    fn within(&self, window: Range<Mono>) -> &[(Mono, bool)] {
+        let position = |at: Mono| self.operations.partition_point(|(start, _)| *start < at);
+        self.operations.get(position(window.start)..position(window.end)).unwrap_or_default()
+    }
+
+    /// Clients that fail at idle nodes suffer an outage, and a saturated node that serves them in time is only busy.
+    fn is_overloaded(&self, window: Range<Mono>) -> bool {
+        let operations = self.within(window.clone());
+        let timely = operations.iter().filter(|(_, is_timely)| *is_timely).count();
+        2 * timely <= operations.len() && self.utilisation(window) >= SATURATED
+    }
+
+    /// The share of `window` in which the busiest node was computing.
+    fn utilisation(&self, window: Range<Mono>) -> f64 {
+        let log = &self.record.busy;
+        let busiest = log.nodes().map(|node| log.busy_time(node, window.clone())).max().unwrap_or_default();
+        busiest.0 as f64 / window.end.since(window.start).0.max(1) as f64
+    }
+
+    /// How long the spare capacity needs for all operations that were due during the trigger. An overload within that
+    /// time may be only a queue that is still draining.
+    fn time_to_drain(&self, trigger: Range<Mono>) -> Nanos {
+        let before = self.record.begin..trigger.start;
+        let utilisation = self.utilisation(before.clone());
+        let busy_before = utilisation * before.end.since(before.start).0 as f64;
+        let cost = busy_before / self.within(before).len() as f64;
+        let queued =
+            self.record.history.iter().filter(|operation| trigger.contains(&self.record.due_at(operation)));
+        Nanos((queued.count() as f64 * cost / (1.0 - utilisation)) as u64)
+    }
+}

@@ -1,0 +1,170 @@
+//! Late replies. A request may wait for the work ahead of it, for links and for disks, but for nothing else.
+//!
+//! So the checker takes the time for which a request has waited, and subtracts all time in which any node was computing.
+//! The rest must fit into an allowance for the links and the disks. That needs no estimate of a node's capacity: an
+//! overloaded node is never idle, so its replies are slow but not late.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use squall_analysis::outage::waits_for_elements;
+use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::Scenario;
+use squall_sim::{Action, Latency, Operation, Outcome, WorkKind, WorkSpec};
+
+use super::Liveness;
+use super::calm::Disturbances;
+use super::periods::Periods;
+use crate::run::run_record::RunRecord;
+
+/// The allowance for healthy disks, whose sync takes half a millisecond, and for one tick of a server's timer.
+const DISKS_AND_TIMERS: Nanos = Nanos::from_millis(120);
+/// The one-way trips of the longest path: connecting, logging in, a redirect or a proxy, and two rounds of replication.
+const TRIPS_MAX: u64 = 16;
+/// A client that looks for the primary connects to each node of its list, asks it, and then pauses.
+const TRIPS_PER_NODE: u64 = 4;
+const PAUSE_PER_NODE: Nanos = Nanos::from_millis(20);
+/// The bytes of a request and its reply, apart from values.
+const OVERHEAD_BYTES: u64 = 200;
+/// A transaction of `list-append` reads up to four lists of some dozens of values.
+const VALUES_PER_TRANSACTION: u64 = 128;
+/// A value crosses up to three links: to a proxy, to the primary, and to a replica.
+const TRANSFERS_MAX: f64 = 3.0;
+
+pub(super) fn judge(
+    scenario: &Scenario,
+    record: &RunRecord,
+    disturbances: &Disturbances,
+    found: &mut Liveness,
+) {
+    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    let workloads: BTreeMap<String, &WorkSpec> =
+        groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    let busy = Periods::union(record.busy.nodes().flat_map(|node| record.busy.periods(node)).cloned());
+    let links = SlowestLink::of(scenario);
+    let traffic = Traffic::of(record, &workloads);
+    let mut session_free_at = BTreeMap::new();
+    let mut connection_used_at = BTreeMap::new();
+    for operation in &record.history {
+        let Some(workload) = workloads.get(&operation.client) else { continue };
+        let dispatch = record.dispatches.get(&operation.id).copied().unwrap_or_default();
+        let end = operation.completed.unwrap_or(record.stopped);
+        // With `open`, an operation counts from a time at which its client may still have been busy.
+        let free_at = session_free_at.insert((&operation.client, dispatch.session), end);
+        let start = operation.invoked.max(free_at.unwrap_or_default());
+
+        // A client learns only from its next request that a fault has broken a connection or replaced a node.
+        let owner = if workload.pool { dispatch.session } else { 0 };
+        let is_reader = !workload.read_from.is_empty() && operation.action == Action::Read;
+        let connection = (&operation.client, owner, is_reader, &operation.node);
+        let used_at = connection_used_at.entry(connection).or_insert(record.begin);
+        let is_disturbed = disturbances.all.touches(*used_at..end);
+        if operation.is_served() {
+            *used_at = start;
+        }
+        if is_disturbed {
+            found.unjudged_replies += 1;
+            continue;
+        }
+
+        let attempts = Nanos(links.allowance(workload, operation).0.saturating_mul(operation.sends.into()));
+        let transfer = links.transfer_time(traffic.bytes_within(start..end));
+        let explained = busy.time_within(start..end) + attempts + transfer + dispatch.backed_off;
+        if end.since(start) > explained || operation.was_disconnected() {
+            found.late_replies.push(operation.id);
+        } else if operation.has_timed_out() {
+            found.early_timeouts += 1;
+        } else if operation.outcome == Outcome::Pending {
+            found.unjudged_replies += 1;
+        }
+    }
+}
+
+/// The worst figures among the links that a reply can depend on. No reply waits for the links between sites.
+struct SlowestLink {
+    latency: Nanos,
+    bytes_per_second: f64,
+}
+
+impl SlowestLink {
+    fn of(scenario: &Scenario) -> SlowestLink {
+        let routes = scenario.routes.iter().map(|route| {
+            let mut link = scenario.links.clone();
+            link.change(&route.get_ref().link);
+            link
+        });
+        let mut slowest = SlowestLink { latency: Nanos::ZERO, bytes_per_second: f64::INFINITY };
+        for link in routes.chain([scenario.links.clone()]) {
+            let latency = high_latency(&link.latency);
+            // A connection moves one window in each round trip.
+            let by_window = link.window.0 as f64 * 1e9 / (2.0 * latency.0 as f64);
+            let by_bandwidth = link.bandwidth.map_or(f64::INFINITY, |rate| rate.bytes_per_second as f64);
+            slowest.latency = slowest.latency.max(latency);
+            slowest.bytes_per_second = slowest.bytes_per_second.min(by_window).min(by_bandwidth);
+        }
+        slowest
+    }
+
+    /// How long one attempt of a small operation may take at idle nodes.
+    fn allowance(&self, workload: &WorkSpec, operation: &Operation) -> Nanos {
+        let walks_its_list = !workload.proxy && workload.cluster != Some(true);
+        let listed = workload.write_to.len().max(workload.read_from.len()) as u64;
+        let other_nodes = if walks_its_list { listed.saturating_sub(1) } else { 0 };
+        let travel = Nanos(self.latency.0.saturating_mul(TRIPS_MAX + TRIPS_PER_NODE * other_nodes));
+        // The client itself has asked the server to wait for these times.
+        let for_replicas = workload.wait.map_or(Nanos::ZERO, |wait| wait.within.0);
+        let for_elements = Nanos(if waits_for_elements(operation) { workload.timeout.0.0 / 2 } else { 0 });
+        DISKS_AND_TIMERS + travel + Nanos(PAUSE_PER_NODE.0 * other_nodes) + for_replicas + for_elements
+    }
+
+    fn transfer_time(&self, bytes: u64) -> Nanos {
+        Nanos((TRANSFERS_MAX * bytes as f64 * 1e9 / self.bytes_per_second) as u64)
+    }
+}
+
+/// A latency that the mean of several trips practically never exceeds.
+fn high_latency(latency: &Latency) -> Nanos {
+    match latency {
+        Latency::Fixed(span) => span.0,
+        Latency::Uniform(uniform) => uniform.max.0,
+        Latency::LogNormal(tail) => Nanos((tail.median.0.0 as f64 * libm::exp(3.0 * tail.sigma)) as u64),
+        Latency::Bursts(bursts) => high_latency(&bursts.usual).max(high_latency(&bursts.burst)),
+    }
+}
+
+/// The bytes of all operations that had begun, and of all that had ended, by each time.
+struct Traffic {
+    begun: Vec<(Mono, u64)>,
+    ended: Vec<(Mono, u64)>,
+}
+
+impl Traffic {
+    fn of(record: &RunRecord, workloads: &BTreeMap<String, &WorkSpec>) -> Traffic {
+        let mut traffic = Traffic { begun: Vec::new(), ended: Vec::new() };
+        for operation in &record.history {
+            let Some(workload) = workloads.get(&operation.client) else { continue };
+            let values = if workload.kind == WorkKind::ListAppend { VALUES_PER_TRANSACTION } else { 1 };
+            let extra = record.dispatches.get(&operation.id).map_or(0, |dispatch| dispatch.extra_bytes);
+            let bytes = (OVERHEAD_BYTES + values * workload.value.0 + extra) * u64::from(operation.sends);
+            traffic.begun.push((operation.invoked, bytes));
+            traffic.ended.push((operation.completed.unwrap_or(record.stopped), bytes));
+        }
+        for events in [&mut traffic.begun, &mut traffic.ended] {
+            events.sort_unstable();
+            let mut total = 0;
+            for (_, bytes) in events {
+                total += *bytes;
+                *bytes = total;
+            }
+        }
+        traffic
+    }
+
+    /// The bytes of the operations that were in progress at some time of `window`.
+    fn bytes_within(&self, window: Range<Mono>) -> u64 {
+        let total_before = |events: &[(Mono, u64)], at: Mono| {
+            events[..events.partition_point(|(time, _)| *time < at)].last().map_or(0, |(_, total)| *total)
+        };
+        total_before(&self.begun, window.end).saturating_sub(total_before(&self.ended, window.start))
+    }
+}

@@ -1,0 +1,71 @@
+//! Calibrations of liveness, and of the order within pipelines.
+
+use squall_clock::Nanos;
+use squall_scenarios::run::run_record::RunRecord;
+use squall_sim::Outcome;
+
+use super::{Calibration, lasting, millis};
+
+const STREAM: &str = "kind = 'appends', rate = 10, in_flight = 20, timeout = '300ms'";
+
+pub(super) fn all() -> Vec<Calibration> {
+    vec![
+        lasting(3).alone().client("w", STREAM).tampered(withhold_replies).exactly("late-replies", 2),
+        // The pause begins after ten operations, and the run ends before the node has had its time to settle.
+        lasting(2)
+            .alone()
+            .client("w", STREAM)
+            .fault(1_000, 100, "pause", "node = 'a'")
+            .equal_to_count("unjudged-replies", |record| record.history.len() as u64 - 10),
+        lasting(1)
+            .alone()
+            .client("w", STREAM)
+            .tampered(|record| {
+                let data = record.final_data.as_mut().expect("the node was read");
+                data.appended.values_mut().for_each(|entries| entries.swap(3, 4));
+            })
+            .exactly("reordered-requests", 1),
+        lasting(2)
+            .with_replica()
+            .line("sentinel = [{}]")
+            .client("w", STREAM)
+            .tampered(|record| {
+                let last = record.samples.iter_mut().rfind(|sample| sample.node == "b").expect("a sample");
+                last.state.is_primary = true;
+            })
+            .exactly("needless-elections", 1),
+        // The pause ends at 2 s, and the load at 10 s.
+        lasting(10)
+            .alone()
+            .client("w", STREAM)
+            .fault(1_900, 100, "pause", "node = 'a'")
+            .tampered(|record| overload(record, 20..usize::MAX))
+            .within("overload-after-trigger", millis(8_000..=8_000))
+            .exactly("metastable-failures", 1),
+        lasting(10)
+            .alone()
+            .client("w", STREAM)
+            .fault(1_900, 100, "pause", "node = 'a'")
+            .tampered(|record| overload(record, 20..50))
+            .within("overload-after-trigger", millis(3_000..=3_000)),
+    ]
+}
+
+/// Delays two replies by a second, one of them at a busy node, and closes the connection in place of a third.
+fn withhold_replies(record: &mut RunRecord) {
+    let second = Nanos::from_secs(1);
+    for number in [2, 15] {
+        record.history[number].completed = Some(record.history[number].invoked + second);
+    }
+    let busy_from = record.history[15].invoked;
+    record.busy.add("a", busy_from..busy_from + second);
+    record.history[0].outcome = Outcome::Unknown("the connection was closed".to_owned());
+}
+
+/// Makes these operations time out, at a node that is busy from the first of them on.
+fn overload(record: &mut RunRecord, operations: std::ops::Range<usize>) {
+    record.busy.add("a", record.history[operations.start].invoked..record.stopped);
+    for operation in record.history.iter_mut().take(operations.end).skip(operations.start) {
+        operation.outcome = Outcome::Unknown("timeout".to_owned());
+    }
+}
