@@ -6,6 +6,7 @@
 mod elections;
 mod figure;
 mod gossip_cost;
+mod overload;
 pub mod own_file;
 pub(crate) mod page;
 mod price_of_safety;

@@ -6,8 +6,8 @@ use squall_scenario_format::file::Scenario;
 
 use crate::measures::AllMeasures;
 use crate::study::{
-    Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, price_of_safety,
-    staleness,
+    Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, overload,
+    price_of_safety, staleness,
 };
 
 pub const STUDIES: &[Study] = &[
@@ -47,6 +47,9 @@ pub const STUDIES: &[Study] = &[
         ],
     },
     staleness::STALENESS,
+    overload::LAG_UNDER_LOAD,
+    overload::SYNC_BUFFERS,
+    overload::RETRIES,
     Study {
         name: "failover-time",
         title: "How long are writes not served?",

@@ -24,6 +24,7 @@ mod guest_servers;
 mod guests;
 mod hunting;
 mod hunting_setups;
+mod impatience;
 mod importing;
 mod inspectors;
 mod judged_share;
