@@ -74,12 +74,14 @@ pub mod junit;
 mod known_nodes;
 mod link;
 mod machine;
+mod multiplexer;
 mod network_control;
 mod network_paths;
 mod old_names;
 pub mod page;
 mod quantity;
 pub mod random;
+mod session;
 mod stream;
 mod testbed;
 mod timeline;
@@ -106,7 +108,9 @@ pub use fault::{
 };
 #[doc(hidden)]
 pub use held_output::HeldOutput;
-pub use history::{Action, Answer, FinalData, History, ListAccess, OpId, Operation, Outcome};
+pub use history::{
+    Action, Answer, Dispatch, FinalData, History, ListAccess, OpId, Operation, Outcome, PipelinePlace,
+};
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};
