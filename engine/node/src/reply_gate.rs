@@ -1,14 +1,24 @@
 //! The gate at which replies wait until the data that they show is safe.
 //!
 //! A reply can wait for three things: the append-only file, the commit in a group, and the securing of a key
-//! that has moved here. Each is measured by a growing number. A session stores the numbers that its output
-//! needs, and the gate stores those that have been reached.
+//! that has moved here. Each is measured by a growing number. A session stores the numbers that its latest
+//! replies need, and the gate stores those that have been reached.
+//!
+//! A client's requests go on running while its replies wait, so that a pipeline does not stand still for each
+//! sync or round trip. Its earlier replies then form *segments* with numbers of their own, and leave as soon as
+//! these are reached.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::iter;
 
 use squall_commands::session::ReplyWait;
-use squall_commands::{ClientId, Session};
+use squall_commands::{BlockedOn, Client, ClientId, Session};
+
+/// A client's requests stop when its replies wait for more than this much of the append-only file or of the
+/// replication stream. The writes of all clients count, so a hanging disk costs this and one batch of each.
+const UNSAFE_BYTES_MAX: u64 = 512 << 10;
+/// They also stop when its output is held and has grown beyond this size.
+const HELD_OUTPUT_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) struct ReplyGate {
     /// Positions in the append-only file.
@@ -17,6 +27,8 @@ pub(crate) struct ReplyGate {
     pub committed: Progress,
     /// The numbers of requests to secure the dataset.
     pub secured: Progress,
+    /// The clients whose output has been held in this turn, although they have sent no request in it.
+    pub held_receivers: Vec<ClientId>,
 }
 
 /// The progress of one of the three things that replies wait for, and the clients that wait for it.
@@ -33,10 +45,15 @@ pub(crate) struct Progress {
 impl ReplyGate {
     pub fn new() -> ReplyGate {
         let open = || Progress { reached: u64::MAX, clients: VecDeque::new() };
-        ReplyGate { log: open(), committed: open(), secured: Progress { reached: 0, ..open() } }
+        ReplyGate {
+            log: open(),
+            committed: open(),
+            secured: Progress { reached: 0, ..open() },
+            held_receivers: Vec::new(),
+        }
     }
 
-    /// Holds the session's output back until the append-only file and the group have come that far.
+    /// Holds the session's new output back until the append-only file and the group have come that far.
     pub fn hold(&mut self, session: &mut Session, log: Option<u64>, committed: Option<u64>) {
         let ReplyWait { log: awaited_log, committed: awaited_commit, .. } = &mut session.reply_wait;
         self.log.hold(session.id, awaited_log, log);
@@ -54,12 +71,56 @@ impl ReplyGate {
         self.log.clients.retain(|(_, client)| *client != session.id);
     }
 
-    /// Whether the session's output has to wait.
+    /// Whether the session's latest output has to wait.
     #[inline]
     pub fn holds(&self, session: &Session) -> bool {
-        let ReplyWait { log, committed, secured } = session.reply_wait;
-        self.log.is_before(log) || self.committed.is_before(committed) || self.secured.is_before(secured)
+        !self.has_reached(session.reply_wait)
     }
+
+    /// How many bytes at the start of the client's output may leave. `None` if nothing is held back.
+    #[inline]
+    pub fn output_limit(&self, client: &Client) -> Option<usize> {
+        if has_incomplete_reply(client) {
+            return Some(0);
+        }
+        self.holds(&client.session).then(|| client.segments.released_bytes(|wait| self.has_reached(wait)))
+    }
+
+    /// Whether the client's next request may run. If not, the client is woken when the gate advances.
+    #[inline]
+    pub fn has_room_for(&self, client: &Client) -> bool {
+        let ReplyWait { log, committed, secured } = client.session.reply_wait;
+        let is_full = || {
+            self.log.is_far_before(log)
+                || self.committed.is_far_before(committed)
+                // These numbers say nothing about memory, so only one batch of moved keys may wait.
+                || self.secured.is_before(secured)
+                || client.output.len() > HELD_OUTPUT_BYTES_MAX
+        };
+        !self.holds(&client.session) || !is_full()
+    }
+
+    #[inline]
+    fn has_reached(&self, ReplyWait { log, committed, secured }: ReplyWait) -> bool {
+        !(self.log.is_before(log) || self.committed.is_before(committed) || self.secured.is_before(secured))
+    }
+}
+
+/// Fixes what the client's output so far waits for, so that later output cannot delay it.
+///
+/// All of that output must have passed a flush, as it has between two turns. Otherwise the reply to a write
+/// would wait only for the writes before it.
+#[inline]
+pub(crate) fn end_segment(client: &mut Client) {
+    if client.output.has_slices() && !has_incomplete_reply(client) {
+        client.segments.end_at(client.output.buffered_len(), client.session.reply_wait);
+    }
+}
+
+/// While a script in a transaction is suspended, the reply to EXEC is incomplete. It is sent as a whole.
+#[inline]
+fn has_incomplete_reply(client: &Client) -> bool {
+    client.session.blocked == Some(BlockedOn::Script)
 }
 
 impl Progress {
@@ -69,8 +130,13 @@ impl Progress {
         position > self.reached
     }
 
+    fn is_far_before(&self, position: u64) -> bool {
+        position.saturating_sub(self.reached) > UNSAFE_BYTES_MAX
+    }
+
     fn hold(&mut self, client: ClientId, awaited: &mut u64, position: Option<u64>) {
-        if let Some(position) = position {
+        // A client that awaits this position is in the queue already. Its further reads must not lengthen that.
+        if let Some(position) = position.filter(|position| *position != *awaited) {
             *awaited = position;
             self.clients.push_back((position, client));
         }
@@ -85,6 +151,11 @@ impl Progress {
 
     /// Removes all waiting clients. The gate will not wake them, so the caller has to close them.
     pub fn take_clients(&mut self) -> impl Iterator<Item = ClientId> + use<> {
-        std::mem::take(&mut self.clients).into_iter().map(|(_, client)| client)
+        // A client is in the queue once for each of its batches.
+        let mut seen = BTreeSet::new();
+        std::mem::take(&mut self.clients)
+            .into_iter()
+            .map(|(_, client)| client)
+            .filter(move |client| seen.insert(*client))
     }
 }

@@ -5,7 +5,7 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
-    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
+    Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
@@ -16,7 +16,7 @@ use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
 use crate::proxy::{self, Proxy, Surroundings, Wait};
-use crate::slice;
+use crate::{reply_gate, slice};
 
 /// A batch is flushed early when its writes exceed this size. Later requests of the batch may have to wait
 /// for the replicas to take these writes.
@@ -126,6 +126,7 @@ pub(crate) fn data(
         return Taken { consumed: input.len(), ..Taken::default() };
     };
     client.output.set_unsent(unsent);
+    reply_gate::end_segment(&mut client);
     // A Redis or Valkey node that migrates slots speaks its own protocol, which a bridge translates.
     if client.session.peer == Peer::ForeignNode {
         engine.clients.put_back(client);
@@ -217,14 +218,12 @@ pub(crate) fn exchange(
     if matches!(client.session.round_stage, RoundStage::Gathered(_)) {
         return Exchange { consumed: taken.consumed, awaits_round: true, ..Exchange::default() };
     }
-    if !client.output.is_empty()
-        && !client.output.has_unsent()
-        && !is_replica
-        && !holds_output_back(subsystems, &client.session)
-    {
-        let count = client.output.move_to(output) as u64;
-        client.session.output_bytes += count;
-        engine.stats.output_bytes += count;
+    let count = subsystems.effects.gate.output_limit(client).unwrap_or(client.output.buffered_len());
+    if count > 0 && !client.output.has_unsent() && !is_replica {
+        client.output.move_first_to(count, output);
+        client.segments.advance(count);
+        client.session.output_bytes += count as u64;
+        engine.stats.output_bytes += count as u64;
         engine.stats.writes_processed += 1;
         engine.stats.io_thread_mut(client.session.io_thread).writes += 1;
         if counts_client_memory(engine) {
@@ -296,9 +295,12 @@ pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
 }
 
 pub(crate) fn has_output(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
-    let Some(Client { session, output, .. }) = engine.clients.get(id) else { return false };
+    let Some(client) = engine.clients.get(id) else { return false };
     let has_stream = || subsystems.replication.output_slices(id, &mut [IoSlice::new(&[])]) > 0;
-    !holds_output_back(subsystems, session) && (output.has_slices() || session.is_replica() && has_stream())
+    match subsystems.effects.gate.output_limit(client) {
+        Some(limit) => limit > 0,
+        None => client.output.has_slices() || client.session.is_replica() && has_stream(),
+    }
 }
 
 #[inline]
@@ -309,8 +311,8 @@ pub(crate) fn output_slices<'a>(
     slices: &mut [IoSlice<'a>],
 ) -> usize {
     let Some(client) = engine.clients.get(id) else { return 0 };
-    if holds_output_back(subsystems, &client.session) {
-        return 0;
+    if let Some(limit) = subsystems.effects.gate.output_limit(client) {
+        return client.output.first_slices(limit, slices);
     }
     let filled = client.output.slices(slices);
     // All replicas share one copy of the stream, which follows whatever is in a replica's own buffer.
@@ -318,14 +320,6 @@ pub(crate) fn output_slices<'a>(
         return subsystems.replication.output_slices(id, slices);
     }
     filled
-}
-
-/// Whether the client's output must not leave yet.
-fn holds_output_back(subsystems: &Subsystems, session: &Session) -> bool {
-    subsystems.effects.gate.holds(session)
-        // While a script in a transaction is suspended, the reply to EXEC is incomplete. It is sent as a
-        // whole.
-        || session.blocked == Some(BlockedOn::Script)
 }
 
 /// Whether a limit applies to the memory of clients. If so, a client's figure has to be updated as soon as
@@ -352,6 +346,7 @@ pub(crate) fn output_written(
     if !is_replica || !is_stream {
         let was_behind = client.session.frontend.is_link() && client.is_behind();
         client.output.advance(count);
+        client.segments.advance(count);
         is_drained = client.output.is_empty();
         // The link's requests were stopped until it had read enough of its replies.
         if was_behind && !client.is_behind() {
@@ -694,7 +689,7 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
         "Replica id={} addr={} sent a command that has a reply, disconnecting it",
         client.session.id.0, client.session.peer_address
     ));
-    client.output.clear();
+    client.discard_output();
     client.session.close_after_reply = true;
 }
 
@@ -712,7 +707,6 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> boo
             .as_ref()
             .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
         && !subsystems.waiters.contains(session.id)
-        // The gate holds a client's output as a whole, so further requests could keep delaying earlier
-        // replies. But a batch goes on after a round, or each request of a pipeline would wait for the disk.
-        && (!subsystems.effects.gate.holds(session) || session.round_stage != RoundStage::Outside)
+        // A batch goes on after a round, or each heavy request of a pipeline could wait for the disk.
+        && (subsystems.effects.gate.has_room_for(client) || session.round_stage != RoundStage::Outside)
 }

@@ -224,7 +224,7 @@ impl Subsystems {
     ) {
         for id in clients {
             if let Some(client) = engine.clients.get_mut(id) {
-                client.output.clear();
+                client.discard_output();
                 self.effects.close_client(engine, id);
             }
         }

@@ -15,6 +15,7 @@ use super::subsystems::Subsystems;
 use super::{requests, shutdown};
 use crate::effect::Effect;
 use crate::persistence::Recorded;
+use crate::reply_gate;
 
 /// The kinds of follow-up work, in the order of their priority.
 #[derive(Clone, Copy)]
@@ -41,12 +42,14 @@ pub(crate) enum Phase {
     Send,
     /// The server's other shards get their messages.
     Shards,
+    /// The output that clients have got without a request becomes a segment at the reply gate.
+    Segments,
 }
 
 /// The phase for each bit of a [`Due`]. The order must be that of the enum.
-const PHASES: [Phase; 11] = {
+const PHASES: [Phase; 12] = {
     use Phase::*;
-    [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send, Shards]
+    [Flush, Cluster, Role, Persist, Snapshot, Shutdown, Commit, SiteRole, Merge, Send, Shards, Segments]
 };
 
 /// A set of phases.
@@ -109,7 +112,7 @@ impl Subsystems {
             self.due = self.due.and(Phase::SiteRole).and(Phase::Merge).and(Phase::Send);
         }
         if self.due.0 != 0 {
-            self.run_phases(engine, Phase::Shards);
+            self.run_phases(engine, Phase::Segments);
         }
         if !self.waiters.is_empty() {
             self.wake_released(engine);
@@ -161,6 +164,7 @@ impl Subsystems {
                 Phase::Merge => self.merge(engine),
                 Phase::Send => self.send_to_sites(engine),
                 Phase::Shards => self.tell_other_shards(engine),
+                Phase::Segments => self.end_segments(engine),
             }
         }
     }
@@ -241,6 +245,10 @@ impl Subsystems {
                     client.session.wrote(offset, position);
                 }
                 self.effects.gate.hold(&mut client.session, log, commit.filter(|_| has_written));
+                if self.effects.gate.holds(&client.session) {
+                    self.effects.gate.held_receivers.push(id);
+                    self.due.mark(Phase::Segments);
+                }
                 if log.is_none() {
                     self.effects.push(Effect::WakeClient(id));
                 }
@@ -258,6 +266,16 @@ impl Subsystems {
             self.effects.gate.hold(session, log, commit);
             if engine.has_taken_moved_key {
                 self.hold_until_secured(engine, session);
+            }
+        }
+    }
+
+    /// Ends a segment for each client that has got messages or forwarded replies. The request loop does that before
+    /// each batch, but a subscriber sends none, and each further message would delay all earlier ones.
+    fn end_segments(&mut self, engine: &mut Engine) {
+        for id in self.effects.gate.held_receivers.drain(..) {
+            if let Some(receiver) = engine.clients.get_mut(id) {
+                reply_gate::end_segment(receiver);
             }
         }
     }

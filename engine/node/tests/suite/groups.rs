@@ -77,6 +77,23 @@ fn a_write_is_acknowledged_when_a_majority_has_it() {
 }
 
 #[test]
+fn a_committed_write_is_acknowledged_while_later_ones_of_its_client_are_not() {
+    let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "no"]);
+    mesh.servers[B].hold_disk = true;
+    mesh.servers[C].hold_disk = true;
+    mesh.send_raw(A, b"INCR n\r\n");
+    mesh.run(millis(1));
+    for count in 1..10 {
+        mesh.send_raw(A, b"INCR n\r\n");
+        mesh.run(millis(1));
+        assert_eq!(mesh.reply(A), None, "no other member has logged write {count}");
+        mesh.perform_one(B);
+        mesh.run(millis(1));
+        assert_eq!(mesh.reply(A), Some(Value::Integer(count)));
+    }
+}
+
+#[test]
 fn a_lost_primary_is_replaced_within_a_second_and_takes_its_tail_back() {
     let mut mesh = group(&[]);
     assert_eq!(mesh.text(A, &["SET", "kept", "1"]), "OK");

@@ -29,6 +29,7 @@ mod readiness;
 mod replication;
 mod replication_histories;
 mod replication_roles;
+mod reply_gate;
 mod rewind;
 mod rounds;
 mod scripts;

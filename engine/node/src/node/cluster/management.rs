@@ -131,6 +131,7 @@ impl Subsystems {
             for id in engine.clients.ids().collect::<Vec<_>>() {
                 if let Some(it) = engine.clients.get_mut(id) {
                     it.session.reply_wait.committed = 0;
+                    it.segments.clear();
                 }
             }
             engine.node_status.group = None;

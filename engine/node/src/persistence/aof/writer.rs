@@ -120,7 +120,7 @@ const SYNC_PERIOD: Nanos = Nanos::from_secs(1);
 /// last seconds.
 const SYNC_TIMEOUT: Nanos = Nanos::from_secs(2);
 /// The most data that may pile up while the disk hangs. The limit is for writes from other servers, since
-/// clients wait for their replies anyway.
+/// the reply gate stops clients much earlier.
 const STALLED_BYTES_MAX: u64 = 64 << 20;
 
 impl Writer {
