@@ -48,6 +48,8 @@ pub(crate) struct Connection<H: Host, S: Stream> {
     accepts_input: bool,
     /// Whether output may be waiting.
     has_output: bool,
+    /// Whether the node knows that the client has sent all that it will.
+    has_reported_end: bool,
     /// Whether the node knows the names in the peer's certificate, or there is none.
     is_certificate_known: bool,
     /// Set if the bus watchdog may write to this connection as well.
@@ -98,6 +100,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
             buffered_input: BytesMut::new(),
             accepts_input: true,
             has_output: true,
+            has_reported_end: false,
             is_certificate_known: false,
             shared_writer: None,
         }
@@ -153,7 +156,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         scratch.reserve(READ_BYTES_MAX);
         let count = match socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX) {
             // A lingering client has closed only its sending side, and is still owed replies.
-            Err(error) if socket::is_end_of_input(&error) && self.kind.lingers(&driver.node()) => None,
+            Err(error) if socket::is_end_of_input(&error) && self.linger() => None,
             received => received?,
         };
         let count = count.ok_or(Interrupt::Idle)?;
@@ -181,6 +184,22 @@ impl<H: Host, S: Stream> Connection<H, S> {
             }
         }
         Ok(count == READ_BYTES_MAX)
+    }
+
+    /// Handles the end of the input. Returns whether the connection stays for the requests and replies that are left.
+    #[cold]
+    fn linger(&mut self) -> bool {
+        let ConnectionKind::Client(id) = self.kind else { return false };
+        let lingers = match self.driver.inspect(|node| node.lingering(id)) {
+            Lingering::No => false,
+            // TLS may still hold the end of the last reply, or the next poll may have buffered input to offer.
+            Lingering::ForWorkers => self.has_output,
+            Lingering::Yes => true,
+        };
+        if lingers && !std::mem::replace(&mut self.has_reported_end, true) {
+            self.driver.turn(|node, now| node.client_input_ended(id, now));
+        }
+        lingers
     }
 
     fn has_input_backlog(&self) -> bool {
@@ -357,10 +376,6 @@ impl ConnectionKind {
             ConnectionKind::Client(id) => node.wants_input(id),
             ConnectionKind::Link(_) => true,
         }
-    }
-
-    fn lingers(self, node: &Node) -> bool {
-        matches!(self, ConnectionKind::Client(id) if node.lingering(id) == Lingering::Yes)
     }
 
     fn reads_ahead(self, node: &Node) -> bool {

@@ -26,6 +26,8 @@ pub(crate) struct Entry {
     /// The names in the client's certificate, with its first input.
     pub certificate: Option<Box<CertifiedNames>>,
     pub input: Input,
+    /// The client has sent all that it will. Only one entry of a connection says so.
+    pub reports_end: bool,
     /// Bytes of earlier output that the worker could not send yet. `None`: no news.
     pub unsent: Option<usize>,
     /// What the node has made of it.
@@ -99,6 +101,7 @@ impl Entry {
         Entry {
             client,
             certificate: None,
+            reports_end: false,
             input,
             unsent,
             exchange: Exchange::default(),

@@ -35,6 +35,9 @@ pub(super) struct Connection<S> {
     /// Whether the node wants input to be read, and to see how much waits, although it accepts none.
     reads_ahead: bool,
     lingering: Lingering,
+    /// Whether the client has sent all that it will, and whether the node knows that.
+    has_input_ended: bool,
+    has_reported_end: bool,
     /// Output that the socket had no room for.
     output: Output,
     /// The length of `output` that the node knows of.
@@ -74,6 +77,8 @@ impl<S: Stream> Connection<S> {
             accepts_input: true,
             reads_ahead: false,
             lingering,
+            has_input_ended: false,
+            has_reported_end: false,
             output: Output::new(),
             reported_unsent: 0,
             is_flushed: true,
@@ -166,8 +171,10 @@ impl<S: Stream> Connection<S> {
             // The usual case: a short output that leaves without another copy.
             Some(bytes) => {
                 let context = &mut Context::from_waker(&self.waker);
-                let sent = socket::write(&mut self.stream, context, &[IoSlice::new(bytes)])?;
-                self.output.extend(&bytes[sent.unwrap_or(0)..]);
+                match socket::write(&mut self.stream, context, &[IoSlice::new(bytes)]) {
+                    Ok(sent) => self.output.extend(&bytes[sent.unwrap_or(0)..]),
+                    Err(error) => self.write_failed(error)?,
+                }
             }
         }
         Ok(())
@@ -206,7 +213,9 @@ impl<S: Stream> Connection<S> {
             || self.reads_ahead && self.input.len() > buffered.max(BUFFERED_INPUT_BYTES_MAX);
         // A change in the unsent output is reported even without input, because the node counts it against
         // the client's limits, and may be holding requests back until it shrinks.
-        let is_due = self.is_input_due && offers_input || self.output.len() != self.reported_unsent;
+        let is_due = self.is_input_due && offers_input
+            || self.output.len() != self.reported_unsent
+            || self.has_input_ended && !self.has_reported_end;
         // The read above may have submitted an entry already, and only one may be on its way.
         if is_due && !self.is_submitted {
             let mut input = match offers_input {
@@ -222,6 +231,7 @@ impl<S: Stream> Connection<S> {
         self.is_submitted = true;
         self.reported_unsent = self.output.len();
         let mut entry = Entry::new(self.client, input, Some(self.reported_unsent));
+        entry.reports_end = self.has_input_ended && !std::mem::replace(&mut self.has_reported_end, true);
         // The certificate can log the client in. Reporting it a second time would undo a later AUTH.
         if !self.is_certificate_known {
             self.is_certificate_known = true;
@@ -232,12 +242,29 @@ impl<S: Stream> Connection<S> {
 
     fn send(&mut self) -> Result<(), End> {
         let context = &mut Context::from_waker(&self.waker);
-        match socket::send(&mut self.stream, context, &mut self.output)? {
-            Sent::All => self.is_flushed = true,
-            Sent::StreamIsFull => {}
-            Sent::TurnIsOver => self.waker.wake_by_ref(),
+        match socket::send(&mut self.stream, context, &mut self.output) {
+            Ok(Sent::All) => self.is_flushed = true,
+            Ok(Sent::StreamIsFull) => {}
+            Ok(Sent::TurnIsOver) => self.waker.wake_by_ref(),
+            Err(error) => self.write_failed(error)?,
         }
         Ok(())
+    }
+
+    /// Ends the connection, or only drops its output if requests are left.
+    fn write_failed(&mut self, error: io::Error) -> Result<(), End> {
+        if !self.has_requests_to_finish() {
+            return Err(error.into());
+        }
+        self.output.clear();
+        self.is_flushed = true;
+        Ok(())
+    }
+
+    /// Whether requests have arrived that must run even if the connection breaks. A write behind a slow read
+    /// would otherwise be lost when its client closes, whereas a single thread executes both before it sends.
+    fn has_requests_to_finish(&self) -> bool {
+        self.is_input_due && self.lingering != Lingering::No
     }
 
     /// Reads once, to the end of the batch's input, and submits what it has read.
@@ -293,16 +320,18 @@ impl<S: Stream> Connection<S> {
     /// Appends what has arrived to `buffer`. `None`: nothing has.
     fn read(&mut self, buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, End> {
         let context = &mut Context::from_waker(&self.waker);
-        // A client of the proxy or of Memcached's protocol may close its side right after its requests, and
-        // is still owed the replies. With `ForWorkers` the node is done, so only what this worker holds keeps
-        // the connection open.
+        // A client may close its side right after its requests, and is still owed the replies. With
+        // `ForWorkers` the node is done, so only what this worker holds keeps the connection open.
         let lingers = match self.lingering {
             Lingering::No => false,
             Lingering::ForWorkers => self.is_input_due || !self.is_flushed,
             Lingering::Yes => true,
         };
         match socket::receive(&mut self.stream, context, buffer, bytes_max) {
-            Err(error) if lingers && socket::is_end_of_input(&error) => Ok(None),
+            Err(error) if lingers && socket::is_end_of_input(&error) || self.has_requests_to_finish() => {
+                self.has_input_ended = true;
+                Ok(None)
+            }
             received => Ok(received?),
         }
     }

@@ -234,6 +234,9 @@ fn execute<H: Host>(driver: &Rc<Driver<H>>, batch: &mut Batch, first: usize, off
         if let Some(names) = entry.certificate.take() {
             node.client_certified(entry.client, names.common_name.as_deref(), &names.uris, now);
         }
+        if std::mem::take(&mut entry.reports_end) {
+            node.client_input_ended(entry.client, now);
+        }
         exchange(&driver.workers, &mut node, entry, input, output, now);
         driver.perform_effects(&mut node, now);
         if driver.is_paused() {

@@ -17,6 +17,9 @@ use crate::slice;
 /// A thread would not free memory sooner: the allocator's locks and caches are shared, and the entries would
 /// have to be handed over. Slices also behave the same in the simulator.
 const FREE_PERIOD: Nanos = Nanos::from_millis(10);
+/// How long a client whose input has ended may wait for a hold or at the reply gate. While a disk hangs, the
+/// connections of clients that have timed out would otherwise pile up to `maxclients`.
+const LINGERING_TIME_MAX: Nanos = Nanos::from_secs(30);
 
 pub(crate) struct Cron {
     pub next_round: Mono,
@@ -92,11 +95,10 @@ impl Subsystems {
         for id in ids {
             let Some(mut client) = engine.clients.take(id) else { continue };
             let session = &mut client.session;
-            if session.blocked.is_some()
-                || session.is_postponed
-                || session.proxy_bytes > 0
-                || self.effects.gate.holds(session)
-            {
+            let is_held = session.is_postponed || self.effects.gate.holds(session);
+            let has_lingered = client.has_input_ended
+                && engine.data.now.mono.since(session.last_interaction) > LINGERING_TIME_MAX;
+            if session.blocked.is_some() || session.proxy_bytes > 0 || is_held {
                 session.last_seen_waiting = engine.data.now.mono;
             }
             let idle = engine.data.now.mono.since(session.last_interaction.max(session.last_seen_waiting));
@@ -109,6 +111,8 @@ impl Subsystems {
                 || engine.scripts.is_suspended();
             if idle_max > Nanos::ZERO && idle > idle_max && !spared {
                 engine.stats.memcached.idle_kicks += 1;
+                self.effects.push(Effect::CloseClient(id));
+            } else if is_held && has_lingered {
                 self.effects.push(Effect::CloseClient(id));
             } else {
                 requests::close_if_over_limit(engine, self, &mut client);

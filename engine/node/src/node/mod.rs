@@ -483,6 +483,11 @@ impl Node {
         client.map_or(Lingering::No, |client| requests::lingering(&self.engine, &self.subsystems, client))
     }
 
+    /// Reports the end of the input of a client whose connection stays, because it is [`Node::lingering`].
+    pub fn client_input_ended(&mut self, id: ClientId, now: Now) {
+        self.input(now, |engine, subsystems| requests::input_ended(engine, subsystems, id));
+    }
+
     /// How many bytes are missing from the argument that the client is sending, or zero if that is unknown.
     /// The driver can reserve that much in a buffer for this client alone.
     pub fn bytes_wanted(&self, id: ClientId) -> usize {

@@ -12,6 +12,7 @@ mod decisions;
 mod drains;
 mod failover;
 mod groups;
+mod half_close;
 mod hostile_primary;
 mod index_versions;
 mod large_values;

@@ -17,6 +17,7 @@ mod certificates;
 mod client;
 mod dataset;
 mod dataset_guard;
+mod half_close;
 mod harness;
 mod load;
 mod pki;

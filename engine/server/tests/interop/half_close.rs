@@ -1,0 +1,67 @@
+//! Clients that close their sending side right after their requests, as `nc -N` does. The expected replies are those of
+//! Redis, which `SQUALL_SERVER` can confirm.
+
+use crate::harness::{Server, eventually};
+
+const SLOW_READ: &str = "LRANGE list 0 -1";
+
+fn server_with_a_long_list(threads: &str) -> Server {
+    let server = Server::squall(&["--io-threads", threads, "--appendonly", "yes", "--appendfsync", "always"]);
+    server.client().done(&[&["RPUSH", "list"][..], &vec!["x"; 20_000]].concat());
+    server
+}
+
+/// Sends `request` between two increments of a new counter, ends the input, and returns all replies.
+fn replies_around(server: &Server, request: &str) -> String {
+    let mut client = server.client();
+    client.done(&["DEL", "n"]);
+    assert!(client.send(format!("INCR n\r\n{request}\r\nINCR n\r\n").as_bytes()));
+    client.finish_sending();
+    String::from_utf8_lossy(&client.rest()).into_owned()
+}
+
+#[test]
+fn all_requests_before_the_end_of_the_input_are_answered() {
+    for threads in ["1", "3"] {
+        let server = server_with_a_long_list(threads);
+        for request in
+            ["PING", SLOW_READ, "EVAL \"for i = 1, 1000000 do end\" 0", "SAVE", "CONFIG SET appendonly no"]
+        {
+            let replies = replies_around(&server, request);
+            assert!(
+                replies.starts_with(":1\r\n") && replies.ends_with("\r\n:2\r\n"),
+                "{threads} threads, {request}: {replies:.100}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_end_of_the_input_cancels_a_request_that_could_wait_for_ever() {
+    for threads in ["1", "3"] {
+        let server = server_with_a_long_list(threads);
+        for (request, replies) in [
+            ("BLPOP nothing 0", ":1\r\n"),
+            ("XREAD BLOCK 0 STREAMS nothing $", ":1\r\n"),
+            ("WAIT 1 0", ":1\r\n"),
+            ("CLIENT PAUSE 1000000 WRITE", ":1\r\n+OK\r\n"),
+        ] {
+            assert_eq!(replies_around(&server, request), replies, "{threads} threads, {request}");
+            server.client().done(&["CLIENT", "UNPAUSE"]);
+            assert_eq!(
+                server.client().text(&["GET", "n"]).as_deref(),
+                Some("1"),
+                "{threads} threads, {request}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_write_behind_slow_reads_is_executed_although_its_client_is_gone() {
+    let server = server_with_a_long_list("3");
+    assert!(server.client().send(format!("PING\r\n{SLOW_READ}\r\n{SLOW_READ}\r\nINCR n\r\n").as_bytes()));
+    let mut observer = server.client();
+    eventually("the write is executed", || observer.integer(&["EXISTS", "n"]) == 1);
+    eventually("the client is forgotten", || observer.info("connected_clients").as_deref() == Some("1"));
+}
