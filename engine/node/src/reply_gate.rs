@@ -12,7 +12,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::iter;
 
 use squall_commands::session::ReplyWait;
-use squall_commands::{BlockedOn, Client, ClientId, Session};
+use squall_commands::{BlockedOn, Client, ClientId, Clients, Session};
 
 /// A client's requests stop when its replies wait for more than this much of the append-only file or of the
 /// replication stream. The writes of all clients count, so a hanging disk costs this and one batch of each.
@@ -38,13 +38,15 @@ pub(crate) struct ReplyGate {
 pub(crate) struct Progress {
     /// The position that has been reached. `u64::MAX` lets every reply pass, as on a server without a group.
     reached: u64,
+    /// The lowest position to which `reached` has gone back, until the clients beyond it are queued again.
+    setback: Option<u64>,
     /// The waiting clients, in the order of the positions that they wait for.
     clients: VecDeque<(u64, ClientId)>,
 }
 
 impl ReplyGate {
     pub fn new() -> ReplyGate {
-        let open = || Progress { reached: u64::MAX, clients: VecDeque::new() };
+        let open = || Progress { reached: u64::MAX, setback: None, clients: VecDeque::new() };
         ReplyGate {
             log: open(),
             committed: open(),
@@ -69,6 +71,18 @@ impl ReplyGate {
     pub fn excuse_from_log(&mut self, session: &mut Session) {
         session.reply_wait.log = 0;
         self.log.clients.retain(|(_, client)| *client != session.id);
+    }
+
+    /// Queues the clients that wait again because the log's position has gone back. Otherwise:
+    ///
+    /// 1. With `appendfsync everysec`, a client gets its reply when position 100 is written, and leaves the queue.
+    /// 2. The policy becomes `always`, and only position 50 is synced. So the gate holds the client again.
+    /// 3. The sync finishes, but nobody wakes the client.
+    pub fn requeue_for_log(&mut self, clients: &Clients) {
+        let Some(setback) = self.log.setback.take() else { return };
+        let waits = clients.iter().map(|client| (client.session.reply_wait.log, client.session.id));
+        self.log.clients.extend(waits.filter(|(position, _)| *position > setback));
+        self.log.clients.make_contiguous().sort_by_key(|(position, _)| *position);
     }
 
     /// Whether the session's latest output has to wait.
@@ -117,6 +131,21 @@ pub(crate) fn end_segment(client: &mut Client) {
     }
 }
 
+/// Makes all clients forget the offsets that they have waited for, when the committed offset begins anew. Those that
+/// still wait must have been closed. Otherwise:
+///
+/// 1. A client's last reply has waited for offset 1000.
+/// 2. The node joins another group or takes a full sync, after which it knows only offset 10 to be committed.
+/// 3. The gate holds the client again, and the client gets no more replies.
+pub(crate) fn forget_commits(clients: &mut Clients) {
+    for id in clients.ids().collect::<Vec<_>>() {
+        if let Some(client) = clients.get_mut(id) {
+            client.session.reply_wait.committed = 0;
+            client.segments.clear();
+        }
+    }
+}
+
 /// While a script in a transaction is suspended, the reply to EXEC is incomplete. It is sent as a whole.
 #[inline]
 fn has_incomplete_reply(client: &Client) -> bool {
@@ -144,6 +173,9 @@ impl Progress {
 
     /// Advances to `position`, and yields the clients whose wait for it is over.
     pub fn reach(&mut self, position: u64) -> impl Iterator<Item = ClientId> {
+        if position < self.reached {
+            self.setback = Some(self.setback.map_or(position, |earlier| earlier.min(position)));
+        }
         self.reached = position;
         iter::from_fn(move || self.clients.pop_front_if(|(awaited, _)| *awaited <= position))
             .map(|(_, client)| client)

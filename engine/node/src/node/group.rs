@@ -180,6 +180,7 @@ impl Subsystems {
         }
         // Replies that wait show the data that is gone, and the new offsets say nothing about it.
         self.close_unanswered_clients(engine);
+        crate::reply_gate::forget_commits(&mut engine.clients);
         let parse = |line: String| {
             let mut words = line.splitn(3, ' ');
             let begin = words.next()?.parse().ok()?;

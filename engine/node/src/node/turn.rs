@@ -287,6 +287,7 @@ impl Subsystems {
         if self.securing.is_busy() {
             self.poll_securing(engine);
         }
+        self.effects.gate.requeue_for_log(&engine.clients);
         self.persistence.poll_log(engine, &mut self.effects);
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());

@@ -1,5 +1,6 @@
 //! Replies that wait for the disk leave as soon as their own data is safe, whatever follows them.
 
+use squall_clock::Nanos;
 use squall_node::{ClientId, DiskQueue};
 
 use crate::common::World;
@@ -83,4 +84,17 @@ fn a_hanging_disk_stops_a_client_before_much_has_piled_up() {
             assert_eq!(std::iter::from_fn(|| world.reply(client)).count(), 31);
         }
     }
+}
+
+#[test]
+fn a_client_is_woken_after_the_policy_has_become_stricter() {
+    let mut world = World::new(&["--appendonly", "yes", "--appendfsync", "no"]);
+    world.held = vec![DiskQueue::LogSync];
+    let client = world.connect();
+    let operator = world.connect();
+    world.call(client, &["INCR", "n"]);
+    world.try_call(operator, &["CONFIG", "SET", "appendfsync", "always"]);
+    world.advance(Nanos::from_millis(200));
+    world.send(client, b"EXISTS n\r\n");
+    assert_eq!(after_a_sync(&mut world, client), ":1\r\n");
 }

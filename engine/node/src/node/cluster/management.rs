@@ -124,16 +124,7 @@ impl Subsystems {
             state.links.close_all(&mut self.effects);
             self.close_unanswered_clients(engine);
             self.effects.release_committed(u64::MAX);
-            // The sessions must forget the offsets of this group. Otherwise:
-            // 1. A client's last reply has waited for offset 1000.
-            // 2. The node joins a group that has committed only offset 10.
-            // 3. The reply gate holds the client again, and the client gets no more replies.
-            for id in engine.clients.ids().collect::<Vec<_>>() {
-                if let Some(it) = engine.clients.get_mut(id) {
-                    it.session.reply_wait.committed = 0;
-                    it.segments.clear();
-                }
-            }
+            crate::reply_gate::forget_commits(&mut engine.clients);
             engine.node_status.group = None;
             engine.data.write_holds.by_group = false;
             engine.group_view = Default::default();
