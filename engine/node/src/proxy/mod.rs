@@ -76,7 +76,7 @@ use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};
 use squall_resp::Output;
 
 use self::links::ShardLinks;
-use self::queue::ProxyClient;
+use self::queue::{Lane, ProxyClient};
 use self::routes::Routes;
 use crate::effect::{Effects, LinkId};
 
@@ -128,9 +128,14 @@ impl Proxy {
     /// costs more than making many replies.
     pub fn end_batch(&mut self, connection: &mut Client) {
         let Some(client) = self.client_mut(connection.session.id) else { return };
-        match client.queue.entries.back_mut() {
-            Some(last) => last.ends_batch = true,
-            None => client.queue.release(&mut connection.output),
+        let mut may_complete_soon = false;
+        if let Some(last) = client.queue.entries.back_mut() {
+            last.ends_batch = true;
+            // A request such as BLPOP may wait for ever, and the replies before it must not wait with it.
+            may_complete_soon = last.kind.parts().first().is_none_or(|part| part.lane != Lane::Blocking);
+        }
+        if !may_complete_soon {
+            client.queue.release(&mut connection.output);
         }
         connection.session.proxy_bytes = client.held_bytes();
     }

@@ -21,6 +21,18 @@ fn promote_c(mesh: &mut Mesh) {
 }
 
 #[test]
+fn replies_do_not_wait_for_a_later_request_that_blocks() {
+    let mesh = &mut replicated(&[]);
+    for at in [A, B] {
+        for blocking in ["BLPOP nothing 0", "WAIT 5 0"] {
+            let client = &mut Plain::at(mesh, at);
+            client.send(mesh, &format!("SET a 1; PING; {blocking}"));
+            assert_eq!(client.receive(mesh, Nanos::ZERO), "OK; PONG", "{blocking} at {at}");
+        }
+    }
+}
+
+#[test]
 fn a_replica_answers_as_its_primary_does() {
     let mesh = &mut replicated(&[]);
     for at in [A, B] {
