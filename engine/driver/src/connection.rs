@@ -190,10 +190,13 @@ impl<H: Host, S: Stream> Connection<H, S> {
     #[cold]
     fn linger(&mut self) -> bool {
         let ConnectionKind::Client(id) = self.kind else { return false };
+        // The reply gate can have room again before it wakes the client, whose input then still waits here.
+        let has_due_input =
+            !self.accepts_input && !self.buffered_input.is_empty() && self.driver.node().wants_input(id);
         let lingers = match self.driver.inspect(|node| node.lingering(id)) {
             Lingering::No => false,
-            // TLS may still hold the end of the last reply, or the next poll may have buffered input to offer.
-            Lingering::ForWorkers => self.has_output,
+            // TLS may still hold the end of the last reply.
+            Lingering::ForWorkers => self.has_output || has_due_input,
             Lingering::Yes => true,
         };
         if lingers && !std::mem::replace(&mut self.has_reported_end, true) {

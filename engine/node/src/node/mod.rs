@@ -28,6 +28,7 @@
 //! # Other modules
 //!
 //! - `memcached` and `loopback` feed the request loop from Memcached clients and from this node's own proxy.
+//! - `half_close` finishes the requests of a client that has closed its sending side.
 //! - `rounds` lets heavy requests of several clients run side by side.
 //! - `securing` makes keys that move to this shard durable before their source deletes them.
 //! - `previews` tells which of the less tested features are in use.
@@ -41,6 +42,7 @@ mod control;
 mod cron;
 mod decisions;
 mod group;
+mod half_close;
 pub(crate) mod invariants;
 mod log_reload;
 mod loopback;
@@ -480,12 +482,12 @@ impl Node {
     /// later.
     pub fn lingering(&self, id: ClientId) -> Lingering {
         let client = self.engine.clients.get(id);
-        client.map_or(Lingering::No, |client| requests::lingering(&self.engine, &self.subsystems, client))
+        client.map_or(Lingering::No, |client| half_close::lingering(&self.engine, &self.subsystems, client))
     }
 
     /// Reports the end of the input of a client whose connection stays, because it is [`Node::lingering`].
     pub fn client_input_ended(&mut self, id: ClientId, now: Now) {
-        self.input(now, |engine, subsystems| requests::input_ended(engine, subsystems, id));
+        self.input(now, |engine, subsystems| half_close::input_ended(engine, subsystems, id));
     }
 
     /// How many bytes are missing from the argument that the client is sending, or zero if that is unknown.

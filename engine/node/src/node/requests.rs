@@ -5,14 +5,13 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
-    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, Hold, LogLevel, RoundStage, Session,
-    shards,
+    Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
-use super::memcached;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
+use super::{half_close, memcached};
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
@@ -157,7 +156,7 @@ pub(crate) fn data(
     subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
     if client.has_input_ended {
-        cancel_endless_wait(engine, subsystems, &mut client.session);
+        half_close::cancel_endless_wait(engine, subsystems, &mut client.session);
     }
     taken.closes = client.session.close_after_reply && client.output.is_empty();
     engine.clients.put_back(client);
@@ -244,62 +243,8 @@ pub(crate) fn exchange(
         bytes_wanted: if is_incomplete { client.bytes_wanted() } else { 0 },
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
-        lingering: lingering(engine, subsystems, client),
+        lingering: half_close::lingering(engine, subsystems, client),
         awaits_round: false,
-    }
-}
-
-/// Whether the connection has to stay open after the end of its input.
-///
-/// Redis answers all that it has read before it notices the end, because it never waits for anything in between. So
-/// the waits that only this server has must not cost a client its requests or replies.
-pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
-    let Client { session, output, .. } = client;
-    // Another server never closes only one side, and what it has given up must not run later.
-    if !matches!(session.peer, Peer::Client | Peer::ImportSource) || session.frontend.is_link() {
-        return Lingering::No;
-    }
-    if may_wait_for_ever(engine, subsystems, session) {
-        // A forwarded command can be cancelled only by closing its client.
-        let has_earlier_replies = !output.is_empty() && session.frontend.is_direct();
-        return if has_earlier_replies { Lingering::Yes } else { Lingering::No };
-    }
-    let is_done = session.proxy_bytes == 0
-        && output.is_empty()
-        && (session.close_after_reply || may_execute(engine, subsystems, client));
-    if is_done { Lingering::ForWorkers } else { Lingering::Yes }
-}
-
-/// Whether the client is in one of the waits that Redis has too, and in which it takes the end of the input
-/// for a disconnect: a blocking command, or CLIENT PAUSE.
-#[inline]
-fn may_wait_for_ever(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
-    // XREAD is a blocking command, but may merely be waiting for the thread that writes its long reply.
-    let is_slow_read = session.blocked == Some(BlockedOn::Pending { only_reads: true });
-    let is_paused = session.is_postponed
-        && session.frontend.is_direct()
-        && subsystems.waiters.waits_for(session.id, Hold::Pause);
-    is_paused || is_in_blocking_command(engine, session) && !is_slow_read
-}
-
-/// Notes that a lingering client has sent all that it will.
-pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
-    let Some(mut client) = engine.clients.take(id) else { return };
-    client.has_input_ended = true;
-    cancel_endless_wait(engine, subsystems, &mut client.session);
-    engine.clients.put_back(client);
-}
-
-/// Cancels the blocked or paused request of a client whose input has ended, and all behind it. The client stays
-/// only for its earlier replies. It may be gone altogether, so an element that its BLPOP took would be lost.
-#[cold]
-fn cancel_endless_wait(engine: &mut Engine, subsystems: &mut Subsystems, session: &mut Session) {
-    if session.frontend.is_direct() && may_wait_for_ever(engine, subsystems, session) {
-        engine.data.blocked_clients.forget(session.id);
-        session.blocked.take_if(|blocked| *blocked == BlockedOn::Keys);
-        subsystems.waiters.forget(session.id);
-        session.is_postponed = false;
-        session.close_after_reply = true;
     }
 }
 
@@ -332,7 +277,7 @@ pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
 }
 
 /// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.
-fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
+pub(super) fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
     session.blocked.is_some()
         && session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::Blocking))
 }
@@ -742,7 +687,7 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
 
 /// Whether the session's next request may be executed now.
 #[inline(always)]
-fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
+pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
     let session = &client.session;
     session.blocked.is_none()
         && !client.is_behind()

@@ -1,0 +1,64 @@
+//! What becomes of a client whose input ends while its requests or replies wait.
+//!
+//! Redis answers all that it has read before it notices the end, because it waits for nothing in between. The waits that
+//! only this server has, for a disk, a thread or a group, must therefore not cost a client its requests or replies. Its
+//! connection *lingers* until they are done.
+
+use squall_commands::session::Peer;
+use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, Session};
+
+use super::requests::{Lingering, is_in_blocking_command, may_execute};
+use super::subsystems::Subsystems;
+
+/// Whether the connection has to stay open after the end of its input.
+#[inline]
+pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
+    let Client { session, output, .. } = client;
+    // Another server never closes only one side, and what it has given up must not run later.
+    let is_client = matches!(session.peer, Peer::Client | Peer::Monitor | Peer::ImportSource);
+    if !is_client || session.frontend.is_link() {
+        return Lingering::No;
+    }
+    if may_wait_for_ever(engine, subsystems, session) {
+        // A forwarded command can be cancelled only by closing its client.
+        let has_earlier_replies = !output.is_empty() && session.frontend.is_direct();
+        return if has_earlier_replies { Lingering::Yes } else { Lingering::No };
+    }
+    let is_done = session.proxy_bytes == 0
+        && output.is_empty()
+        && (session.close_after_reply || may_execute(engine, subsystems, client));
+    if is_done { Lingering::ForWorkers } else { Lingering::Yes }
+}
+
+/// Whether the client is in one of the waits that Redis has too, and in which it takes the end of the input
+/// for a disconnect: a blocking command, or CLIENT PAUSE.
+#[inline]
+fn may_wait_for_ever(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
+    // XREAD is a blocking command, but may merely be waiting for the thread that writes its long reply.
+    let is_slow_read = session.blocked == Some(BlockedOn::Pending { only_reads: true });
+    let is_paused = session.is_postponed
+        && session.frontend.is_direct()
+        && subsystems.waiters.waits_for(session.id, Hold::Pause);
+    is_paused || is_in_blocking_command(engine, session) && !is_slow_read
+}
+
+/// Notes that a lingering client has sent all that it will.
+pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
+    let Some(mut client) = engine.clients.take(id) else { return };
+    client.has_input_ended = true;
+    cancel_endless_wait(engine, subsystems, &mut client.session);
+    engine.clients.put_back(client);
+}
+
+/// Cancels the blocked or paused request of a client whose input has ended, and all behind it. The client stays
+/// only for its earlier replies. It may be gone altogether, so an element that its BLPOP took would be lost.
+#[cold]
+pub(super) fn cancel_endless_wait(engine: &mut Engine, subsystems: &mut Subsystems, session: &mut Session) {
+    if session.frontend.is_direct() && may_wait_for_ever(engine, subsystems, session) {
+        engine.data.blocked_clients.forget(session.id);
+        session.blocked.take_if(|blocked| *blocked == BlockedOn::Keys);
+        subsystems.waiters.forget(session.id);
+        session.is_postponed = false;
+        session.close_after_reply = true;
+    }
+}
