@@ -427,3 +427,22 @@ fn a_late_write_expires_although_two_sites_have_each_begun_its_key_anew() {
     reconcile(mesh);
     assert_at_rest(mesh, &[A, B, C]);
 }
+
+#[test]
+fn the_time_of_a_stable_key_does_not_revive_its_namesake_at_a_restored_site() {
+    let mesh = &mut sites(2);
+    heal(mesh);
+    let backup = mesh.servers[B].disk.clone();
+    say(mesh, A, "SADD roles guest");
+    heal(mesh);
+    mesh.isolate(A);
+    say(mesh, A, "EXPIRE roles 900");
+    mesh.servers[B].disk = backup;
+    start(mesh, B, 2);
+    say(mesh, B, "SADD roles admin; EXPIRE roles 1");
+    mesh.run(seconds(2));
+    say(mesh, B, "SADD roles editor");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "SORT roles ALPHA"), "editor guest");
+    assert_at_rest(mesh, &[A, B]);
+}

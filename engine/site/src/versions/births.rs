@@ -104,6 +104,11 @@ impl Births {
         self.0.retain(|birth| !birth.is_known_to(knew));
     }
 
+    /// The births that are among these batches.
+    pub fn among(&self, batches: &VersionVector) -> Births {
+        Births(self.0.iter().filter(|birth| birth.is_known_to(batches)).cloned().collect())
+    }
+
     /// Whether a time that has merged was given to a predecessor of the key. One known birth is enough for a
     /// time to count, because living namesakes share their longest time.
     pub fn outdate(&self, time: &Time) -> bool {

@@ -105,7 +105,12 @@ impl<'a> Sequence<'a> {
     ///    first round.
     /// 3. nyc expires the key when fra's first time has run out too. Its expiry is in the first round.
     /// 4. Only fra's second time cancels it. Without this search, the key would be lost.
-    fn canceller_behind(&self, at: usize, expiry: Expiry<'_>, births: &Births) -> Option<Version> {
+    fn canceller_behind<'b>(
+        &self,
+        at: usize,
+        expiry: Expiry<'_>,
+        births_for: impl Fn(&Time) -> &'b Births,
+    ) -> Option<Version> {
         let Author { version, knew } = expiry.author;
         self.prolongations.unknown(knew).find_map(|rows| {
             let behind = rows[rows.partition_point(|row| row.1 < at)..].iter().map(|row| self.effects[row.1]);
@@ -113,7 +118,7 @@ impl<'a> Sequence<'a> {
             concurrent
                 .filter_map(|it| Some((it, Time::of(it.change(), it.version)?)))
                 .find(|(it, time)| {
-                    time.cancels(expiry) && !(time.is_bound && births.are_unknown_to(&it.knew()))
+                    time.cancels(expiry) && !(time.is_bound && births_for(time).are_unknown_to(&it.knew()))
                 })
                 .map(|(_, time)| time.by)
         })
@@ -252,7 +257,18 @@ impl History {
         // author knew of no successor is one of the old key, and that key's times cancel it as usual.
         let no_births = Births::default();
         let births = if births.are_unknown_to(author.knew) { &no_births } else { births };
-        let in_force = || times.iter().filter(|time| time.cancels(expiry) && !births.outdate(time));
+        // A time without origins claims that every site knows its key. That is wrong at a site that has lost data,
+        // so such a time is judged only by the births that the expiry takes:
+        //
+        // 1. fra creates a set, which becomes stable, and then prolongs it.
+        // 2. nyc returns to an older backup. It creates a set of that name, which expires.
+        // 3. If fra's time cancelled that expiry, nyc's expired members would be back.
+        let taken_births = births.among(expiry.context);
+        let births_for = |time: &Time| {
+            let has_no_origins = time.origins.as_ref().is_some_and(VersionVector::is_empty);
+            if has_no_origins && !taken_births.is_empty() { &taken_births } else { births }
+        };
+        let in_force = || times.iter().filter(|time| time.cancels(expiry) && !births_for(time).outdate(time));
         if let Some(by) = in_force().map(|time| time.by).min() {
             return Some(Cancellation {
                 by,
@@ -260,8 +276,11 @@ impl History {
                 is_in_force: true,
             });
         }
-        let behind =
-            if self.may_be_cancelled(author) { sequence.canceller_behind(at, expiry, births) } else { None };
+        let behind = if self.may_be_cancelled(author) {
+            sequence.canceller_behind(at, expiry, births_for)
+        } else {
+            None
+        };
         // The time that has cancelled an expiry may be replaced afterwards, by a site that knows of no
         // expiry. A permanent cancellation prevents this loss:
         //
