@@ -23,6 +23,7 @@ use crate::clock::{Sleep, round_up};
 use crate::cluster_bus::BusState;
 use crate::connection::{ConnectionId, Connections};
 use crate::event_queue::{Event, EventQueue};
+use crate::held_output::HeldOutput;
 use crate::link::LinkSettings;
 use crate::machine::{Machine, MachineId};
 use crate::network_paths::NetworkPaths;
@@ -79,6 +80,8 @@ pub(crate) struct WorldState {
     pub(crate) paths: NetworkPaths,
     pub(crate) machines: Vec<Machine>,
     pub(crate) connections: Connections,
+    /// Set while a task runs whose work takes time.
+    pub(crate) held_output: Option<HeldOutput>,
     /// By the number of the connection.
     pub(crate) taps: BTreeMap<u64, Rc<dyn crate::stream::AcceptorTap>>,
     pub(crate) listener_serial: u64,
@@ -186,6 +189,7 @@ impl World {
             paths: NetworkPaths::new(seed, options.links),
             machines: Vec::new(),
             connections: Connections::default(),
+            held_output: None,
             taps: BTreeMap::new(),
             listener_serial: 0,
             link_changes: 0,
@@ -212,7 +216,7 @@ impl World {
             }
             state.now
         };
-        while let Some(event) = self.next_event_time(now) {
+        while let Some(event) = self.take_due_event(now) {
             match event {
                 Event::Wake(waker) => waker.wake(),
                 Event::Call(_) if self.state().frozen_before.is_some() => {}
@@ -236,7 +240,7 @@ impl World {
         }
     }
 
-    fn next_event_time(&self, now: Mono) -> Option<Event> {
+    fn take_due_event(&self, now: Mono) -> Option<Event> {
         let mut state = self.state();
         let event = state.queue.pop_due(now)?;
         state.events += 1;

@@ -20,10 +20,12 @@ pub(crate) struct Test {
     pub(crate) file: String,
     #[serde(skip)]
     pub(crate) companions: Companions,
-    /// It fails if its connections to other servers are led to the proxy, so they go where they were aimed.
+    /// Whether the test fails if its connections to other servers are redirected to the proxy. They are then left
+    /// alone.
     #[serde(skip)]
     pub(crate) needs_own_servers: bool,
-    /// The functions that run as long as a worker does. Each call that they make is an operation, and they are none.
+    /// The functions that run as long as a worker does. They are no operations themselves; each call that they make
+    /// is one.
     #[serde(skip)]
     pub(crate) loops: BTreeSet<String>,
 }
@@ -65,6 +67,10 @@ pub(crate) struct Origin {
     pub(crate) caller: Option<Frame>,
     /// The name of the client library.
     pub(crate) client: String,
+    /// The settings that decide what the client does when its connection breaks. They are only compared.
+    pub(crate) retry_settings: String,
+    /// The test has replaced the timers, so the client's wait before it reconnects may never end.
+    pub(crate) fake_timers: bool,
     /// The library sends this request again by itself.
     pub(crate) resent: bool,
     /// Commands with the same number, other than zero, form one pipeline.
@@ -102,7 +108,7 @@ pub(crate) struct Request {
     pub(crate) sent: Mono,
     /// When the server replied.
     pub(crate) answered: Option<Mono>,
-    /// Finds the same request in another run.
+    /// Identifies the same request in another run.
     pub(crate) label: Label,
     /// The body of the test was running, and not only its fixtures.
     pub(crate) is_during_body: bool,
@@ -135,7 +141,7 @@ pub(crate) struct Operation {
     pub(crate) end: End,
     /// The keys that somebody else has changed while it ran. Comparisons leave them out.
     pub(crate) foreign_keys: BTreeSet<Key>,
-    /// It has used one of those keys, so its outcome depends on timing.
+    /// Whether the operation has used one of the foreign keys, so that its outcome depends on timing.
     pub(crate) is_disturbed: bool,
 }
 
@@ -244,7 +250,9 @@ impl Request {
 
     /// The commands that touch data or channels.
     pub(crate) fn data_commands(&self) -> impl Iterator<Item = &Command> {
-        self.commands.iter().filter(|command| !matches!(command.access, Access::Support | Access::None))
+        self.commands
+            .iter()
+            .filter(|command| command.access.is_recorded() && command.access != Access::Support)
     }
 
     pub(crate) fn has(&self, access: Access) -> bool {
@@ -271,7 +279,7 @@ impl Request {
         self.commands.iter().flat_map(|command| &command.keys)
     }
 
-    /// The keys that it only looks at. A script that has changed nothing counts as a read.
+    /// The keys that the request reads. A script that has changed nothing counts as a read.
     pub(crate) fn keys_read(&self) -> impl Iterator<Item = &Key> {
         let reads = |command: &&Command| {
             command.reads() || command.access == Access::Script && self.changes.is_empty()

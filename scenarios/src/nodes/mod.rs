@@ -1,9 +1,10 @@
 //! What the testbed knows of the nodes: their state, roles and offsets, and whether they agree.
 
 pub mod binary;
-pub(crate) mod change_cost;
+pub mod busy_log;
 pub(crate) mod contents;
 pub mod convergence;
+pub(crate) mod cpu;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod exits;

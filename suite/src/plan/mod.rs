@@ -3,6 +3,9 @@
 //! A *point* is a place in one recording at which one kind of fault can do harm. A suite passes the same lines thousands of
 //! times, so the plan keeps one *target* for each kind of fault, source line and list of command names. A target has a few
 //! *candidates*, which are its points in the shortest tests. They are tried until one can be judged.
+//!
+//! A *rival* is another call of the suite that writes the same key, and plays the second client of a race. A
+//! *variant* is the same race in a call with other values.
 
 mod consumers;
 mod points;
@@ -20,13 +23,14 @@ pub(crate) use sites::Sites;
 use crate::finding::{Rule, Selector};
 use crate::patterns::cache_fills;
 use crate::recording::{Companions, Frame, Recording, Request};
+use points::Priority;
 use sites::lines_and_names;
 use variants::Variants;
 use writers::Writers;
 
-/// If a point cannot be judged in one test, so many are tried in all.
+/// The number of candidates that a target keeps, in case the first ones cannot be judged.
 const CANDIDATES_MAX: usize = 3;
-/// A race is tried against the writers of so many source lines.
+/// A race is tried against the writers of at most this many source lines.
 const RIVAL_LINES_MAX: usize = 6;
 
 /// A point in a test.
@@ -57,7 +61,7 @@ enum Call {
 }
 
 /// What points must share to count as the same. The text has source lines and the names of commands.
-type Identity = (Call, Kind, String);
+type Identity = (Call, Priority, String);
 
 /// Where a candidate is: its test, its kind, its request and its neighbour, and the writer of a torn read.
 type Position = (usize, Kind, usize, usize, Option<usize>);
@@ -89,7 +93,8 @@ impl Candidate {
         if self.point.kind == Kind::Consumer { self.neighbour() } else { self.request() }
     }
 
-    /// It does not depend on the order in which the tests were recorded. A test that needs others is the slowest.
+    /// Orders candidates by the cost of a run: tests that need no companions come first, and among them the
+    /// shortest. The order in which the tests were recorded plays no part.
     fn rank(&self) -> (Companions, usize, usize, usize) {
         (self.recording.test.companions, self.recording.requests.len(), self.test, self.point.request)
     }
@@ -111,6 +116,8 @@ impl Candidate {
 }
 
 impl Target {
+    /// Keeps the candidate if it is among the best. A second one from the same operation would most likely fail to
+    /// be judged for the same reason as the first.
     fn offer(&mut self, candidate: Candidate) {
         let has_operation = |other: &Candidate| {
             other.test == candidate.test
@@ -147,7 +154,7 @@ impl Plan {
             }
             for call in calls {
                 self.targets
-                    .entry((call, candidate.point.kind, place.clone()))
+                    .entry((call, candidate.point.priority(), place.clone()))
                     .or_default()
                     .offer(candidate.clone());
             }
@@ -158,14 +165,16 @@ impl Plan {
     /// before any gets its second, so that a time budget leaves out as few lines as possible.
     pub(crate) fn take_targets(&mut self) -> Vec<Target> {
         let mut merged: BTreeMap<Identity, Target> = BTreeMap::new();
-        for ((call, kind, _), target) in std::mem::take(&mut self.targets) {
+        for ((call, priority, _), target) in std::mem::take(&mut self.targets) {
             for candidate in target.candidates {
+                let kind = candidate.point.kind;
                 let place = place(&candidate, |request, depth| self.sites.identity(request, depth));
                 if matches!(kind, Kind::Race | Kind::StaleCheck) && call == Call::Any {
                     self.add_rivals(&candidate, &place, &mut merged);
                 }
+                // A stale check is tried only against rivals, since the same call does not change the checked key.
                 if kind != Kind::StaleCheck {
-                    merged.entry((call, kind, place)).or_default().offer(candidate);
+                    merged.entry((call, priority, place)).or_default().offer(candidate);
                 }
             }
         }
@@ -173,14 +182,14 @@ impl Plan {
         let mut ranked = Vec::new();
         for (identity, target) in merged {
             let best = &target.candidates[0];
-            let kind = best.point.kind;
-            // The last call of a function may also be its first, and is then tried once.
+            // One call can be the best candidate of several targets, such as `Call::Any` and `Call::Last`. It is
+            // tried once. Targets with rivals share their position too, but differ in the second client.
             if self.taken.insert(identity)
                 && (best.point.rival.is_some() || self.chosen.insert(best.position()))
             {
                 let earlier_faults =
                     faults_of_line.entry(self.sites.identity(best.subject(), 1)).or_default();
-                ranked.push(((*earlier_faults, kind, best.rank()), target));
+                ranked.push(((*earlier_faults, best.point.priority(), best.rank()), target));
                 *earlier_faults += 1;
             }
         }
@@ -211,12 +220,14 @@ impl Plan {
         }
         let rivals = self.writers.rivals(recording, operation, &recording.requests[write], key);
         for (line, writers) in rivals.into_iter().take(RIVAL_LINES_MAX) {
-            let kind = point.kind.against_a_rival();
-            let target = targets.entry((Call::Any, kind, format!("{place}\n{line}"))).or_default();
-            let room = CANDIDATES_MAX.saturating_sub(target.candidates.len());
-            let candidates =
-                writers.iter().map(|rival| Candidate { point: point.against(rival), ..race.clone() });
-            target.candidates.extend(candidates.take(room));
+            for rival in &writers {
+                let point = point.against(rival);
+                let target =
+                    targets.entry((Call::Any, point.priority(), format!("{place}\n{line}"))).or_default();
+                if target.candidates.len() < CANDIDATES_MAX {
+                    target.candidates.push(Candidate { point, ..race.clone() });
+                }
+            }
         }
     }
 }
@@ -240,10 +251,13 @@ pub(crate) fn common_depth(one: &[Frame], other: &[Frame]) -> Option<usize> {
 fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) -> String {
     let request = candidate.request();
     let neighbour = candidate.neighbour();
+    // A line that is safe with a client that gives up can write twice with one that retries.
+    let with_client =
+        |it: &Request| format!("{}\n{} {}", identify(it, 2), it.origin.client, it.origin.retry_settings);
     match candidate.point.kind {
         // What an error does is often decided by the caller of the function that sends the command.
-        Kind::Reset | Kind::LostReply => identify(request, 2),
-        Kind::Consumer => identify(neighbour, 2),
+        Kind::Reset | Kind::LostReply => with_client(request),
+        Kind::Consumer => with_client(neighbour),
         Kind::Unlock => identify(request, 1),
         _ => {
             let common = common_depth(&request.origin.frames, &neighbour.origin.frames).unwrap_or(0);
@@ -257,6 +271,7 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
     }
 }
 
+/// The kinds of calls for which this candidate can stand.
 fn calls(candidate: &Candidate) -> Vec<Call> {
     let Candidate { recording, point, .. } = candidate;
     let raises = recording.operation_of(point.request).is_some_and(|operation| operation.result().is_none());
@@ -275,6 +290,7 @@ fn calls(candidate: &Candidate) -> Vec<Call> {
             let write = &candidate.request().label;
             let mut of_next =
                 recording.requests.iter().filter(|it| it.label.operation == next.label.operation);
+            // The next call makes the same read but not the write, so this call has used up what was left.
             if !of_next.any(|it| it.label.signature == write.signature) {
                 calls.push(Call::BeforeALimit);
             }
