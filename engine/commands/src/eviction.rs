@@ -90,7 +90,11 @@ impl Engine {
             while self.is_over_maxmemory() && self.own_site().evict_expired() {
                 self.deliver_notifications();
                 rounds += 1;
-                if rounds * EXPIRED_KEYS_PER_ROUND >= budget {
+                // Backpressure begins only at the end of a turn. A whole slice of old values could take the versions
+                // far beyond their limit before that, here and at every site that merges the expiries.
+                let limit_bytes = self.config.site_log_bytes_max;
+                let is_full = keeps_all_keys && self.own_site().site.version_bytes(limit_bytes) > limit_bytes;
+                if is_full || rounds * EXPIRED_KEYS_PER_ROUND >= budget {
                     return EvictionOutcome::InProgress;
                 }
             }

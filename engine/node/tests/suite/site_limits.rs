@@ -407,3 +407,18 @@ fn a_burst_of_edits_waits_at_the_limit_although_no_site_is_connected() {
     assert!(mesh.reply(A).is_some());
     assert!(figure(mesh, A, "site_version_bytes") < LIMIT);
 }
+
+#[test]
+fn expired_keys_that_make_room_stop_at_the_limit() {
+    let mesh = &mut limited(2);
+    mesh.isolate(B);
+    repeat(mesh, A, 3_200, "'SET', 'session:' .. n, string.rep('x', 1000), 'PX', 100");
+    mesh.run(seconds(6));
+    say(mesh, A, "CONFIG SET maxmemory 1mb");
+    for _ in 0..40 {
+        let bytes = figure(mesh, A, "site_version_bytes");
+        assert!(bytes < LIMIT + LIMIT / 4, "{bytes}");
+        mesh.run(Nanos::from_millis(25));
+    }
+    assert!(figure(mesh, A, "expired_keys") > 1_000);
+}
