@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 use squall_resp::{Loan, Output, Reply, RequestParser};
 
+use super::client_map::ClientMap;
 use super::frontend::UNBLOCKED;
 use super::message::Message;
 use super::reply_segments::ReplySegments;
@@ -116,8 +115,7 @@ impl ClientMemory {
 /// clients.
 #[derive(Default)]
 pub struct Clients {
-    /// A hash map, because every batch of requests looks its client up several times.
-    by_id: HashMap<ClientId, Option<Box<Client>>, FixedState>,
+    by_id: ClientMap<Option<Box<Client>>>,
     /// In order of arrival.
     ids: BTreeSet<ClientId>,
     last_id: u64,
@@ -189,15 +187,14 @@ impl Clients {
     pub fn insert(&mut self, session: Session) {
         let id = session.id;
         let client = Client::new(session);
-        let before = self.by_id.insert(id, Some(Box::new(client)));
-        assert!(before.is_none(), "client ids are never reused");
+        self.by_id.insert(id, Some(Box::new(client)));
         self.ids.insert(id);
         self.shard_links_len += usize::from(id >= FIRST_SHARD_LINK);
     }
 
     /// Takes the client out to serve it. `None` if it is disconnected or already taken.
     pub fn take(&mut self, id: ClientId) -> Option<Box<Client>> {
-        let mut client = self.by_id.get_mut(&id)?.take()?;
+        let mut client = self.by_id.get_mut(id)?.take()?;
         self.total_memory.subtract(std::mem::take(&mut client.counted_memory));
         Some(client)
     }
@@ -209,7 +206,7 @@ impl Clients {
         self.total_memory.add(client.counted_memory);
         // Eviction messages are part of all buffered bytes, so their sum cannot be larger.
         self.eviction_message_bytes = self.eviction_message_bytes.min(self.total_memory.buffer_bytes);
-        let slot = self.by_id.get_mut(&client.session.id).expect("a client being served keeps its entry");
+        let slot = self.by_id.get_mut(client.session.id).expect("a client being served keeps its entry");
         assert!(slot.is_none(), "an entry holds one client");
         *slot = Some(client);
     }
@@ -217,14 +214,14 @@ impl Clients {
     /// Removes a disconnected client. `None` if it is unknown or being served.
     pub fn remove(&mut self, id: ClientId) -> Option<Box<Client>> {
         self.shard_links_len -= usize::from(self.ids.remove(&id) && id >= FIRST_SHARD_LINK);
-        let client = self.by_id.remove(&id)??;
+        let client = self.by_id.remove(id)??;
         self.total_memory.subtract(client.counted_memory);
         Some(client)
     }
 
     /// Updates the sums after the output of a client that is not being served has changed.
     pub fn update_memory(&mut self, id: ClientId) {
-        if let Some(Some(client)) = self.by_id.get_mut(&id) {
+        if let Some(Some(client)) = self.by_id.get_mut(id) {
             self.total_memory.subtract(client.counted_memory);
             client.counted_memory = client.memory();
             self.total_memory.add(client.counted_memory);
@@ -244,16 +241,16 @@ impl Clients {
 
     /// The client; `None` while it is being served.
     pub fn get(&self, id: ClientId) -> Option<&Client> {
-        self.by_id.get(&id)?.as_deref()
+        self.by_id.get(id)?.as_deref()
     }
 
     pub fn get_mut(&mut self, id: ClientId) -> Option<&mut Client> {
-        self.by_id.get_mut(&id)?.as_deref_mut()
+        self.by_id.get_mut(id)?.as_deref_mut()
     }
 
     /// A client that is not being served, to write to its output. Marks it as unflushed.
     pub fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
-        let client = self.by_id.get_mut(&id)?.as_deref_mut()?;
+        let client = self.by_id.get_mut(id)?.as_deref_mut()?;
         if self.unflushed.last() != Some(&id) {
             self.unflushed.push(id);
         }
@@ -262,7 +259,7 @@ impl Clients {
 
     /// Sends a push message, if the client is still connected. After its last reply a client gets nothing more.
     pub fn push_message(&mut self, id: ClientId, message: &Message) {
-        match self.by_id.get(&id) {
+        match self.by_id.get(id) {
             None => {}
             Some(Some(client)) if client.session.close_after_reply => {}
             Some(None) => {
@@ -314,7 +311,7 @@ impl Clients {
     /// Asks of each loan in the output of a client whether its memory counts somewhere else.
     pub(crate) fn review_loans(&mut self, mut is_free: impl FnMut(&Session, &Loan) -> bool) {
         for id in &self.ids {
-            let Some(Some(client)) = self.by_id.get_mut(id) else { continue };
+            let Some(Some(client)) = self.by_id.get_mut(*id) else { continue };
             if !client.output.is_empty() {
                 client.output.review_loans(|loan| is_free(&client.session, loan));
                 self.total_memory.subtract(client.counted_memory);
@@ -344,7 +341,7 @@ impl Clients {
     }
 
     pub fn contains(&self, id: ClientId) -> bool {
-        self.by_id.contains_key(&id)
+        self.by_id.get(id).is_some()
     }
 
     /// Memory of the clients for which `counts` is true.

@@ -2,6 +2,7 @@
 
 pub mod acl;
 pub(crate) mod buffers;
+mod client_map;
 pub mod clients;
 pub(crate) mod command_log;
 pub(crate) mod command_renames;
