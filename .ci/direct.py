@@ -190,6 +190,14 @@ class RealServers(Project):
                 assert usual.recv(100) == b"+PONG\r\n"
                 with pytest.raises(ConnectionRefusedError):
                     connect("OTHER").sendall(b"*1\r\n$4\r\nPING\r\n")
+            def test_uvloop():
+                import asyncio, uvloop
+                async def ping():
+                    reader, writer = await asyncio.open_connection("127.0.0.1", os.environ["OTHER"])
+                    writer.write(b"*1\r\n$4\r\nPING\r\n")
+                    await writer.drain()
+                with pytest.raises(ConnectionError):
+                    uvloop.run(ping())
             def test_child_without_variables():
                 code = "import app; app.db.ping()"
                 kept = {name: os.environ.get(name, "") for name in ("APP_URL", "LD_LIBRARY_PATH")}
@@ -253,6 +261,16 @@ class RealServers(Project):
         self.write("package.json", json.dumps({"scripts": {"test": self.client}}))
         self.write("loop.py", f"import asyncio, uvloop\nuvloop.run(asyncio.create_subprocess_shell('{self.client}'))\n")
         for command in (PYTEST, "python3 flush.py", "python3 loop.py", "node flush.js", "npm test"):
+            self.assertIn("cannot keep `redis-cli` away", self.report(command, *self.options)["inconclusive"])
+
+    def test_a_server_that_appears_during_the_run_is_protected_too(self) -> None:
+        self.decoys.pop(0).close()
+        port = self.environment["USUAL"]
+        listen = f"import os, socket\nlate = socket.create_server(('127.0.0.1', {port}))\n"
+        self.write("late.py", f"{listen}os.system('{self.client}')\n")
+        start = f"() => require('child_process').execSync('{self.client}')"
+        self.write("late.js", f"require('net').createServer().listen({port}, '127.0.0.1', {start})")
+        for command in ("python3 late.py", "node late.js"):
             self.assertIn("cannot keep `redis-cli` away", self.report(command, *self.options)["inconclusive"])
 
 

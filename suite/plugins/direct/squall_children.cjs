@@ -24,8 +24,12 @@ function withPlugins(environment) {
 }
 
 function vet(words, cwd, env) {
-  if (!settings.occupied_port) return;
-  const { status } = spawnSync(SHELL, [`${__dirname}/vet.sh`, settings.occupied_port, ...words], { cwd, env });
+  // A port that was free at the start may be taken by now. That is no danger if the test has started a server itself.
+  if (!settings.occupied_port && servers.size > 0) return;
+  const ports = settings.occupied_port ?? ['?', ...settings.redis_ports].join(' ');
+  const { status, error } = spawnSync(SHELL, [`${__dirname}/vet.sh`, ports, ...words], { cwd, env });
+  // In a folder that does not exist, the program fails by itself.
+  if (error?.code === 'ENOENT') return;
   if (status !== 0) throw new Error(`squall test cannot keep \`${words.join(' ')}\` away from the real Redis`);
 }
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import posix
 import re
 import signal
 import subprocess
 import sys
 import threading
 from collections.abc import Mapping
-from types import ModuleType
 from typing import Any
 
 from squall_settings import FOLDER, SETTINGS
@@ -20,6 +20,8 @@ GROUPS = os.path.join(FOLDER, "groups")
 SERVER = re.compile(r"\b(redis|valkey)-server\b")
 DAEMONIZE = re.compile(r"daemonize +.?yes", re.IGNORECASE)
 SHELL = "/bin/sh"
+# In a folder that does not exist, the vetted program fails by itself.
+IN_FOLDER = 'cd "$0" 2> /dev/null || exit 0; exec "$@"'
 # The position of `env` among the arguments of Popen that follow the command.
 ENVIRONMENT_POSITION = 9
 # It has the attribute `is_vetting` while a thread runs the script that vets.
@@ -54,10 +56,16 @@ def vet(words: list[Any], folder: Any, environment: Mapping[Any, Any] | None) ->
     given = decoded(environment)
     # Only Popen has had its variables put back. For the script, any others look like an assignment before the program.
     lost = [f"{name}=" for name in ("PYTHONPATH", "NODE_OPTIONS") if FOLDER not in given.get(name, "")]
-    command = [SHELL, os.path.join(FOLDER, "vet.sh"), str(SETTINGS["occupied_port"]), *lost, *words]
+    ports = SETTINGS["occupied_port"] or " ".join(["?", *map(str, SETTINGS["redis_ports"])])
+    command = [SHELL, os.path.join(FOLDER, "vet.sh"), str(ports), *lost, *words]
     THREAD.is_vetting = True
     try:
-        status = RealPopen(command, cwd=folder, env=given).wait()
+        # gevent disables the real Popen and patches the module `os`, but leaves `posix` alone.
+        process = posix.posix_spawn(SHELL, [SHELL, "-c", IN_FOLDER, os.path.abspath(folder or "."), *command], given)
+        _, status = posix.waitpid(process, 0)
+    except ChildProcessError:
+        # A program that ignores SIGCHLD gets no exit status.
+        status = os.path.exists(os.path.join(FOLDER, "refusal"))
     finally:
         del THREAD.is_vetting
     if status != 0:
@@ -80,7 +88,8 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
     if hasattr(THREAD, "is_vetting"):
         return
     Children.has_others |= Children.is_in_run and not SERVER.search(str(words))
-    if SETTINGS["occupied_port"]:
+    # A port that was free at the start may be taken by now. That is no danger if the test has started a server itself.
+    if SETTINGS["occupied_port"] or not Children.servers:
         vet([program, *words[1:]], folder, environment)
 
 
@@ -131,32 +140,11 @@ def with_plain_title(command: Any, folder: Any) -> Any:
     return [*words, "--set-proc-title", "no"] if DAEMONIZE.search(configuration) else command
 
 
-def follow_uvloop(uvloop: ModuleType) -> None:
-    """It starts programs without Popen, and Python reports none of them."""
-
-    def follow(name: str, launcher: list[str]) -> None:
-        original = getattr(uvloop.Loop, name)
-
-        async def start(loop: Any, protocol_factory: Any, *arguments: Any, **options: Any) -> Any:
-            words = [*launcher, *arguments]
-            options["env"] = with_plugins(options.get("env"))
-            program = options.get("executable") or words[0]
-            audit("subprocess.Popen", (program, words, options.get("cwd"), options["env"]))
-            transport, protocol = await original(loop, protocol_factory, *arguments, **options)
-            note_process(transport.get_pid())
-            return transport, protocol
-
-        setattr(uvloop.Loop, name, start)
-
-    follow("subprocess_exec", [])
-    follow("subprocess_shell", [SHELL, "-c"])
-
-
 def install() -> None:
     original: Any = RealPopen.__init__
 
     def start(process: Any, args: Any, *arguments: Any, **options: Any) -> None:
-        if len(arguments) <= ENVIRONMENT_POSITION and not hasattr(THREAD, "is_vetting"):
+        if len(arguments) <= ENVIRONMENT_POSITION:
             options["env"] = with_plugins(options.get("env"))
         original(process, with_plain_title(args, options.get("cwd")), *arguments, **options)
         note_process(process.pid)

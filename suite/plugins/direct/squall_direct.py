@@ -5,14 +5,13 @@ from __future__ import annotations
 import os
 import random
 from collections.abc import Callable
-from types import ModuleType
 from typing import Any
 
 import squall_children
 import squall_network
 import squall_waits
 from squall_clock import CLOCK
-from squall_imports import SETTINGS_TEXT, after_import
+from squall_imports import SETTINGS_TEXT
 from squall_settings import SETTINGS
 
 real_seed = random.seed
@@ -57,18 +56,12 @@ def needs_simulator() -> bool:
     return squall_network.Network.has_refused and bool(squall_children.Children.servers)
 
 
-def guard_uvloop(uvloop: ModuleType) -> None:
-    squall_network.guard_uvloop(uvloop)
-    squall_children.follow_uvloop(uvloop)
-
-
 refuse_connection = squall_network.refuse
 stop_own_server = squall_children.stop_own_server
 end_run = squall_children.end_run
 
 squall_network.install()
 squall_children.install()
-after_import("uvloop", guard_uvloop)
 CLOCK.install()
 # The programs that a test starts keep the system's entropy. With one seed, they would all draw the same tokens.
 if SETTINGS_TEXT and not os.path.getsize(squall_children.GROUPS):

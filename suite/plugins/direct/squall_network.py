@@ -6,6 +6,7 @@ A connection to one of the ports of Redis is led to the tester. Any other may no
 from __future__ import annotations
 
 import errno
+import importlib
 import os
 import re
 import socket
@@ -39,8 +40,8 @@ def port_of(address: Any) -> Any:
     return address[1] if isinstance(address, tuple) and len(address) > 1 else None
 
 
-def lead_connections(name: str) -> None:
-    original = getattr(socket.socket, name)
+def lead_connections(kind: Any, name: str) -> None:
+    original = getattr(kind, name)
 
     def connect(connection: socket.socket, address: Any) -> Any:
         if port_of(address) in SETTINGS["redis_ports"] or address == PROXY:
@@ -50,7 +51,7 @@ def lead_connections(name: str) -> None:
             UNUSED.add(connection)
         return original(connection, address)
 
-    setattr(socket.socket, name, connect)
+    setattr(kind, name, connect)
 
 
 def check_first_bytes(kind: Any, name: str) -> None:
@@ -83,21 +84,22 @@ def guard_tls(ssl: ModuleType) -> None:
     guard(ssl.SSLObject, "write")
 
 
-def guard_uvloop(uvloop: ModuleType) -> None:
-    """It opens its connections without the module `socket`."""
-    original = uvloop.Loop.create_connection
+def replace_uvloop(uvloop: ModuleType) -> None:
+    """Its loop opens connections and starts programs in C, where no guard sees them. So asyncio's takes its place."""
+    standard_loop = importlib.import_module("asyncio").SelectorEventLoop
+    vars(uvloop)["Loop"] = type("Loop", (standard_loop,), {"__module__": "uvloop"})
 
-    async def create_connection(
-        loop: Any, protocol_factory: Any, host: Any = None, port: Any = None, **options: Any
-    ) -> Any:
-        address = PROXY if str(port) in map(str, SETTINGS["redis_ports"]) else (host, port)
-        return await original(loop, protocol_factory, *address, **options)
 
-    uvloop.Loop.create_connection = create_connection
+def guard_sockets(kind: Any) -> None:
+    lead_connections(kind, "connect")
+    lead_connections(kind, "connect_ex")
+    for name in ("send", "sendall", "sendmsg"):
+        if hasattr(kind, name):
+            check_first_bytes(kind, name)
 
 
 def audit(event: str, arguments: tuple[Any, ...]) -> None:
-    """Python reports each connection here, also one of a library with its own class of sockets, such as gevent."""
+    """Python reports each connection here, also one of a library with an unknown class of sockets."""
     if event == "socket.connect":
         port = port_of(arguments[1])
         if port in SETTINGS["redis_ports"]:
@@ -112,8 +114,8 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
 
 def install() -> None:
     sys.addaudithook(audit)
-    lead_connections("connect")
-    lead_connections("connect_ex")
-    for name in ("send", "sendall", "sendmsg"):
-        check_first_bytes(socket.socket, name)
+    guard_sockets(socket.socket)
+    after_import("gevent.socket", lambda module: guard_sockets(module.socket))
+    after_import("eventlet.greenio.base", lambda module: guard_sockets(module.GreenSocket))
+    after_import("uvloop", replace_uvloop)
     after_import("ssl", guard_tls)

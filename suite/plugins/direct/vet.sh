@@ -3,13 +3,31 @@
 # Decides whether a program may start although a real server listens at PORT. Only Python and Node.js load the plugins that
 # keep a process away from it. They in turn ask here for each program that they start. The reason for a refusal goes into
 # the file `refusal`, which ends the whole run.
+#
+# PORT may also be "? PORT...", for ports that were free when the run began. Any program may start if they still are.
 
 set -f
 plugins=${0%/*}
 port=$1
 shift
 
+# Asks the system, and contacts nobody.
+is_listening() (
+    PATH=/usr/bin:/bin:/usr/sbin:$PATH
+    if [ -r /proc/net/tcp ]; then
+        grep -qs ":$(printf %04X "$1") 0*:0000 0A" /proc/net/tcp /proc/net/tcp6
+    else
+        netstat -an | grep -q "[.:]$1 .*LISTEN"
+    fi
+)
+
 refuse() {
+    case $port in \?*)
+        for port in ${port#?} ''; do
+            [ -n "$port" ] || exit 0
+            if is_listening "$port"; then break; fi
+        done ;;
+    esac
     printf '%s' "a real server listens at port $port, and the direct mode cannot keep \`$1\` away from it, because $2. \
 Stop that server for this run, since the tests do not need it, or do without that command" > "$plugins/refusal"
     exit 1
@@ -64,6 +82,9 @@ vet() {
         # Test runners and the standard libraries start these, and none of them is a client of Redis.
         cat | cp | echo | esbuild | file | find | gcc | getconf | git | hg | ld | ldconfig | ldd | ls | mkdir | objdump | \
             redis-server | rm | sl | sleep | sw_vers | sysctl | true | uname | valkey-server | watchman | which) return ;;
+        # Python's `uuid1` asks these for the address of a network card.
+        arp | ifconfig | netstat) return ;;
+        ip) [ "${2-}" != link ] || return 0 ;;
     esac
     case $1 in *\**) refuse "$1" "it hides which program starts" ;; esac
     # A program that does not exist fails by itself.

@@ -56,6 +56,8 @@ fails without faults, or too little of it could be judged); 4 to 6 as for `squal
 
 const TIMING_DECIDES: &str = "without a plugin, only their timing links a write and its TTL. A pair that this computer \
                               has delayed was not judged.";
+const RUNS_REPEAT: &str = "In the direct mode, each run draws the same random IDs, and has another date than files and SQL \
+                           servers. A test that passes without Squall may fail because of that, for example at a row that an earlier run has left.";
 const JOBS_SHARE: &str = "In the direct mode, jobs share files and ports, and draw the same random names. \
                           If your tests disturb each other that way, give --jobs 1.";
 
@@ -217,6 +219,9 @@ impl TestArguments {
         }
         let has_several_jobs = options.jobs > 1;
         let mut outcome = run_campaign(options, Arc::new(direct));
+        if !outcome.failed_tests.is_empty() {
+            outcome.notes.insert(RUNS_REPEAT.to_owned());
+        }
         if has_several_jobs && outcome.inconclusive.is_some() {
             outcome.notes.insert(JOBS_SHARE.to_owned());
         }
