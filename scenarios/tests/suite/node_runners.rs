@@ -371,7 +371,7 @@ fn commands_to_a_fake_and_from_a_thread_are_named_and_do_not_pass() {
     }
 }
 
-const CHARGE: &str = "exports.charge = (db) => db.incrby('charged', 5);\n";
+const INCREMENT: &str = "exports.charge = (db) => db.incrby('charged', 5);\n";
 const TWO_CLIENTS_TEST: &str = r"it('gives up', () => app.charge(db));
 it('retries', async () => {
   const own = new Redis().on('error', () => {});
@@ -384,7 +384,7 @@ it('retries', async () => {
 #[test]
 fn a_line_gets_a_lost_reply_with_each_setting_of_retries() {
     if has(PACKAGES) {
-        let result = result(mocha_project(CHARGE, TWO_CLIENTS_TEST), &["--only", "doubled-write"], MOCHA);
+        let result = result(mocha_project(INCREMENT, TWO_CLIENTS_TEST), &["--only", "doubled-write"], MOCHA);
         assert_findings(&result, &["doubled-write:ioredis"]);
     }
 }
@@ -403,7 +403,7 @@ fn a_client_that_fake_timers_keep_from_reconnecting_is_not_accused() {
     if !has(PACKAGES) {
         return;
     }
-    let folder = project(&[("app.js", CHARGE), ("app.test.js", FAKE_TIMERS_TEST)]);
+    let folder = project(&[("app.js", INCREMENT), ("app.test.js", FAKE_TIMERS_TEST)]);
     let result = result(folder, &["--only", "stall"], "node_modules/.bin/jest");
     assert!(ids(&result).is_empty(), "{result:#}");
     assert_eq!(not_judged(&result, "fake timers"), ["app.js:1"], "{result:#}");
