@@ -44,7 +44,7 @@ pub(super) fn judge(
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
     let mut session_free_at = BTreeMap::new();
-    let mut connection_used_at = BTreeMap::new();
+    let mut connections: BTreeMap<_, ConnectionUse> = BTreeMap::new();
     for operation in &record.history {
         let Some(workload) = workloads.get(&operation.client) else { continue };
         let dispatch = record.dispatches.get(&operation.id).copied().unwrap_or_default();
@@ -57,12 +57,8 @@ pub(super) fn judge(
         let owner = if workload.pool { dispatch.session } else { 0 };
         let is_reader = !workload.read_from.is_empty() && operation.action == Action::Read;
         let connection = (&operation.client, owner, is_reader, &operation.node);
-        let used_at = connection_used_at.entry(connection).or_insert(record.begin);
-        let is_disturbed = disturbances.all.touches(*used_at..end);
-        if operation.is_served() {
-            *used_at = start;
-        }
-        if is_disturbed {
+        let tried_at = connections.entry(connection).or_default().add(start..end, operation.is_served());
+        if disturbances.all.touches(tried_at..end) {
             found.unjudged_replies += 1;
             continue;
         }
@@ -77,6 +73,31 @@ pub(super) fn judge(
         } else if operation.outcome == Outcome::Pending {
             found.unjudged_replies += 1;
         }
+    }
+}
+
+/// When a client has last tried its connection to a node. Only a later disturbance can have left it broken.
+#[derive(Default)]
+struct ConnectionUse {
+    tried_at: Mono,
+    /// A failed operation counts only from its end, because those that began meanwhile share its broken connection.
+    /// If it never counted, a client that is never served again would never be judged again.
+    failure: Option<Range<Mono>>,
+}
+
+impl ConnectionUse {
+    /// Adds an operation, and returns when the connection was last tried before it.
+    fn add(&mut self, operation: Range<Mono>, is_served: bool) -> Mono {
+        if let Some(failure) = self.failure.take_if(|failure| failure.end <= operation.start) {
+            self.tried_at = self.tried_at.max(failure.start);
+        }
+        let tried_at = self.tried_at;
+        if is_served {
+            self.tried_at = operation.start;
+        } else {
+            self.failure.get_or_insert(operation);
+        }
+        tried_at
     }
 }
 
