@@ -2,7 +2,9 @@
 """Draws the pictures in this folder, from runs of the testbed, a guide's tested output and bench/results.md."""
 
 import argparse
+import csv
 import json
+import math
 import re
 import subprocess
 import sys
@@ -10,6 +12,7 @@ import tempfile
 from collections import Counter
 from dataclasses import dataclass
 from html import escape
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +48,16 @@ class Picture:
 
     def text(self, x: float, y: float, text: str, colour: str = "ink", style: str = "") -> None:
         self.add("text", colour, f'x="{x:.0f}" y="{y:g}" {style}'.strip(), text)
+
+    def curve(self, corners: list[tuple[float, float]], colour: str, radius: float) -> None:
+        """Dots and the lines between them. Each line is a rotated box, because the colours are fills."""
+        for (x, y), (next_x, next_y) in pairwise(corners):
+            length = math.hypot(next_x - x, next_y - y)
+            angle = math.degrees(math.atan2(next_y - y, next_x - x))
+            place = f"translate({x:.0f} {y:.0f}) rotate({angle:.1f})"
+            self.add("rect", colour, f'y="-1" width="{length:.0f}" height="2" transform="{place}"')
+        for x, y in corners:
+            self.add("circle", colour, f'cx="{x:.0f}" cy="{y:.0f}" r="{radius:g}"')
 
     def heading(self) -> None:
         self.text(MARGIN, 28, self.title, style='font-size="15" font-weight="600"')
@@ -262,6 +275,75 @@ def bar_chart(title: str, part: str, panels: list[Panel], palette: Palette) -> s
     return picture.svg(top + group_pitch * max(len(panel.rows) for panel in panels) + 6, palette)
 
 
+def study(squall: Path, name: str) -> list[dict[str, str]]:
+    """Conducts a built-in study with one seed, and returns the rows of its points.csv."""
+    with tempfile.TemporaryDirectory() as folder:
+        subprocess.run([squall, "study", name, "--seeds", "1", "--out", folder], check=True, stdout=subprocess.DEVNULL)
+        return list(csv.DictReader((Path(folder) / "points.csv").read_text(encoding="utf-8").splitlines()))
+
+
+def line_chart(title: str, axis: str, panels: dict[str, str], points: list[dict[str, str]], palette: Palette) -> str:
+    """The curves of a study. `panels` maps outcomes to titles. The values that were tried stand at equal distances."""
+    picture = Picture(title)
+    values = list(dict.fromkeys(point["value"] for point in points))
+    names = dict.fromkeys(point["series"] for point in points)
+    colours = dict(zip(names, ["primary", "lost", "acknowledged"], strict=False))
+    top = 98
+    bottom = 248
+    panel_width = (WIDTH - 2 * MARGIN) / len(panels)
+    plot_width = panel_width - 70
+
+    picture.heading()
+    picture.legend(52, [(colour, series) for series, colour in colours.items()])
+    for index, (outcome, label) in enumerate(panels.items()):
+        left = MARGIN + panel_width * index + 36
+        x = {value: left + plot_width * number / (len(values) - 1) for number, value in enumerate(values)}
+        shown = [point for point in points if point["outcome"] == outcome]
+        marks = scale_marks(max(float(point["mean"]) for point in shown))
+        scale = (bottom - top) / marks[-1]
+        picture.text(left - 36, top - 16, label, style='font-weight="600"')
+        for mark in marks:
+            y = round(bottom - mark * scale)
+            picture.box(left, y, plot_width, 1, "line")
+            picture.text(left - 10, y + 4, f"{mark:g}", "soft", 'text-anchor="end"')
+        for value in values:
+            picture.text(x[value], bottom + 20, value, "soft", 'text-anchor="middle"')
+        picture.text(left + plot_width / 2, bottom + 40, axis, "soft", 'text-anchor="middle"')
+        for number, (series, colour) in enumerate(colours.items()):
+            own = [point for point in shown if point["series"] == series]
+            corners = [(x[point["value"]], bottom - float(point["mean"]) * scale) for point in own]
+            # Later curves have smaller dots, so that equal values do not hide each other.
+            picture.curve(corners, colour, radius=6 - 1.5 * number)
+    return picture.svg(bottom + 54, palette)
+
+
+def scale_marks(largest: float) -> list[float]:
+    """Round numbers from 0 up to at least `largest`, in at most five steps."""
+    steps = (factor * 10.0**power for power in range(-3, 9) for factor in (1, 2, 5))
+    step = next(step for step in steps if 5 * step >= largest)
+    return [number * step for number in range(max(math.ceil(largest / step), 1) + 1)]
+
+
+# For each study that has a picture: its title, its horizontal axis, and its panels.
+STUDIES = {
+    "lag-under-load": (
+        "A queue grows in front of the slowest node",
+        "writes a second, for four seconds",
+        {"peak-lag": "Peak lag of the replica, s", "latency-p99": "p99 latency of the client, s"},
+    ),
+    "sync-buffers": (
+        "A buffer that is too small makes a replica sync again and again",
+        "limit of the replica's buffer, kB",
+        {"full-syncs": "Full syncs", "recovery": "Time until in sync, s", "latency-p99": "p99 latency of writes, s"},
+    ),
+    "retries": (
+        "Retries turn a pause of one second into an overload that lasts",
+        "operations a second",
+        {"overload": "Overload after the pause, of 20 s", "given-up": "Operations given up"},
+    ),
+}
+
+
 def pictures(squall: Path) -> dict[str, str]:
     partition, palette = report(squall, "primary-partition")
     group, _ = report(squall, "group-primary-partition")
@@ -297,6 +379,7 @@ def pictures(squall: Path) -> dict[str, str]:
         "race.svg": race(palette),
         "primary-partition.svg": space_time(partition, palette),
         "group-primary-partition.svg": space_time(group, palette),
+        **{f"{name}.svg": line_chart(*layout, study(squall, name), palette) for name, layout in STUDIES.items()},
     } | {
         name: bar_chart(f"{title} (less is better)", part, panels, palette)
         for name, (title, part, panels) in charts.items()

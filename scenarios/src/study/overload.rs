@@ -28,7 +28,7 @@ pub(super) const LAG_UNDER_LOAD: Study = Study {
 pub(super) const SYNC_BUFFERS: Study = Study {
     name: "sync-buffers",
     title: "Which buffer ends a loop of full syncs?",
-    method: "The scenario full-sync-loop: a replica that has lost its disk fetches 2 MB over a link of 500 kB a second, \
+    method: "The scenario full-sync-loop: a replica that was down fetches 2 MB over a link of 500 kB a second, \
              while a client writes 200 kB a second for another 18 seconds. The primary has to keep these writes until \
              the snapshot has arrived. The curves vary the hard limit of client-output-buffer-limit for replicas. \
              Without repl-throttle-writes, which is Redis's behaviour, a replica that exceeds it starts over. With \
@@ -51,7 +51,7 @@ pub(super) const RETRIES: Study = Study {
     method: "The scenario retry-storm: a client with up to 50 operations in flight and a timeout of 250 ms sends at a fixed \
              rate to a server that can carry about 50 operations a second. The server is paused for one second, and the \
              load goes on for 20 more. The client does not retry, retries five times at once, or does so with \
-             exponential backoff and jitter. The server counts as overloaded while it is saturated and serves at most \
+             a backoff of 1 to 8 seconds. The server counts as overloaded while it is saturated and serves at most \
              half of the operations in time. An overload of 20 seconds has ended only with the load.",
     sweeps: retry_sweeps,
     outcomes: &[
@@ -115,7 +115,7 @@ fn retry_sweeps() -> Vec<Sweep> {
     let policies = [
         ("no retries", ("clients.w.work.retries", "0")),
         ("retries at once", ("clients.w.work.retries", "5")),
-        ("retries with backoff", ("clients.w.work.backoff", r#"{ first = "4s", max = "16s" }"#)),
+        ("retries with backoff", ("clients.w.work.backoff", r#"{ first = "1s", max = "8s" }"#)),
     ];
     let curves = policies.into_iter().flat_map(|(series, policy)| {
         points(series, &[5, 10, 15, 20, 30, 40], f64::from, |rate: u32| {

@@ -60,6 +60,26 @@ fn stale_reads_after_a_write_follow_the_model_of_pbs() {
     }
 }
 
+/// The first outcome of each series of a study, at one value of its parameter.
+fn means_at(study: &str, x: f64) -> Vec<f64> {
+    let mut plan = find(study).expect("it is there").plan();
+    plan.sweeps[0].points.retain(|point| point.x == x);
+    let series_count = plan.sweeps[0].points.len();
+    let results = conduct(plan, 1, 1, &StopSignal::default(), |_, _| {});
+    assert_eq!(results.failed_runs, Vec::<String>::new());
+    (0..series_count).map(|point| results.estimate(0, point, 0).expect("it has a value").mean).collect()
+}
+
+#[test]
+fn the_studies_of_overload_show_what_their_guide_says() {
+    let lag = means_at("lag-under-load", 1_200.0);
+    assert!(lag[0] < 0.2 && lag[2] > 1.0, "only a slower replica falls behind: {lag:?}");
+    let syncs = means_at("sync-buffers", 512.0);
+    assert!(syncs[0] > 3.0 && syncs[1] == 1.0, "throttling ends the loop: {syncs:?}");
+    let overload = means_at("retries", 15.0);
+    assert!(overload[0] < 2.0 && overload[1] > 19.0 && overload[2] < 5.0, "{overload:?}");
+}
+
 #[test]
 fn every_point_of_every_study_is_valid() {
     for study in STUDIES {
