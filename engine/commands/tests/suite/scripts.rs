@@ -317,8 +317,6 @@ fn a_script_cannot_replace_functions_for_later_scripts() {
 
 #[test]
 fn lists_of_every_length_and_depth_are_decoded_whole() {
-    let mut world = World::start();
-    let client = world.connect();
     let script = "local list = {}
         for n = 1, 300 do
             list[n] = n
@@ -328,8 +326,8 @@ fn lists_of_every_length_and_depth_are_decoded_whole() {
         end
         local deep = string.rep(ARGV[1], 900) .. 0 .. string.rep(ARGV[2], 900)
         return cjson.encode(cjson.decode(deep)) == deep";
-    let words = ["EVAL", script, "0", "[1,2,3,4,5,6,7,8,9,", ",1]"].map(str::as_bytes);
-    assert_eq!(world.send_words(client, &words).1, ":1\r\n");
+    let request = words(&["EVAL", script, "0", "[1,2,3,4,5,6,7,8,9,", ",1]"]);
+    assert_eq!(InProcessEngine::start(Protocol::Resp2).ask(&request), b":1\r\n");
 }
 
 /// The order of a table shows the hashes. An unchanged Lua 5.1 skips the only byte in which these keys differ.
