@@ -95,21 +95,18 @@ impl Exchange {
         // `next_forcing_record`). If nothing was written since a site left, holding the clients back would
         // prevent the very write that ends the congestion.
         let needs_a_write = |peer: &Peer| peer.left_at.as_ref().is_some_and(|had| had.covers(&ledger.seen));
-        (self.awaits_stability(ledger) || self.is_about_to_force(ledger))
+        (self.awaits_stability(ledger) || self.is_about_to_drop_versions(ledger))
             && !self.peers.values().any(needs_a_write)
     }
 
-    /// Whether the versions are above the limit, and the next tick may force them stable. Clients wait for that even
-    /// if no site is connected. Otherwise:
+    /// Whether the versions are above the limit, and will go by forced stability, a fork or a full sync. Clients wait
+    /// for that even if no site is connected. Otherwise:
     ///
     /// 1. fra gives up waiting for nyc. All writes that were held run before the next tick, and take twice the limit.
     /// 2. nyc connects again, so fra keeps those versions for its sake, and nyc gets them with fra's dataset.
     /// 3. fra drops them first, and writes on. nyc then holds three times the limit.
-    fn is_about_to_force(&self, ledger: &Ledger) -> bool {
-        self.memory.has_excess()
-            && ledger.protocol >= Protocol::Third
-            && !self.holds_batches()
-            && !self.keeps_all(ledger)
+    fn is_about_to_drop_versions(&self, ledger: &Ledger) -> bool {
+        self.memory.has_excess() && ledger.protocol >= Protocol::Third && !self.keeps_all(ledger)
     }
 
     /// Whether the versions are above the limit, and will go once the connected sites have answered.
