@@ -13,8 +13,9 @@ use crate::nodes::roles::slots_of_shard;
 
 /// No other clients use this database.
 const WHOLE_DATABASE: u32 = 2;
-/// These parameters change nothing that a run depends on.
-const SHARED_PARAMETERS: [&str; 2] = ["slowlog-max-len", "acllog-max-len"];
+/// This parameter changes nothing that a run depends on.
+const SHARED_PARAMETER: &str = "slowlog-max-len";
+const SHARED_VALUE: &str = "1000";
 
 /// In half of the families with `mixed-commands`, a client sends the commands of Redis 8.12 to the same nodes and slots.
 pub(super) fn add_newest_commands(seed: u64, scenario: &mut Scenario) {
@@ -83,8 +84,8 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
     scenario.operator.insert(position, unspanned(step));
 }
 
-/// In half of the variants, an operator sets parameters at `proxy-port` during the faults, each at one node and twice.
-/// In the end every node must have the second value, also one that was away or has restarted since.
+/// In half of the variants, an operator sets a parameter at the `proxy-port` of one node during the faults.
+/// In the end every node must have the value, also one that was away or has restarted since.
 pub(super) fn add_shared_parameters(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(seed, "shared parameters", 0);
     if !keeps_shared_parameters(scenario) || !chance(rng, 0.5) {
@@ -92,19 +93,14 @@ pub(super) fn add_shared_parameters(seed: u64, scenario: &mut Scenario) {
     }
     let names = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
     let nodes: Vec<String> = names.filter(|name| !scenario.recovery.without.contains(name)).collect();
-    // An order waits while its node is down. So these come last, where they delay no order that has to meet a fault.
+    // An order waits while its node is down. So this one comes last, where it delays no order that has to meet a fault.
     let last_order = scenario.operator.last().map(|step| step.get_ref().at).unwrap_or_default();
     let at = Span::from_millis(below(rng, scenario.fault_phase.duration.0.as_millis() / 2)).max(last_order);
-    for parameter in SHARED_PARAMETERS {
-        let node = pick(rng, &nodes);
-        for _ in 0..2 {
-            let value = (1_000 + below(rng, 1_000)).to_string();
-            let words = ["CONFIG", "SET", parameter, &value].map(str::to_owned).to_vec();
-            let order = Order::SendToProxy { node: node.clone(), words };
-            scenario.operator.push(unspanned(OperatorStep { at, order }));
-            scenario.recovery.parameters.insert(parameter.to_owned(), value);
-        }
-    }
+    // There is only one value, because an attempt that has timed out may still overwrite a later order's.
+    let words = ["CONFIG", "SET", SHARED_PARAMETER, SHARED_VALUE].map(str::to_owned).to_vec();
+    let order = Order::SendToProxy { node: pick(rng, &nodes).clone(), words };
+    scenario.operator.push(unspanned(OperatorStep { at, order }));
+    scenario.recovery.parameters.insert(SHARED_PARAMETER.to_owned(), SHARED_VALUE.to_owned());
 }
 
 /// Whether every node has to get a parameter that one of them has accepted.

@@ -19,7 +19,8 @@ pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
 
 /// Adds the bound, if the set-up promises one.
 pub(crate) fn bounded(mut scenario: Scenario) -> Scenario {
-    if Subject::KEPT_WRITES.is_in(&scenario) && keeps_old_writes(&scenario) {
+    let has_bound = scenario.expects("oldest-lost-write");
+    if !has_bound && Subject::KEPT_WRITES.is_in(&scenario) && keeps_old_writes(&scenario) {
         scenario.expectations.push(unspanned(oldest_lost_write(EVERY_SECOND_MS)));
     }
     scenario

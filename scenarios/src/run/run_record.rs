@@ -116,6 +116,8 @@ pub struct BackupVerdict {
     /// The backups that reported success, and the listed seconds that were restored.
     pub successes: usize,
     pub seconds: usize,
+    /// When a restore has restarted a node during the run.
+    pub(crate) restarts: Vec<Mono>,
     pub(crate) excuses: Excuses,
 }
 

@@ -75,6 +75,10 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
 ) -> Option<String> {
     let groups = || scenario.sentinels.iter().map(|group| group.get_ref());
     let real = scenario.real_servers();
+    // On a slow core, the replicas connect only after a sentinel's first look. A primary that is lost for good would never
+    // tell it of them. Other scenarios do not wait for the second look, so their results stay as they were.
+    let awaits_replicas = scenario.fault_phase.permanent
+        || scenario.nodes.iter().any(|node| scenario.cpu_speed_of(node.get_ref()).is_some());
     for group in groups() {
         let others = groups().filter(|other| other.group() == group.group() && other.watch == group.watch);
         let count: u32 = others.map(|other| other.count).sum();
@@ -92,11 +96,11 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
             let named = host.world().machine_name_at(address.split(':').next().unwrap_or_default());
             let is_primary =
                 states.iter().any(|(node, state)| state.is_primary && Some(node) == named.as_ref());
-            // A real sentinel looks for replicas only every ten seconds, and cannot promote one before that.
+            // A sentinel looks for replicas only every ten seconds, and cannot promote one before that.
             let follows = |state: &NodeState| {
                 !state.is_primary && host.world().machine_name_at(&state.primary) == named
             };
-            let misses_replicas = real.iter().any(|(machine, _)| *machine == name)
+            let misses_replicas = (awaits_replicas || real.iter().any(|(machine, _)| *machine == name))
                 && field("slaves").parse().unwrap_or(0)
                     < states.iter().filter(|(_, state)| follows(state)).count();
             if field("status") != "ok"

@@ -88,6 +88,7 @@ pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
     checker.check_successor_is_kept(&journal);
     checker.check_offers_beside_archive(&store).await;
     checker.check_restores(&journal).await;
+    checker.verdict.restarts = journal.restores.iter().map(|restore| restore.at).collect();
     checker.check_retention(&journal, &store).await;
     checker.check_last_backup(&journal).await;
     checker.verdict.successes = journal.successes.len();

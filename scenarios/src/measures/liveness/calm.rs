@@ -123,6 +123,8 @@ fn planned_changes(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> 
             periods.push(Mono(sample.at.0.saturating_sub(scenario.observe.every.0.0))..sample.at);
         }
     }
+    // A restore stops its node and starts it again, without a fault or an order.
+    periods.extend(record.backups.restarts.iter().map(|at| *at..*at));
     if scenario.cluster.is_some() {
         periods.extend(scenario.backups.iter().map(|step| record.begin + step.get_ref().at.0..NEVER));
     }
