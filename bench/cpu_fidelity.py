@@ -85,7 +85,7 @@ REQUESTS: list[tuple[str, Request]] = [
     ("script of PFCOUNTs", repeated("'PFCOUNT', 'visitors', 'visitors'", 300)),
     ("DUMP", ["DUMP", "hash"]),
     ("script of GETs *", repeated(f"'GET', 'key:' .. r % {KEYS}")),
-    ("FLUSHALL SYNC", ["FLUSHALL", "SYNC"]),
+    ("FLUSHALL, with its freeing", ["FLUSHALL"]),
 ]
 BURST = repeated("'SUNIONSTORE', 'copy', 'set', 'set'", 5)
 
@@ -110,6 +110,8 @@ class Server:
         before = self.cpu_s()
         if (reply := self.ask(request)).startswith(b"-"):
             sys.exit(f"{request} was answered with {reply!r}")
+        if request == ["FLUSHALL"]:
+            self.wait_for(["INFO", "memory"], b"lazyfree_pending_objects:0")
         return self.cpu_s() - before
 
     def wait_for(self, request: Request, part: bytes) -> None:

@@ -232,6 +232,7 @@ pub(crate) fn compiled_bytes(function: &Function) -> usize {
 /// Counts the steps of a library call like instructions, and ends the time slice if earlier calls have used it up. A
 /// script with one long call is thus not suspended when its work is already done.
 fn count_library_call(channel: &ScriptChannel, steps: usize) -> mlua::Result<()> {
+    work::count(Work::Step, steps);
     let is_slice_over = if channel.is_confined.get() {
         channel.instructions.get() >= CONFINED_INSTRUCTIONS_MAX
     } else {
