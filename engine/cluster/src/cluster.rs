@@ -77,8 +77,8 @@ pub struct Cluster {
     pub(crate) messages_received: BTreeMap<MessageKind, u64>,
     pub(crate) next_tick: Mono,
     pub(crate) ticks: u64,
-    /// The latest time in which messages may have waited unread, because this node was busy.
-    pub(crate) unread_period: Range<Mono>,
+    /// The latest time in which a long command kept this node from reading and writing its links.
+    busy_period: Range<Mono>,
     /// Whether the shorter timeouts apply: all voters are Squall nodes, and `quick_failover` is set.
     pub(crate) is_quick_failover: bool,
     pub(crate) sparse_gossip: SparseGossip,
@@ -186,7 +186,7 @@ impl Cluster {
             messages_sent: BTreeMap::new(),
             messages_received: BTreeMap::new(),
             next_tick: now.mono,
-            unread_period: Range::default(),
+            busy_period: Range::default(),
             ticks: 0,
             is_quick_failover: options.quick_failover,
             sparse_gossip: SparseGossip::default(),
@@ -244,11 +244,26 @@ impl Cluster {
         self.save_if_due(is_tick);
     }
 
-    /// Reports that a long command has kept this node from reading its links during `period`. It gets one more tick to
-    /// read them.
+    /// Reports that a long command has kept this node from reading and writing its links during `period`.
     #[doc(hidden)]
     pub fn was_busy(&mut self, period: Range<Mono>) {
-        self.unread_period = period.start..period.end + TICK;
+        // A ping from just before the command leaves only now, so its receiver has not owed an answer yet.
+        let is_unsent = |pinged: Mono| pinged + TICK >= period.start && pinged >= self.busy_period.end;
+        let receivers = self.members.peers().filter(|node| node.ping_sent.is_some_and(is_unsent));
+        let receivers: Vec<NodeId> = receivers.map(|node| node.id).collect();
+        // The new time lies within the period, so the next command does not move it again. Otherwise a node that is
+        // always busy would never suspect a dead peer.
+        let leaves_at = Mono(period.end.0.saturating_sub(1));
+        for id in receivers {
+            self.members.known_mut(id).ping_sent = Some(leaves_at);
+        }
+        self.busy_period = period;
+    }
+
+    /// The time up to which this node has read its links. After a long command, it gets a tick to catch up.
+    pub(crate) fn listened_until(&self) -> Mono {
+        let has_unread = !self.busy_period.is_empty() && self.now.mono < self.busy_period.end + TICK;
+        if has_unread { self.busy_period.start } else { self.now.mono }
     }
 
     /// Reports that this generation of nodes.conf is on disk, and does what waited for it.

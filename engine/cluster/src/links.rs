@@ -446,9 +446,7 @@ impl Cluster {
             .map_or(Mono(0), |pong| pong + Nanos(self.options.node_timeout.0 / 2));
         // After a long command the answer may be waiting in the socket. If that time counted, this node would suspect
         // all peers that it had pinged, take itself for a minority, and refuse its clients.
-        let has_unread = self.unread_period.contains(&self.now.mono);
-        let listened_until = if has_unread { self.unread_period.start } else { self.now.mono };
-        listened_until.since(pinged.max(heard).max(ping_due))
+        self.listened_until().since(pinged.max(heard).max(ping_due))
     }
 
     /// Sends a message of `management` to a node.

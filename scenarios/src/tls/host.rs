@@ -1,9 +1,11 @@
 //! The host of a simulated server: that of its machine, with TLS and with threads whose work may take time.
 
 use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use rustls::pki_types::UnixTime;
@@ -161,6 +163,21 @@ impl Host for ServerHost {
                 None => Ok(work()),
             }
         }
+    }
+
+    fn yield_now(&self) -> impl Future<Output = ()> + 'static {
+        let core = self.core();
+        let mut has_yielded = false;
+        poll_fn(move |context| {
+            if std::mem::replace(&mut has_yielded, true) {
+                return Poll::Ready(());
+            }
+            match &core {
+                Some(core) => core.wake_after_turn(context.waker()),
+                None => context.waker().wake_by_ref(),
+            }
+            Poll::Pending
+        })
     }
 
     fn finish_computing(&self) -> impl Future<Output = ()> + 'static {

@@ -54,6 +54,8 @@ pub(crate) struct Core {
     log: Rc<RefCell<BusyLog>>,
     is_taken: Cell<bool>,
     waiting: RefCell<VecDeque<(Rc<Cell<Place>>, Waker)>>,
+    /// The tasks that have yielded during the current turn.
+    yielded: RefCell<Vec<Waker>>,
     /// Whether the running task has asked to go on before all that wait.
     is_kept: Cell<bool>,
     /// The time of work that is done, but has not passed yet.
@@ -82,6 +84,7 @@ impl Core {
             log: Rc::clone(log),
             is_taken: Cell::new(false),
             waiting: RefCell::default(),
+            yielded: RefCell::default(),
             is_kept: Cell::new(false),
             owed: Cell::default(),
             turn: Cell::new(None),
@@ -123,6 +126,16 @@ impl Core {
         let mut has_waited = false;
         poll_fn(|_| if std::mem::replace(&mut has_waited, true) { Poll::Ready(()) } else { Poll::Pending })
             .await;
+    }
+
+    /// Wakes the running task when its turn has ended. As on a real host, sockets that become ready during a slice of
+    /// long work are then served before the next slice.
+    pub fn wake_after_turn(&self, waker: &Waker) {
+        // The main task of a process does not run on the core, so there may be no turn, or another task's.
+        if !self.is_taken.get() {
+            return waker.wake_by_ref();
+        }
+        self.yielded.borrow_mut().push(waker.clone());
     }
 
     /// Does `job` as a thread of its own would, while this core stays free.
@@ -210,6 +223,7 @@ impl Core {
             observer();
         }
         self.host.world().release_output(output);
+        self.yielded.borrow_mut().drain(..).for_each(Waker::wake);
         match self.waiting.borrow_mut().pop_front() {
             Some((place, waker)) => {
                 place.set(Place::Next);
