@@ -94,10 +94,13 @@ impl Watchdogs {
     }
 
     /// Whether a watchdog has spoken for the node since the last call.
-    #[inline]
+    #[inline(always)]
     pub fn take_has_spoken(&self) -> bool {
         // Every turn asks, and a load is much cheaper than a swap.
-        self.has_spoken.load(Ordering::Relaxed) && self.has_spoken.swap(false, Ordering::Relaxed)
+        let is_watched = self.cluster.is_running.get() || self.group.is_running.get();
+        is_watched
+            && self.has_spoken.load(Ordering::Relaxed)
+            && self.has_spoken.swap(false, Ordering::Relaxed)
     }
 
     /// Renews a message after an operation on the file that holds the node's role. Otherwise a node that becomes busy
