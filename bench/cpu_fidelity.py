@@ -45,18 +45,17 @@ def repeated(arguments: str, times: int = ELEMENTS) -> Request:
 POPULATE = ["DEBUG", "POPULATE", str(KEYS)]
 FILL_SET = repeated("'SADD', 'set', 'member:' .. i")
 DOCUMENT = "'[' .. string.rep('{\"id\":12345,\"name\":\"text\"},', 50000) .. '0]'"
-# They run in this order. A request without a name only prepares data. Those with a star were not looked at when the
-# costs in scenarios/src/nodes/cpu/costs.rs were chosen.
+# They run in this order. A request without a name only prepares data.
 REQUESTS: list[tuple[str, Request]] = [
     ("DEBUG POPULATE", POPULATE),
     ("KEYS", ["KEYS", "*"]),
-    ("SCAN *", ["SCAN", "0", "COUNT", str(KEYS)]),
+    ("SCAN", ["SCAN", "0", "COUNT", str(KEYS)]),
     ("script of SADDs", FILL_SET),
     ("", repeated("'SADD', 'other', 'member:' .. 2 * i")),
-    ("script of HSETs *", repeated("'HSET', 'hash', 'field:' .. i, 'value:' .. r")),
+    ("script of HSETs", repeated("'HSET', 'hash', 'field:' .. i, 'value:' .. r")),
     ("script of ZADDs", repeated("'ZADD', 'ranks', r, 'member:' .. i")),
     ("", repeated("'RPUSH', 'list', r")),
-    ("script of XADDs *", repeated("'XADD', 'stream', i .. '-0', 'field', r")),
+    ("script of XADDs", repeated("'XADD', 'stream', i .. '-0', 'field', r")),
     ("", repeated("'TS.ADD', 'series', i, r")),
     ("", repeated("'GEOADD', 'places', r / 1e6, i / 1e5, i", 50_000)),
     ("", repeated("'PFADD', 'visitors', i", 10_000)),
@@ -66,25 +65,25 @@ REQUESTS: list[tuple[str, Request]] = [
     ("SMEMBERS", ["SMEMBERS", "set"]),
     ("SUNIONSTORE", ["SUNIONSTORE", "union", "set", "other"]),
     ("SINTERCARD", ["SINTERCARD", "2", "set", "other"]),
-    ("SDIFF *", ["SDIFF", "set", "other"]),
-    ("HGETALL *", ["HGETALL", "hash"]),
+    ("SDIFF", ["SDIFF", "set", "other"]),
+    ("HGETALL", ["HGETALL", "hash"]),
     ("ZRANGE", ["ZRANGE", "ranks", "0", "-1", "WITHSCORES"]),
     ("ZUNIONSTORE", ["ZUNIONSTORE", "sums", "2", "ranks", "other"]),
-    ("ZREMRANGEBYRANK *", ["ZREMRANGEBYRANK", "sums", "1", "-2"]),
-    ("GEOSEARCH *", ["GEOSEARCH", "places", "FROMLONLAT", "0.5", "0.25", "BYRADIUS", "50", "km", "ASC"]),
+    ("ZREMRANGEBYRANK", ["ZREMRANGEBYRANK", "sums", "1", "-2"]),
+    ("GEOSEARCH", ["GEOSEARCH", "places", "FROMLONLAT", "0.5", "0.25", "BYRADIUS", "50", "km", "ASC"]),
     ("LRANGE", ["LRANGE", "list", "0", "-1"]),
-    ("LPOS *", ["LPOS", "list", "absent"]),
+    ("LPOS", ["LPOS", "list", "absent"]),
     ("SORT", ["SORT", "list"]),
     ("XRANGE", ["XRANGE", "stream", "-", "+"]),
     ("TS.RANGE", ["TS.RANGE", "series", "-", "+", "AGGREGATION", "avg", "100"]),
     ("JSON.SET", script(f"redis.call('JSON.SET', 'document', '$', {DOCUMENT})")),
     ("JSON.GET", ["JSON.GET", "document"]),
     ("BITCOUNT", ["BITCOUNT", "bits"]),
-    ("BITOP *", ["BITOP", "XOR", "mixed", "bits", "bits"]),
+    ("BITOP", ["BITOP", "XOR", "mixed", "bits", "bits"]),
     ("LCS", ["LCS", "text", "text", "LEN"]),
     ("script of PFCOUNTs", repeated("'PFCOUNT', 'visitors', 'visitors'", 300)),
     ("DUMP", ["DUMP", "hash"]),
-    ("script of GETs *", repeated(f"'GET', 'key:' .. r % {KEYS}")),
+    ("script of GETs", repeated(f"'GET', 'key:' .. r % {KEYS}")),
     ("FLUSHALL, with its freeing", ["FLUSHALL"]),
 ]
 BURST = repeated("'SUNIONSTORE', 'copy', 'set', 'set'", 5)
