@@ -26,9 +26,11 @@ impl Model {
         match kind {
             WorkKind::ListAppend => Some(Model::ListAppend),
             WorkKind::Registers => Some(Model::Register),
-            WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
-                Some(Model::Counter)
-            }
+            WorkKind::Counters
+            | WorkKind::Transactions
+            | WorkKind::CrossSlotTransactions
+            | WorkKind::Scripts
+            | WorkKind::CompareAndSwap => Some(Model::Counter),
             _ if kind.is_append_only() => Some(Model::Set),
             _ => None,
         }
@@ -99,10 +101,10 @@ pub(crate) fn history(scenario: &Scenario, record: &RunRecord) -> String {
     }
     let mut export = Export::default();
     let mut keys = BTreeMap::new();
-    for operation in &record.history {
+    for (operation, of_session) in record.history.iter().zip(record.history_by_session().iter()) {
         let Some(&model) = models.get(&operation.client) else { continue };
         keys.insert(operation.key.as_str(), model);
-        export.add_operation(operation, &call_of(model, operation, record), record.stopped);
+        export.add_operation(of_session, &call_of(model, operation, record), record.stopped);
     }
     export.add_nemesis(record);
     export.add_final_reads(record, &keys);
