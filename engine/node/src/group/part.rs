@@ -110,14 +110,15 @@ impl GroupPart {
         result.map_err(|reason| CommandError::line(format!("ERR {reason}")))
     }
 
-    /// `REPLCONF GROUP`: takes a message of another member, and answers with the list of members.
+    /// `REPLCONF GROUP`: takes a message of another member, and answers with the list of members. Returns whether
+    /// the message says that the primary is busy.
     pub fn receive(
         &mut self,
         engine: &mut Engine,
         session: &mut Session,
         args: Args<'_>,
         reply: &mut Reply<'_>,
-    ) -> CommandResult {
+    ) -> Result<bool, CommandError> {
         if !self.is_configured() {
             return Err(CommandError::line("ERR this server has no group-members"));
         }
@@ -136,13 +137,14 @@ impl GroupPart {
             state.links.excuse(engine, address);
         }
         let group = &mut state.group;
+        let is_primary_busy = envelope.message == Message::Busy { term: group.term(), leads: true };
         group.receive(envelope, engine.data.now.mono);
         match group.membership() {
             Some(membership) => reply.simple(&format!("OK {membership}")),
             None => reply.ok(),
         }
         self.publish(engine);
-        Ok(())
+        Ok(is_primary_busy)
     }
 
     pub fn link_data(

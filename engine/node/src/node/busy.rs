@@ -63,6 +63,7 @@ impl Node {
         if let Some(state) = self.subsystems.group_state.running_mut() {
             state.group.was_busy(period.end);
             state.links.excuse_all(&self.engine, period.end);
+            self.subsystems.replication.excuse_silence(&self.engine, period.end);
         }
         if let Some(state) = self.subsystems.cluster_state.running_mut() {
             state.cluster.was_busy(period);

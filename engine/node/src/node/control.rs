@@ -87,7 +87,11 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         // The members of a group send each other their protocol messages as REPLCONF GROUP.
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
-            return self.group_state.receive(engine, session, args, reply);
+            let is_primary_busy = self.group_state.receive(engine, session, args, reply)?;
+            if is_primary_busy {
+                self.replication.excuse_silence(engine, engine.data.now.mono);
+            }
+            return Ok(());
         }
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(EXPECT_NODE.as_bytes()) {
             return self.cluster_state.check_identity(engine, session, args.at(2)).map(|()| reply.ok());

@@ -4,6 +4,7 @@
 
 use bytes::BytesMut;
 use squall_base::Address;
+use squall_clock::{Mono, Nanos};
 use squall_commands::{Engine, Role};
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, encode_command};
@@ -45,6 +46,14 @@ impl Replication {
         self.upstream = Upstream::Awaited { since: engine.data.now.mono };
         self.apply_role(engine, effects);
         self.serve(engine, effects);
+    }
+
+    /// Keeps the link to the primary while either end is busy. A group gives a silent link up within seconds, so each
+    /// long command would otherwise make a full sync begin again.
+    pub fn excuse_silence(&mut self, engine: &Engine, now: Mono) {
+        if let Some(link) = self.upstream.link_mut() {
+            link.replica.excuse_silence(Nanos::from_millis(engine.config.group_busy_timeout_ms()), now);
+        }
     }
 
     /// Whether this member has followed nobody since [`Self::await_primary`].

@@ -123,6 +123,8 @@ pub struct Replica {
     follows_itself: bool,
     /// When the primary last sent anything on this connection.
     last_heard: Mono,
+    /// Silence does not end the connection before this time, because one of its ends was busy.
+    excused_until: Mono,
     /// How many bytes were left in the input after the last call. Only bytes beyond these are new.
     unparsed_bytes: usize,
     next_keepalive: Mono,
@@ -172,6 +174,7 @@ impl Replica {
             failover_state: FailoverState::NotNeeded,
             follows_itself: false,
             last_heard: now,
+            excused_until: Mono(0),
             unparsed_bytes: 0,
             next_keepalive: now,
             ack_repeat_delay: None,
@@ -416,6 +419,13 @@ impl Replica {
         }
     }
 
+    /// Reports that a long command, here or at the primary, explains the silence until `now`. One silence is excused
+    /// for at most `extension_max`, or a server that is often busy would keep a dead connection for ever.
+    pub fn excuse_silence(&mut self, extension_max: Nanos, now: Mono) {
+        let limit = self.usual_silence_deadline() + extension_max;
+        self.excused_until = limit.min(now + self.options.handshake_timeout);
+    }
+
     /// `master_last_io_seconds_ago`; `None` without a working link.
     pub fn since_last_io(&self, now: Mono) -> Option<Nanos> {
         match self.state {
@@ -630,6 +640,10 @@ impl Replica {
 
     /// When the primary will have been silent for too long.
     fn silence_deadline(&self) -> Mono {
+        self.usual_silence_deadline().max(self.excused_until)
+    }
+
+    fn usual_silence_deadline(&self) -> Mono {
         match self.state {
             State::Connecting { since } => since + self.options.handshake_timeout,
             State::Handshake(_) => self.last_heard + self.options.handshake_timeout,
