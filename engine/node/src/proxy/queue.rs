@@ -194,10 +194,10 @@ pub(super) struct Gather {
     /// Parts that are not answered by then are missing.
     pub deadline: Option<Mono>,
     /// The state of a request to every primary, which starts again if a part is missing.
-    pub round: Option<Round>,
+    pub round: Option<GatherRound>,
 }
 
-pub(super) struct Round {
+pub(super) struct GatherRound {
     /// The part of which each primary gets a copy.
     pub template: Part,
     /// Whether each primary has to own exactly the slots that the routes give it. Otherwise a slot that has

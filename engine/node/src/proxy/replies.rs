@@ -8,7 +8,9 @@ use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
 
 use super::failures::Loss;
 use super::links::{Awaited, Ticket};
-use super::queue::{Entry, Finish, Gather, Kind, Part, ProxyClient, Repeat, Round, State, Target, Watch};
+use super::queue::{
+    Entry, Finish, Gather, GatherRound, Kind, Part, ProxyClient, Repeat, State, Target, Watch,
+};
 use super::sending::timed_out;
 use super::{Proxy, frames, merge};
 use crate::admission::TOO_MANY;
@@ -310,7 +312,7 @@ impl Proxy {
         // as the set of primaries, or a subscription would be missing at a primary that has appeared
         // meanwhile.
         let is_current =
-            |round: &Round| round.covers_slots || round.version >= Some(self.routes.primaries_since);
+            |round: &GatherRound| round.covers_slots || round.version >= Some(self.routes.primaries_since);
         let Some(round) = gather.round.as_mut().filter(|round| !is_whole || !is_current(round)) else {
             client.failures = 0;
             client.failing = client.failing.filter(|_| gather.has_error());

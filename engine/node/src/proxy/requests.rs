@@ -10,7 +10,7 @@ use squall_commands::{BlockedOn, CommandError, Dispatched, Engine, Flag, Fronten
 use squall_resp::{Args, Output, OwnedArgs, encode_command};
 use squall_store::{Slot, parse_i64, slot_of};
 
-use super::queue::{Finish, Gather, Kind, Lane, Part, ProxyClient, Repeat, Round, Target};
+use super::queue::{Finish, Gather, GatherRound, Kind, Lane, Part, ProxyClient, Repeat, Target};
 use super::routes::{ServerId, THIS_SERVER};
 use super::sending::{OPTIONAL_WAIT, put, put_number};
 use super::splitting::{is_well_formed, keys_of};
@@ -568,7 +568,7 @@ impl<N: Surroundings> Request<'_, N> {
 
 /// A request for every primary.
 pub(super) fn round(template: Part, covers_slots: bool, finish: Finish) -> Kind {
-    let round = Some(Round { template, covers_slots, version: None, executed: Vec::new() });
+    let round = Some(GatherRound { template, covers_slots, version: None, executed: Vec::new() });
     Kind::Gather(Box::new(Gather { parts: Vec::new(), finish, deadline: None, round }))
 }
 

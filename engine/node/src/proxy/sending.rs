@@ -8,7 +8,7 @@ use squall_resp::{Protocol, encode_command};
 
 use super::Proxy;
 use super::links::{Awaited, ShardLink, Ticket};
-use super::queue::{Kind, Lane, Part, ProxyClient, Repeat, Round, State, Target};
+use super::queue::{GatherRound, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
 use super::routes::{Primary, ServerId, THIS_SERVER};
 use crate::effect::{Effects, LinkId};
 
@@ -133,7 +133,9 @@ impl Proxy {
     /// no owner.
     fn begin_round(&self, kind: &mut Kind) {
         let Kind::Gather(gather) = kind else { return };
-        let Some(Round { template, covers_slots, version, executed }) = &mut gather.round else { return };
+        let Some(GatherRound { template, covers_slots, version, executed }) = &mut gather.round else {
+            return;
+        };
         if self.routes.primaries.is_empty() || *covers_slots && !self.routes.has_all_slots() {
             return;
         }
