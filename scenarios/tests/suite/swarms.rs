@@ -98,3 +98,26 @@ fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
         assert_eq!(report.to_string().contains("b has slowlog-max-len 128 instead of 7"), !is_shared);
     }
 }
+
+/// The script runs in slices for about three seconds.
+#[test]
+fn a_long_script_costs_the_primary_of_a_group_its_role_only_after_the_busy_timeout() {
+    for (busy_timeout_ms, expected) in [
+        (10_000, "{ measure = 'promotions', at_most = 0 }, { measure = 'unknown-operations', at_most = 0 }"),
+        (500, "{ measure = 'promotions', at_least = 1 }"),
+    ] {
+        let text = format!(
+            "group = true
+             cpu_speed = 0.02
+             server.group-busy-timeout = {busy_timeout_ms}
+             node = [{{ name = 'a' }}, {{ name = 'b' }}, {{ name = 'c' }}]
+             clients = [{{ work = {{ timeout = '10s' }} }}]
+             operator = [{{ at = '1s', do = 'send-once', node = 'a', words = ['EVAL', 'for i = 1, 1e7 do end', '0'] }}]
+             expect = [{expected}, {{ measure = 'lost-writes', at_most = 0 }}]"
+        );
+        let scenario = Scenario::read("script.toml", &text, &AllMeasures).expect("it is valid");
+        let report =
+            play("script", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+        assert!(report.passed(), "{report}");
+    }
+}

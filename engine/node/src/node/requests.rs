@@ -692,7 +692,10 @@ pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Cli
     session.blocked.is_none()
         && !client.is_behind()
         // Requests wait for a script at first. Later they are taken, for `-BUSY` and for SCRIPT KILL.
-        && (!engine.scripts.is_suspended() || engine.scripts.exceeds_busy_threshold(&engine.data))
+        // A group's messages do not wait, or the primary would miss the answers to its heartbeats and step down.
+        && (!engine.scripts.is_suspended()
+            || session.peer == Peer::Member
+            || engine.scripts.exceeds_busy_threshold(&engine.data))
         && !session.close_after_reply
         && subsystems
             .shutdown

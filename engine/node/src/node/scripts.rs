@@ -2,6 +2,7 @@
 //! After `busy-reply-threshold` other clients get `-BUSY`. The stream from a primary, snapshots and a
 //! shutdown by signal wait for the end of the script.
 
+use squall_clock::Mono;
 use squall_commands::config::ShutdownWish;
 use squall_commands::{Client, ClientId, Engine};
 
@@ -13,6 +14,8 @@ use crate::effect::{Effect, LinkId};
 pub(crate) struct SlowScript {
     /// The script's client after it has disconnected. The script still runs to its end; the reply is dropped.
     orphan: Option<Box<Client>>,
+    /// When the script was resumed for the first time.
+    resumed_at: Option<Mono>,
     /// Whether the other clients have been woken to get `-BUSY`.
     has_announced_busy: bool,
     /// The link to the primary, if its input has had to wait.
@@ -25,6 +28,7 @@ impl Subsystems {
     /// Runs the next slice of the script.
     pub fn advance_script(&mut self, engine: &mut Engine) {
         let Some(id) = engine.scripts.suspended_client() else { return };
+        self.slow_script.resumed_at.get_or_insert(engine.data.now.mono);
         let orphan = self.slow_script.orphan.take();
         let is_orphan = orphan.is_some();
         let mut client =
@@ -60,6 +64,15 @@ impl Subsystems {
 }
 
 impl SlowScript {
+    /// Whether the script has run for longer than a group waits for a busy member.
+    pub fn has_outlasted_group_patience(&self, engine: &Engine) -> bool {
+        let Some(resumed_at) = self.resumed_at.filter(|_| engine.scripts.is_suspended()) else {
+            return false;
+        };
+        let limit_ms = engine.config.group_busy_timeout_ms().max(engine.config.group_timeout_ms);
+        engine.data.now.mono.since(resumed_at).as_millis() >= limit_ms
+    }
+
     /// Keeps the session of a disconnected client if the suspended script still needs it.
     pub fn keep_client(&mut self, engine: &mut Engine, id: ClientId) {
         if engine.scripts.suspended_client() == Some(id) {
