@@ -51,6 +51,20 @@ fn a_reply_leaves_at_the_end_of_its_own_turn() {
 }
 
 #[test]
+fn the_end_of_a_connection_does_not_overtake_its_replies() {
+    assert_passes(
+        r#"
+        title = "The server answers and closes in one turn"
+        cpu_speed = 0.01
+        node = [{ name = "a" }]
+        clients = [{ work = { kind = "appends", half_close = true } }]
+        faults = { duration = "1s" }
+        expect = [{ measure = "unknown-operations", at_most = 0 }]
+        "#,
+    );
+}
+
+#[test]
 fn a_crash_during_a_turn_loses_its_reply() {
     assert_passes(
         r#"

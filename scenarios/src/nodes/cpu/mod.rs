@@ -102,14 +102,21 @@ impl Core {
 
     /// Runs `task` on this core. The future must be polled until it completes or the process ends.
     pub fn run<F: Future>(self: Rc<Core>, task: F) -> impl Future<Output = F::Output> {
-        let mut task = Box::pin(task);
+        let mut task = Some(Box::pin(task));
         let place = Rc::new(Cell::new(Place::Idle));
         poll_fn(move |context| {
             if !self.take(&place, context) {
                 return Poll::Pending;
             }
-            let poll = || work::measure(|| task.as_mut().poll(context));
-            let ((outcome, counts), output) = self.host.world().hold_output(poll);
+            let poll = || {
+                let outcome = task.as_mut().map_or(Poll::Pending, |task| task.as_mut().poll(context));
+                // A task that ends closes its socket. If that were not held too, it would overtake the last replies.
+                if outcome.is_ready() {
+                    task = None;
+                }
+                outcome
+            };
+            let ((outcome, counts), output) = self.host.world().hold_output(|| work::measure(poll));
             if self.is_kept.take() {
                 place.set(Place::Waiting);
                 self.waiting.borrow_mut().push_front((Rc::clone(&place), context.waker().clone()));
